@@ -3,6 +3,7 @@ package vertebra_test
 import (
 	"fmt"
 	"go/ast"
+	"go/types"
 	"slices"
 	"strconv"
 	"strings"
@@ -220,36 +221,28 @@ func TestImportDiagram(t *testing.T) {
 	})
 }
 
-// namedBeside are the services that are values, each with the files outside of its folder that name it beside api/services.go.
-// Demographics is still named all over package api.
-var namedBeside = map[string][]string{
-	"api/safeguarding": {},
-	"api/deidentify":   {},
-	"api/events": {
-		"api/new.go", "api/sandbox/seed.go", "api/sandbox/seed_systems.go", "cmd/vertebra/events.go", "cmd/vertebra/node.go",
-	},
-	"api/preferences": {},
-	"api/mailboxes": {
-		"api/new.go", "api/events/delivery/operator.go", "api/events/delivery/hooks.go", "api/events/delivery/outbox.go", "api/sandbox/mailboxes.go", "cmd/vertebra/mailbox.go",
-	},
-	"api/locator":   {},
-	"api/summaries": {},
-	"api/pointers":  {"api/sandbox/seed.go", "bench/record_generator.go", "cmd/vertebra/access.go"},
-	"api/prescriptions": {
-		"api/new.go", "api/prescriptions.go",
-		"bench/prescribing/prescription.go", "bench/prescribing/signer.go", "cmd/vertebra/admin.go", "cmd/vertebra/node.go",
-	},
-}
-
+// listRule finds the services by their declarations, so that a new one is held to it too. Beside the list may import one:
+//   - api/audit, which is the edge's own log of accesses as well as the service that shows it to patients;
+//   - api/events/fact, the words in which every service says what a change was;
+//   - bench/peers, a module of its own, that measures the rules of demographics without a node around them.
 func listRule(t *tree) (violations []string) {
+	services := map[string]bool{}
+	for _, s := range t.code() {
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if value, is := n.(*ast.CompositeLit); is && value.Type != nil && isService(s.dir) && types.ExprString(value.Type) == "service.Service" {
+				services[serviceOf(s.dir)] = true
+			}
+			return true
+		})
+	}
 	for _, s := range t.code() {
 		for _, spec := range s.file.Imports {
 			to := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
-			for service, beside := range namedBeside {
-				shared := to == "api/events/fact" // in which services say what a change was
-				if within(to, service) && !shared && !within(s.dir, service) && s.name != "api/services.go" && !slices.Contains(beside, s.name) {
-					violations = append(violations, fmt.Sprintf("%s names %s: outside of its folder a service is known to api/services.go alone", t.at(spec), service))
-				}
+			if !within(to, "api") || to == "api" || within(to, "api/audit", "api/events/fact") || s.name == "api/services.go" || s.dir == "bench/peers" {
+				continue
+			}
+			if service := serviceOf(to); services[service] && !within(s.dir, service) {
+				violations = append(violations, fmt.Sprintf("%s names %s: outside of its folder a service is known to api/services.go alone", t.at(spec), service))
 			}
 		}
 	}
@@ -258,13 +251,17 @@ func listRule(t *tree) (violations []string) {
 
 func TestServicesAreKnownToTheListAlone(t *testing.T) {
 	naming := func(name string) map[string]string {
-		return map[string]string{name: "package p\n\nimport _ \"vertebra/api/summaries\"\n"}
+		return map[string]string{
+			"api/summaries/service.go": "package p\n\nvar _ = service.Service{}\n",
+			name:                       "package p\n\nimport _ \"vertebra/api/summaries\"\n",
+		}
 	}
 	hold(t, listRule, []plant{
 		{"the list", naming("api/services.go"), ""},
 		{"the service", naming("api/summaries/a.go"), ""},
 		{"a test", naming("api/a_test.go"), ""},
 		{"another file", naming("api/rules.go"), "names api/summaries"},
+		{"a command", naming("cmd/vertebra/a.go"), "names api/summaries"},
 	})
 }
 

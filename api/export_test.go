@@ -2,9 +2,12 @@ package api
 
 import (
 	"context"
+	"slices"
 
+	"vertebra/api/edge"
 	"vertebra/api/events"
 	"vertebra/api/service"
+	"vertebra/cluster"
 )
 
 // FetchLarge puts a message into its mailbox that is too large for a delivery.
@@ -23,4 +26,17 @@ func (e *Edge) OperatorRoutes() (all []string) {
 		all = append(all, call.Pattern)
 	}
 	return all
+}
+
+// NewNodeWith is NewNode as if the list had one more service.
+func NewNodeWith(s service.Service) *Node {
+	return newNode(append(declared(), edge.Mounted{Service: s}))
+}
+
+// NewOutbox returns the outbox of a node.
+func NewOutbox() *Outbox { return NewNode().outbox }
+
+// Backfills returns those of these names.
+func Backfills(names ...string) []cluster.Backfill {
+	return slices.DeleteFunc(NewNode().Complete(cluster.Config{}).Backfills, func(b cluster.Backfill) bool { return !slices.Contains(names, b.Name) })
 }

@@ -15,7 +15,7 @@ import (
 // it, a filter that finds little what it looks at. It runs on a node on disk.
 func BenchmarkInbox(b *testing.B) {
 	const messages, at = 100_000, 1000
-	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.Timers()})
+	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Complete(cluster.Config{}).Timers})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -104,7 +104,7 @@ type benchInbox struct {
 
 // openInbox makes one with so many messages.
 func openInbox(b *testing.B, messages int) benchInbox {
-	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.Timers()})
+	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Complete(cluster.Config{}).Timers})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -573,7 +573,7 @@ func TestOldMergesAreNoted(t *testing.T) {
 	if err := over.Close(); err != nil {
 		t.Fatal(err)
 	}
-	config.Backfills = []cluster.Backfill{api.MergeBackfill()}
+	config.Backfills = api.Backfills("merges")
 	over = start()
 	defer over.Close()
 	for deadline := time.Now().Add(time.Minute); len(noted(over, "c")) < 2 || noted(over, "d") != "c"; <-time.After(10 * time.Millisecond) {

@@ -15,11 +15,7 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/audit/archive"
 	"vertebra/api/edge"
-	"vertebra/api/events/delivery"
 	"vertebra/api/fhir"
-	"vertebra/api/mailboxes"
-	messages "vertebra/api/mailboxes/operations"
-	"vertebra/api/prescriptions/message"
 	"vertebra/api/quota"
 	"vertebra/api/registry"
 	"vertebra/api/tokens"
@@ -45,7 +41,7 @@ type Config struct {
 	// Quotas counts what applications do, with the other nodes; nil where nobody is limited.
 	Quotas *quota.Ledger
 	// Signatures is what is asked of the signatures of prescriptions.
-	Signatures message.Signatures
+	Signatures Signatures
 	// Audiences says which URLs are those of the token endpoint, which a signed assertion has
 	// to be for; nil on a node that gives out no tokens.
 	Audiences func(url string) bool
@@ -78,10 +74,7 @@ type Edge struct {
 	cluster edge.Cluster
 	// services are those of the list.
 	services edge.Services
-	// Deliverer sends events to URLs, and large ones to mailboxes.
-	Deliverer *delivery.Deliverer
-	// mailboxes serves message exchange.
-	mailboxes *messages.Server
+	delivering
 	// accesses are those that the cluster keeps.
 	accesses *archive.Archive
 	// Indexer makes their indexes.
@@ -102,9 +95,7 @@ func New(c Config) (*Edge, error) {
 		Links: c.Links, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer,
 	})}
 	e.cluster = e.Watched()
-	e.Deliverer = &delivery.Deliverer{Cluster: e.cluster, Random: c.Random, Log: c.Log, NoOutbox: edge.ErrUnsupportedMethod, Send: func(ctx context.Context, m mailboxes.Message, body io.Reader) error {
-		return e.mailboxes.Send(ctx, m, body)
-	}}
+	e.Deliverer = newDeliverer(e)
 	webhooks := e.Deliverer.Begin()
 	e.accesses = &archive.Archive{Cluster: e.cluster}
 	e.Indexer = &archive.Indexer{Cluster: c.Cluster, Log: c.Log, CoreWait: edge.CoreWait()}

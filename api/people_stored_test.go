@@ -77,7 +77,7 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 		record.Demographics: func(v record.Reader, stored record.Record, now time.Time) (index.Document, error) {
 			return demographics.StoredDocument(v, stored, now)
 		}}
-	config.Backfills = []cluster.Backfill{api.PeopleBackfill()}
+	config.Backfills = api.Backfills("people")
 	node = start()
 	defer node.Close()
 	repaired := func() bool {

@@ -272,7 +272,7 @@ func TestOldMergesRestrict(t *testing.T) {
 	if err := over.Close(); err != nil {
 		t.Fatal(err)
 	}
-	config.Backfills = []cluster.Backfill{api.MergeBackfill(), api.RestrictionBackfill()}
+	config.Backfills = api.Backfills("merges", "restrictions")
 	over = start()
 	defer over.Close()
 	for deadline := time.Now().Add(time.Minute); security(over, "b") != people.Restricted; <-time.After(10 * time.Millisecond) {

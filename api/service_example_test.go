@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +42,11 @@ func recallService() service.Service {
 			{Operation: "StoreRecall", Worker: access.Open},
 			{Operation: "FindRecalls", Worker: access.Open},
 		},
+		Stored: service.Stored{Queries: map[string]index.QueryMaker{
+			"recalls/clinic": func(clinic []byte) (*index.Query, error) { return recallsOf(string(clinic)), nil },
+		}},
+		Timers: map[record.Table]service.Timer{recalls: remind},
+		Told:   tellClinic,
 	}
 }
 
@@ -156,7 +160,7 @@ func (s *recallServer) FindRecalls(ctx context.Context, r *findRecallsRequest) (
 }
 
 // remind ends a recall that is due, with an event of which the clinic is told.
-func remind(r record.Reader, key record.Key) (record.Mutation, error) {
+func remind(r record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
 	due, _, err := r.Get(key)
 	return record.Mutation{
 		Writes: []record.Write{{Key: key}}, // no version: the record is deleted
@@ -164,45 +168,19 @@ func remind(r record.Reader, key record.Key) (record.Mutation, error) {
 	}, err
 }
 
-// recallConfig is what the cluster is told of the service.
-func recallConfig(folder string) cluster.Config {
-	return cluster.Config{
-		NodeID: "n1", Dir: folder,
-		Queries: map[string]index.QueryMaker{
-			"recalls/clinic": func(clinic []byte) (*index.Query, error) { return recallsOf(string(clinic)), nil },
-		},
-		Timers: map[record.Table]cluster.TimerRule{
-			recalls: func(v record.Reader, key record.Key, _ time.Time) (record.Mutation, error) { return remind(v, key) },
-		},
-		Outbox: &cluster.Outbox{Match: tellClinic, Deliver: fillMailbox},
-	}
-}
-
-// tellClinic says where an event goes: into the clinic's mailbox.
-func tellClinic(_ record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+// tellClinic has the event sent to the clinic's mailboxes.
+func tellClinic(_ record.Reader, e service.Event) ([]service.Notice, error) {
 	var due recall
 	if e.Type != "recall-due" || json.Unmarshal(e.Body, &due) != nil {
 		return nil, nil // an error would hold up the shard's later events
 	}
-	message := mailboxes.Message{ID: mailboxes.MessageID(due.Clinic, fmt.Sprint(e.EventID)), To: due.Clinic, Workflow: "RECALL_DUE"}
-	body, err := json.Marshal(mailboxes.Draft{Message: message, Body: []byte(e.Subject)})
-	return []cluster.Delivery{{To: mailboxes.Subject(due.Clinic), Kind: "message", Body: body}}, err
-}
-
-// fillMailbox gives deliveries to one mailbox.
-func fillMailbox(v record.Reader, _ record.Subject, given []cluster.Delivery, now time.Time) (record.Mutation, error) {
-	drafts := make([]mailboxes.Draft, len(given))
-	for i, d := range given {
-		if err := json.Unmarshal(d.Body, &drafts[i]); err != nil {
-			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
-		}
-	}
-	return mailboxes.Deliver(v, now, drafts...)
+	return []service.Notice{{ID: "recalls/" + e.Place, Organisation: due.Clinic, Workflow: "RECALL_DUE", Body: []byte(e.Subject)}}, nil
 }
 
 // TestServiceExample stores a recall, finds it, and moves the clock until the clinic has been told.
 func TestServiceExample(t *testing.T) {
-	node, err := cluster.Start(t.Context(), recallConfig(t.TempDir()))
+	services := api.NewNodeWith(recallService())
+	node, err := cluster.Start(t.Context(), services.Complete(cluster.Config{NodeID: "n1", Dir: t.TempDir()}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,8 +188,15 @@ func TestServiceExample(t *testing.T) {
 	if err := node.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	services.Started(node)
+	_, err = edge.NodeCluster{Node: node}.Decide(t.Context(), mailboxes.RegistrySubject("CLINIC"), record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+		return mailboxes.Register(r, mailboxes.Mailbox{ID: "CLINIC", ODS: "CLINIC", Password: "password", SharedKey: "shared key", Receives: []string{"RECALL_DUE"}})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	worker := personas{access.TokenID("worker"): {Mode: access.HealthcareWorker, Application: "app"}}
-	edge, err := api.New(api.Config{
+	edge, err := services.Open(api.Config{
 		Cluster: edge.NodeCluster{Node: node}, Access: access.Sandbox{Tokens: worker}, Random: &counter{},
 		Numbers: func() (fhir.Number, error) { return "", nil },
 	})

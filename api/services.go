@@ -3,8 +3,11 @@ package api
 import (
 	"cmp"
 	"context"
+	"io"
+	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"vertebra/api/access"
 	"vertebra/api/audit"
@@ -14,11 +17,13 @@ import (
 	systems "vertebra/api/events"
 	"vertebra/api/events/delivery"
 	events "vertebra/api/events/operations"
+	"vertebra/api/fhir"
 	"vertebra/api/locator"
 	"vertebra/api/mailboxes"
 	messages "vertebra/api/mailboxes/operations"
 	"vertebra/api/pointers"
 	"vertebra/api/preferences"
+	"vertebra/api/prescriptions"
 	"vertebra/api/prescriptions/message"
 	"vertebra/api/prescriptions/operations"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -28,6 +33,7 @@ import (
 	"vertebra/api/summaries"
 	"vertebra/api/tokens"
 	"vertebra/cluster"
+	"vertebra/storage/record"
 )
 
 // services lists every service, on an edge whose own fields are set. A new one is one more line.
@@ -37,7 +43,8 @@ func services(e *Edge) edge.Services {
 		return demographics.Serve(on, e.config.Numbers, sandbox)
 	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer)
 	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
-	all := edge.Services{
+	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople)
+	all := e.List(
 		people,
 		edge.Mount(e.Edge, summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
 		edge.Mount(e.Edge, pointers.Service(pointers.Producer), pointers.ServeProducer, vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer),
@@ -63,13 +70,10 @@ func services(e *Edge) edge.Services {
 			})
 			return e.mailboxes
 		}),
-		prescribed(e.Edge, edge.Mount(e.Edge, operations.Service(), func(on service.Edge) vertebrav1.PrescriptionsServer {
+		edge.Mount(e.Edge, operations.Service(), func(on service.Edge) vertebrav1.PrescriptionsServer {
 			return operations.Serve(on, e.config.Signatures, edge.Version())
-		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer), message.AllowedMethods, inPrescriptionWords),
-		prescribedAt(e.Edge, prescribingPrefix, message.AllowedMethods, inPrescriptionWords),
-		prescribedAt(e.Edge, dispensingPrefix, message.AllowedMethods, inPrescriptionWords),
-		prescribedAt(e.Edge, prescriptionTrackerPrefix, message.AllowedClinicalMethods, inTrackerWords),
-	}
+		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
+	)
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))
 	}, vertebrav1.RegisterLocatorServer))
@@ -111,15 +115,29 @@ func operatorCalls(e *Edge) (all []service.OperatorCall) {
 	)
 }
 
-// NewOutbox returns the outbox of a node, which delivers what all services tell.
-func NewOutbox() *delivery.Outbox {
+// newOutbox returns the outbox of a node, which delivers what all services tell.
+func newOutbox(of edge.Services) *Outbox {
 	var all []delivery.Told
-	for _, s := range declared() {
+	for _, s := range of {
 		if s.Told != nil {
 			all = append(all, s.Told)
 		}
 	}
-	return delivery.NewOutbox(all...)
+	return delivery.NewOutbox(messages.Post{}, all...)
+}
+
+// delivering is where the delivery of events and message exchange meet.
+type delivering struct {
+	// Deliverer sends events to URLs, and large ones to mailboxes.
+	Deliverer *delivery.Deliverer
+	mailboxes *messages.Server
+}
+
+func newDeliverer(e *Edge) *delivery.Deliverer {
+	return &delivery.Deliverer{Cluster: e.cluster, Random: e.config.Random, Log: e.config.Log, NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{},
+		Send: func(ctx context.Context, m service.Message, body io.Reader) error {
+			return e.mailboxes.Send(ctx, messages.Notification(m), body)
+		}}
 }
 
 // writes reports whether all nodes know what a cluster version brought.
@@ -130,3 +148,69 @@ func (e *Edge) writes(version int) bool {
 
 // declared are the services without a node, for what they say of themselves.
 func declared() edge.Services { return services(&Edge{Edge: &edge.Edge{}}) }
+
+// What follows is all that the command line and the bench know of services: the bodies of operators' calls, and the few rules
+// that a client applies without a node.
+type (
+	// Outbox says where events go.
+	Outbox = delivery.Outbox
+	// Signatures is what is asked of the signatures of prescriptions.
+	Signatures = message.Signatures
+	// EventsRequest is an operator's call about events.
+	EventsRequest = delivery.Request
+	// EventsAnswer is what is answered to it.
+	EventsAnswer = delivery.Answer
+	// EventStage is where an event type is in its life; the zero one is active.
+	EventStage = systems.Lifecycle
+	// Mailbox is a mailbox as an operator registers it.
+	Mailbox = mailboxes.Mailbox
+	// MailboxAddress is a mailbox as it is listed.
+	MailboxAddress = mailboxes.Address
+	// PointerPermission says which pointers an organisation may see through an application.
+	PointerPermission = pointers.Permission
+)
+
+// Numbers returns what allocates the NHS numbers of new people: those that England and Wales issue, or test numbers.
+func Numbers(random io.Reader, test bool) func() (fhir.Number, error) {
+	from := demographics.NumberRange{First: 400_000_000, Last: 799_999_999} // by their nine leading digits
+	if test {
+		from = demographics.TestNumbers()
+	}
+	return func() (fhir.Number, error) { return demographics.Allocate(random, from) }
+}
+
+// CheckPerson returns why a node would refuse to load a line about a person.
+func CheckPerson(line []byte, now time.Time) error {
+	_, err := demographics.ParseSeedAt(line, now)
+	return err
+}
+
+// HasNumber reports whether a Patient has anything that is meant as an NHS number.
+func HasNumber(patient *fhir.Value) bool { return demographics.HasNumber(patient) }
+
+// WithTestNumber gives a Patient without an NHS number one that follows from its id. Any other line is returned as it is.
+func WithTestNumber(line []byte) (numbered []byte, given bool, err error) {
+	return demographics.WithTestNumber(line)
+}
+
+// RestrictionEnded looks for the end of a restriction among the versions of a person's record, newest first.
+func RestrictionEnded(versions iter.Seq2[record.Record, error]) (demographics.RestrictionEnd, bool, error) {
+	return demographics.RestrictionEnded(versions)
+}
+
+// NewPointerID draws the id of a pointer as a node does.
+func NewPointerID(random io.Reader, producer string, person record.Subject) (pointers.ID, error) {
+	return pointers.NewID(random, producer, person)
+}
+
+// PrescriptionID adds its check character to the rest of a prescription's id.
+func PrescriptionID(key string) string { return key + string(prescriptions.CheckCharacter(key)) }
+
+// PrepareOrder returns what $prepare answers for an order.
+func PrepareOrder(order []byte, now time.Time) ([]byte, error) {
+	b, err := message.ReadBundle(order)
+	if err != nil {
+		return nil, err
+	}
+	return message.Prepare(b, now)
+}

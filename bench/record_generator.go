@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"vertebra/api/pointers"
+	"vertebra/api"
 	"vertebra/bench/people"
 	"vertebra/storage/record"
 )
@@ -44,7 +44,7 @@ var pointerTypes = [PointersEach][2]string{
 func (r Records) AppendPointers(dst []byte, i int) ([]byte, error) {
 	number, dice := r.people.Number(i), rand.NewChaCha8([32]byte{1, byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24), byte(r.people.Seed())})
 	for k, kind := range pointerTypes {
-		id, err := pointers.NewID(dice, recordOrganisation, record.Subject(number))
+		id, err := api.NewPointerID(dice, recordOrganisation, record.Subject(number))
 		if err != nil {
 			return dst, err
 		}

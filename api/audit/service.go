@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -17,7 +18,8 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Name: "audit", Prefix: prefix, Words: words, Types: []string{"application/fhir+json"}, Access: table,
-		Allow: func(_ string, caller access.Caller) error { return allow(caller) },
+		Allow:  func(_ string, caller access.Caller) error { return allow(caller) },
+		Stored: service.Stored{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
 	}
 }
 

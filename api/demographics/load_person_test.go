@@ -140,14 +140,6 @@ func TestSeedRefusals(t *testing.T) {
 	}
 }
 
-func TestSeedNumber(t *testing.T) {
-	for line, want := range map[string]bool{`"9990000018"`: true, ` "9990000018" `: true, `"9990000019"`: false, `{"id":"9990000018"}`: false, `9990000018`: false} {
-		if n, ok := demographics.SeedNumber([]byte(line)); ok != want || ok && n != jane {
-			t.Errorf("%s: %v", line, ok)
-		}
-	}
-}
-
 func TestLoadRelatedPersons(t *testing.T) {
 	s := town(t)
 	load := func(resources ...string) {

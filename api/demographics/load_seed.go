@@ -44,17 +44,6 @@ type Seed struct {
 // Subject is whom the seed is about.
 func (s Seed) Subject() record.Subject { return record.Subject(s.number) }
 
-// SeedNumber returns the NHS number that a seed consists of, when it is a bare
-// number (a JSON string): the caller makes up a person for it. ok is false for any
-// other seed; a string that is no NHS number is left to ParseSeed to refuse.
-func SeedNumber(line []byte) (n fhir.Number, ok bool) {
-	var text string
-	if json.Unmarshal(line, &text) != nil {
-		return "", false
-	}
-	return fhir.ReadNumber(text)
-}
-
 // ParseSeed reads one person: a Patient, or the sandbox's form {resource, pds}.
 // The error is an *fhir.Issue that names the field at fault. Nothing more is asked
 // of a Patient than that it can be stored, found and answered with: what is loaded

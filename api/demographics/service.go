@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -10,13 +11,19 @@ import (
 	"vertebra/api/fhir/issues"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
 // Service declares the people's own records.
 func Service() service.Service {
 	return service.Service{
-		Name: "demographics", Prefix: basePath, Uncorrelated: true, OnTrust: true, Access: table,
+		Name: "demographics", Prefix: basePath, Uncorrelated: true, OnTrust: true, Access: table, Seed: seedPeople,
+		Stored: service.Stored{
+			Queries:   map[string]index.QueryMaker{QueryName: DecodeQuery},
+			Profiles:  map[record.Table]*index.Profile{record.Demographics: Profile()},
+			Documents: map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
+		},
 		Errors: []service.Row{
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),

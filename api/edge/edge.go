@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"runtime/debug"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -151,22 +150,6 @@ func (e *Edge) on(s service.Service) *served {
 
 // Watched is the cluster as calls see it: whose records they look at is noted for the access log.
 func (e *Edge) Watched() Cluster { return e.cluster }
-
-// Refusing is Mounted.unrouted for a service that knows by itself which methods a path takes, and says why a request fits none.
-func (e *Edge) Refusing(allowed func(path string) (methods []string, known bool), why func(known bool, identify func() (access.Caller, error)) error) func(context.Context, *Exchange, string) error {
-	return func(ctx context.Context, x *Exchange, rest string) error {
-		e.correlate(x)
-		ctx, cancel := context.WithTimeout(ctx, e.limits.Wait)
-		defer cancel()
-		methods, known := allowed(strings.TrimSuffix(rest, "/"))
-		err := why(known, func() (access.Caller, error) { return e.knownCaller(ctx, x.lookup) })
-		var refusal *fhir.Issue
-		if errors.As(err, &refusal) && refusal.Status == http.StatusMethodNotAllowed {
-			x.answer("Allow", strings.Join(methods, ", "))
-		}
-		return err
-	}
-}
 
 // operation names one operation of a service, for metrics and logs. Its methods
 // are one expression each: serve, an interaction, a rule.

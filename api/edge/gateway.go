@@ -88,8 +88,8 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	service, rest := g.edge.services.At(r.URL.Path)
-	if service != nil && service.Base != "" && (rest == "" || rest == "/") {
-		r.URL.Path = service.Base
+	if service != nil && service.base != "" && (rest == "" || rest == "/") {
+		r.URL.Path = service.base
 	}
 	page := g.edge.pages[r.URL.Path]
 	if preflight(r) && (service != nil || page.Serve != nil) {

@@ -34,8 +34,8 @@ func (e *Edge) inWords(f *Failure, x *Exchange) {
 	if s == nil {
 		return
 	}
-	if s.Says != nil {
-		s.Says(f)
+	if s.path.Reword != nil {
+		f.ContentType, f.Issue = s.path.ContentType, s.path.Reword(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
 		return
 	}
 	f.saidBy(&s.Service, x)

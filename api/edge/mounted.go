@@ -24,10 +24,9 @@ type Mounted struct {
 	// streams, where it is not nil, answers all requests within the prefix but those about its health: their bodies are not read
 	// whole.
 	streams http.Handler
-	// Base is the path that a request to the prefix itself is for, where it is another.
-	Base string
-	// Says, where it is not nil, says a failure as the service does, in place of what service.Service has for that.
-	Says func(*Failure)
+	// path is how a service with several prefixes answers under this one, and base is its first.
+	path service.Path
+	base string
 	// Keyed: its /_status is for clients that send an apikey.
 	Keyed bool
 	// Held is how its records about a person are read and loaded.
@@ -92,6 +91,29 @@ func isOpen(s *service.Service, rest string) bool {
 
 // Services is the services of a node. It is a value that nobody changes.
 type Services []Mounted
+
+// List returns the services, each of them once for each of its prefixes.
+func (e *Edge) List(mounted ...Mounted) (all Services) {
+	for _, m := range mounted {
+		if m.Paths == nil {
+			all = append(all, m)
+		}
+		on := &served{m.Service, e}
+		for i, path := range m.Paths {
+			if i > 0 { // its routes, calls and declarations stand with the first
+				m = Mounted{Service: service.Service{Prefix: path.Prefix}, Calls: func(grpc.ServiceRegistrar) {},
+					Routes: func(context.Context, *runtime.ServeMux) error { return nil }}
+			}
+			m.path, m.base = path, on.Prefix
+			m.Unrouted = func(ctx context.Context, x *Exchange, rest string) error {
+				methods, _ := path.Methods(strings.TrimSuffix(rest, "/"))
+				return on.unrouted(ctx, x, rest, methods)
+			}
+			all = append(all, m)
+		}
+	}
+	return all
+}
 
 // At returns the service within whose prefix a path is, and what follows it; nil outside of all.
 func (all Services) At(path string) (s *Mounted, rest string) {

@@ -32,7 +32,7 @@ func Service(a Audience) service.Service {
 		},
 	}
 	if a == Producer {
-		s.Prefix = "/record-locator/producer/FHIR/R4"
+		s.Prefix, s.Seed = "/record-locator/producer/FHIR/R4", seedPermissions
 		s.Errors = []service.Row{
 			service.Refusal[*Refusal]("pointers.Refusal"),
 			service.Fault("pointers.ErrNoID", ErrNoID),

@@ -11,28 +11,29 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/service"
 )
 
 // decode reads JSON strictly: valid, no member twice, none that is not known. The
 // error names the member, below field.
 func decode(field string, body []byte, value any) error {
 	if _, err := fhir.ParseJSON(body); err != nil {
-		return &badRequest{field, err.Error()}
+		return bad(field, err.Error())
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	err := d.Decode(value)
 	var kind *json.UnmarshalTypeError
-	var bad *badRequest
+	var own *service.SeedError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &bad):
-		return bad
+	case errors.As(err, &own):
+		return own
 	case errors.As(err, &kind):
-		return &badRequest{join(field, kind.Field), "cannot be a " + kind.Value}
+		return bad(join(field, kind.Field), "cannot be a "+kind.Value)
 	}
-	return &badRequest{field, strings.TrimPrefix(err.Error(), "json: ")}
+	return bad(field, strings.TrimPrefix(err.Error(), "json: "))
 }
 
 func join(field, rest string) string {
@@ -53,7 +54,7 @@ const longest = 100 * 365 * 24 * time.Hour
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	text, err := strconv.Unquote(string(b))
 	if err != nil {
-		return &badRequest{"", "a duration is a text such as PT72H"}
+		return bad("", "a duration is a text such as PT72H")
 	}
 	parsed, err := parseDuration(text)
 	*d = Duration(parsed)
@@ -65,9 +66,9 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 func parseDuration(text string) (time.Duration, error) {
 	form := regexp.MustCompile(`^P(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?$`)
 	parts := form.FindStringSubmatch(text)
-	bad := &badRequest{"", fmt.Sprintf("%.40q is not an ISO 8601 duration such as PT72H", text)}
+	malformed := bad("", fmt.Sprintf("%.40q is not an ISO 8601 duration such as PT72H", text))
 	if parts == nil || strings.HasSuffix(text, "T") || text == "P" {
-		return 0, bad
+		return 0, malformed
 	}
 	units := [...]time.Duration{7 * 24 * time.Hour, 24 * time.Hour, time.Hour, time.Minute, time.Second}
 	total := 0.0
@@ -77,12 +78,12 @@ func parseDuration(text string) (time.Duration, error) {
 		}
 		n, err := strconv.ParseFloat(parts[i+1], 64)
 		if err != nil {
-			return 0, bad
+			return 0, malformed
 		}
 		total += n * float64(unit)
 	}
 	if total > float64(longest) {
-		return 0, &badRequest{"", "a duration of over a hundred years"}
+		return 0, bad("", "a duration of over a hundred years")
 	}
 	return time.Duration(total), nil
 }

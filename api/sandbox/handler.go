@@ -12,6 +12,7 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/backend"
 	"vertebra/api/fhir"
+	"vertebra/api/service"
 )
 
 // Prefix is where the sandbox answers.
@@ -79,7 +80,9 @@ var ErrFault = errors.New("no such fault here")
 // are required; a call whose part is nil is answered 501.
 type Config struct {
 	// Cluster is where people are loaded.
-	Cluster      backend.Cluster
+	Cluster backend.Cluster
+	// Seeders read the services' parts of a seed.
+	Seeders      []service.Seeder
 	Store        Store
 	Clock        Clock
 	Tokens       access.Tokens
@@ -122,15 +125,8 @@ var (
 	errNoSuchCall = errors.New("no such call: POST seed, clock, token, applications, fault; GET patients")
 )
 
-// badRequest is what the client did wrong, and where.
-type badRequest struct{ field, reason string }
-
-func (b *badRequest) Error() string {
-	if b.field == "" {
-		return b.reason
-	}
-	return b.field + ": " + b.reason
-}
+// bad is what the client did wrong, and where.
+func bad(field, reason string) error { return &service.SeedError{Field: field, Reason: reason} }
 
 func write(w http.ResponseWriter, value any, err error) {
 	w.Header().Set("Content-Type", "application/json")
@@ -143,9 +139,8 @@ func write(w http.ResponseWriter, value any, err error) {
 }
 
 func statusOf(err error) int {
-	var bad *badRequest
 	switch {
-	case errors.As(err, &bad), errors.Is(err, ErrFault):
+	case errors.As(err, new(*service.SeedError)), errors.Is(err, ErrFault):
 		return http.StatusBadRequest
 	case errors.Is(err, errNotHere):
 		return http.StatusNotImplemented
@@ -168,7 +163,7 @@ func textOf(err error) string {
 func read(r *http.Request, value any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodyBytes))
 	if err != nil {
-		return &badRequest{"", "the body is too large or incomplete"}
+		return bad("", "the body is too large or incomplete")
 	}
 	return decode("", body, value)
 }

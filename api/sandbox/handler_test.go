@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api"
 	"vertebra/api/access"
 	"vertebra/api/apitest"
 	"vertebra/api/fhir"
@@ -53,7 +54,7 @@ func (c clock) Now() time.Time                                   { return c.now 
 func newWorld() (*world, http.Handler) {
 	w := &world{tokens: map[string]access.Caller{}}
 	return w, sandbox.Handler(sandbox.Config{
-		Cluster: &w.cluster, Store: w, Clock: clock{w}, Tokens: w, Random: rand.Reader,
+		Cluster: &w.cluster, Seeders: api.Seeders(), Store: w, Clock: clock{w}, Tokens: w, Random: rand.Reader,
 		Adult: func(n fhir.Number) []byte {
 			return fmt.Appendf(nil, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":"Made","given":["Up"]}],"birthDate":"1980-01-01"}`, n)
 		},
@@ -126,6 +127,7 @@ func TestRefusals(t *testing.T) {
 		says       string
 	}{
 		{"seed", `{"sed":{}}`, 400, "sed"},
+		{"seed", `{"reset":true,"seed":{"patiens":[]}}`, 400, "patiens"},
 		{"seed", `{"seed":{},"seed":{}}`, 400, "seed"},
 		{"seed", `{"seed":{"patients":["9000000000"]}}`, 400, "seed.patients[0]"},
 		{"seed", `{"reset":true,"seed":{"patients":["9000000009",{"resourceType":"Patient"}]}}`, 400, "seed.patients[1]"},

@@ -26,6 +26,8 @@ type Service struct {
 	Name string
 	// Prefix is where it answers over HTTP.
 	Prefix string
+	// Paths are for a service that answers under several prefixes: one for each, Prefix first.
+	Paths []Path
 	// Words are those of its refusals. Say, where it is not nil, says an issue of the edge in words of the service's own, and
 	// leaves those alone that are in them. It returns an *fhir.Issue, or an error that has one in its chain and a method JSON
 	// for what is answered instead. unknown: nobody can tell in time whether what was asked for was done.
@@ -58,6 +60,10 @@ type Service struct {
 	Metadata []byte
 	// Errors are its errors that are no *fhir.Issue.
 	Errors []Row
+	// Stored says how its records are searched, checked and brought up to date.
+	Stored
+	// Seed, where it is not nil, takes its part of a sandbox's seed.
+	Seed Seeder
 	// Timers are what is done with its records that come due, by their table.
 	Timers map[record.Table]Timer
 	// Notices is the workflow of messages that tell of its records: to fetch one is an access to them. People are not told of it
@@ -69,6 +75,16 @@ type Service struct {
 	// Follow, where it is not nil, adds to a mutation of any service what follows from it in this one, so that both happen or
 	// neither does.
 	Follow func(r record.Reader, m *record.Mutation, now time.Time) error
+}
+
+// Path is one prefix of a service that has several. A request to the prefix itself is one to Service.Prefix.
+type Path struct {
+	Prefix string
+	// Methods returns those that a path behind the prefix takes, and whether the service has it.
+	Methods func(path string) (methods []string, known bool)
+	// Reword returns what is answered for an issue, in ContentType. own: the service itself has raised it.
+	Reword      func(issue *fhir.Issue, own bool) *fhir.Issue
+	ContentType string
 }
 
 // Sent is what a client has sent that the form of its answer may depend on.

@@ -14,9 +14,9 @@ import (
 	"math/big"
 	"time"
 
-	"github.com/tidwall/gjson"
+	"vertebra/api"
 
-	"vertebra/api/prescriptions/message"
+	"github.com/tidwall/gjson"
 )
 
 // Signer signs orders as a prescriber's smartcard does. It is safe for concurrent use.
@@ -55,11 +55,7 @@ const signaturePlace = "{{signature}}"
 // Sign returns an order with its signature, in the two steps of the public interface:
 // what is to be signed is what $prepare says.
 func (s *Signer) Sign(order []byte, now time.Time) ([]byte, error) {
-	b, err := message.ReadBundle(order)
-	if err != nil {
-		return nil, ErrUnsigned
-	}
-	prepared, err := message.Prepare(b, now)
+	prepared, err := api.PrepareOrder(order, now)
 	if err != nil {
 		return nil, ErrUnsigned
 	}

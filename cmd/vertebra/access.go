@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"vertebra/api"
 	"vertebra/api/access"
-	"vertebra/api/pointers"
 	"vertebra/api/quota"
 	"vertebra/cmd/vertebra/textfile"
 )
@@ -90,7 +90,7 @@ func (o *operator) accessKeyCommand() *cobra.Command {
 }
 
 func (o *operator) accessPermissionCommand() *cobra.Command {
-	var permission pointers.Permission
+	var permission api.PointerPermission
 	cmd := command("permission API-KEY ORGANISATION", "Say which types of pointers an organisation may see through an application; without types none",
 		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			permission.Application, permission.Organisation = args[0], args[1]

@@ -14,11 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"vertebra/api"
 	"vertebra/api/edge"
-	"vertebra/api/prescriptions"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/certs"
-	"vertebra/storage/record"
 )
 
 // adminServer is the operator's port: metrics, profiles, health. It starts before
@@ -112,12 +111,6 @@ func answerHealth(w http.ResponseWriter, err error) {
 	fmt.Fprintln(w, "ok")
 }
 
-// audits are what services know of their own records, beyond what a check of the store
-// can tell: that the log of a prescription obeys the table of the service.
-func audits() cluster.Audits {
-	return cluster.Audits{record.Prescriptions: prescriptions.AuditRecord}
-}
-
 // maxAuditFindings bounds the findings of one audit: the first ones.
 const maxAuditFindings = 100
 
@@ -133,7 +126,7 @@ func auditing(node *cluster.Node, others http.Handler) http.Handler {
 			Findings []string `json:"findings"`
 		}{Findings: []string{}}
 		var err error
-		answer.Records, err = node.Audit(r.Context(), audits(), func(finding string) {
+		answer.Records, err = node.Audit(r.Context(), api.Checks(), func(finding string) {
 			if len(answer.Findings) < maxAuditFindings {
 				answer.Findings = append(answer.Findings, finding)
 			}

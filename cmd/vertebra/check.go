@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api/demographics"
+	"vertebra/api"
 	"vertebra/cluster"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -78,7 +78,7 @@ func listEndedRestrictions(ctx context.Context, out io.Writer, data string, keys
 			if rec.Version == 1 {
 				continue
 			}
-			end, ended, err := demographics.RestrictionEnded(view.History(rec.Key))
+			end, ended, err := api.RestrictionEnded(view.History(rec.Key))
 			if err != nil {
 				return err
 			}

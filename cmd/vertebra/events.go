@@ -9,25 +9,24 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api/events"
-	"vertebra/api/events/delivery"
+	"vertebra/api"
 	"vertebra/cluster"
 )
 
 func eventsCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
 	resend := o.eventsCall("resend ID", "Send a dead letter again", cobra.ExactArgs(1), "resend",
-		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil }, nil)
+		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
 	stage := o.eventsCall("stage EVENT STAGE", "Say where an event type is in its life: active, deprecated, no-longer-supported or withdrawn",
-		cobra.ExactArgs(2), "stage", func(args []string) (delivery.Request, error) {
-			stage := events.Lifecycle(args[1])
+		cobra.ExactArgs(2), "stage", func(args []string) (api.EventsRequest, error) {
+			stage := api.EventStage(args[1])
 			if stage == "active" {
-				stage = events.Active
+				stage = ""
 			}
 			if !stage.Known() {
-				return delivery.Request{}, errors.New("events stage: the stage is active, deprecated, no-longer-supported or withdrawn")
+				return api.EventsRequest{}, errors.New("events stage: the stage is active, deprecated, no-longer-supported or withdrawn")
 			}
-			return delivery.Request{Event: args[0], Stage: stage}, nil
+			return api.EventsRequest{Event: args[0], Stage: stage}, nil
 		}, nil)
 	cmd := group("events", "See what could not be delivered, send it again, and set what events go by",
 		o.deadLettersCommand(), resend, o.replayCommand(), stage, o.areaCommand(), o.systemCommand(), o.webhookCommand())
@@ -36,13 +35,13 @@ func eventsCommand(p *program) *cobra.Command {
 }
 
 // eventsCall is a command that makes one call.
-func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path string, request func(args []string) (delivery.Request, error), print func(delivery.Answer) error) *cobra.Command {
+func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path string, request func(args []string) (api.EventsRequest, error), print func(api.EventsAnswer) error) *cobra.Command {
 	return command(use, short, args, func(ctx context.Context, args []string) error {
 		r, err := request(args)
 		if err != nil {
 			return misuse(err)
 		}
-		var answer delivery.Answer
+		var answer api.EventsAnswer
 		err = o.call(ctx, http.MethodPost, "events/"+path, r, &answer)
 		if err != nil || print == nil {
 			return err
@@ -53,7 +52,7 @@ func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path
 
 func (o *operator) deadLettersCommand() *cobra.Command {
 	return command("dead-letters", "List deliveries that were given up, with why; resend sends one again", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var answer delivery.Answer
+		var answer api.EventsAnswer
 		if err := o.call(ctx, http.MethodGet, "events/dead-letters", nil, &answer); err != nil {
 			return err
 		}
@@ -68,7 +67,7 @@ func (o *operator) deadLettersCommand() *cobra.Command {
 }
 
 func (o *operator) replayCommand() *cobra.Command {
-	var r delivery.Request
+	var r api.EventsRequest
 	var since string
 	cmd := command("replay", "Send a mailbox or a webhook everything again that happened since a time and is kept", cobra.NoArgs, func(ctx context.Context, _ []string) (err error) {
 		if r.Since, err = time.Parse(time.RFC3339, since); err != nil {
@@ -76,7 +75,7 @@ func (o *operator) replayCommand() *cobra.Command {
 		}
 		replayed := 0
 		for r.Behind = (&cluster.EventID{}); r.Behind != nil; {
-			var part delivery.Answer
+			var part api.EventsAnswer
 			if err := o.call(ctx, http.MethodPost, "events/replay", r, &part); err != nil {
 				return fmt.Errorf("%d deliveries are made again, and not all: %w", replayed, err)
 			}
@@ -93,9 +92,9 @@ func (o *operator) replayCommand() *cobra.Command {
 }
 
 func (o *operator) areaCommand() *cobra.Command {
-	var r delivery.Request
+	var r api.EventsRequest
 	cmd := o.eventsCall("area", "Say where a postcode, or the start of one, or a practice lies; without any it is forgotten", cobra.NoArgs, "area",
-		func([]string) (delivery.Request, error) { return r, nil }, nil)
+		func([]string) (api.EventsRequest, error) { return r, nil }, nil)
 	flags := cmd.Flags()
 	flags.StringVar(&r.Postcode, "postcode", "", "postcode, district or sector (\"LS1 6\", with its blank)")
 	flags.StringVar(&r.Practice, "practice", "", "code of a practice")
@@ -106,9 +105,9 @@ func (o *operator) areaCommand() *cobra.Command {
 }
 
 func (o *operator) systemCommand() *cobra.Command {
-	var r delivery.Request
+	var r api.EventsRequest
 	cmd := o.eventsCall("system", "Say whose system an ASID is, or to which mailbox the notices for a local authority go", cobra.NoArgs, "system",
-		func([]string) (delivery.Request, error) { return r, nil }, nil)
+		func([]string) (api.EventsRequest, error) { return r, nil }, nil)
 	flags := cmd.Flags()
 	flags.StringVar(&r.ASID, "asid", "", "system, 12 digits")
 	flags.StringVar(&r.ODS, "ods", "", "organisation that it belongs to")
@@ -118,10 +117,10 @@ func (o *operator) systemCommand() *cobra.Command {
 }
 
 func (o *operator) webhookCommand() *cobra.Command {
-	var r delivery.Request
+	var r api.EventsRequest
 	add := o.eventsCall("add", "Make a webhook; prints its id and its secret, which is shown only now", cobra.NoArgs, "webhook",
-		func([]string) (delivery.Request, error) { return r, nil },
-		func(a delivery.Answer) error {
+		func([]string) (api.EventsRequest, error) { return r, nil },
+		func(a api.EventsAnswer) error {
 			_, err := fmt.Fprintf(o.stdout, "%s\t%s\n", a.ID, a.Secret)
 			if a.Note != "" {
 				fmt.Fprintln(o.stderr, a.Note)
@@ -131,10 +130,10 @@ func (o *operator) webhookCommand() *cobra.Command {
 	add.Flags().StringVar(&r.Criteria, "criteria", "", "such as eventType='pds-change-of-gp-2'")
 	add.Flags().StringVar(&r.URL, "url", "", "where to send")
 	end := o.eventsCall("end ID", "End a webhook", cobra.ExactArgs(1), "webhook",
-		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil }, nil)
+		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
 	list := command("list", "List the webhooks, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		for behind := ""; ; {
-			var page delivery.Answer
+			var page api.EventsAnswer
 			if err := o.call(ctx, http.MethodGet, "events/webhooks?behind="+behind, nil, &page); err != nil {
 				return err
 			}

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"vertebra/api"
 	"vertebra/api/access"
-	"vertebra/api/demographics"
 	"vertebra/api/fhir"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/load"
@@ -337,7 +337,7 @@ func checkPerson(text []byte) *vertebrav1.Result {
 		return &vertebrav1.Result{}
 	}
 	var issue *fhir.Issue
-	if _, err := demographics.ParseSeedAt(text, time.Now()); errors.As(err, &issue) {
+	if err := api.CheckPerson(text, time.Now()); errors.As(err, &issue) {
 		return &vertebrav1.Result{Result: &vertebrav1.Result_Error{Error: &vertebrav1.Error{Code: int32(codes.InvalidArgument), Outcome: fhir.OutcomeJSON(issue)}}}
 	}
 	return &vertebrav1.Result{}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api/mailboxes"
+	"vertebra/api"
 	"vertebra/cmd/vertebra/textfile"
 )
 
@@ -25,7 +25,7 @@ func mailboxCommand(p *program) *cobra.Command {
 }
 
 func (o *operator) mailboxAddCommand() *cobra.Command {
-	var m mailboxes.Mailbox
+	var m api.Mailbox
 	var secrets string
 	cmd := command("add ID --ods CODE", "Register a mailbox or replace it; its password and shared key come from a file or standard input",
 		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
@@ -79,7 +79,7 @@ func (o *operator) listMailboxes(ctx context.Context) error {
 	behind := url.Values{}
 	for {
 		var page struct {
-			Mailboxes []mailboxes.Address `json:"mailboxes"`
+			Mailboxes []api.MailboxAddress `json:"mailboxes"`
 		}
 		if err := o.call(ctx, http.MethodGet, "mailboxes?"+behind.Encode(), nil, &page); err != nil {
 			return err

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,89 +18,12 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/access"
-	"vertebra/api/audit"
-	"vertebra/api/audit/archive"
-	"vertebra/api/demographics"
 	"vertebra/api/edge"
-	"vertebra/api/events/delivery"
-	"vertebra/api/fhir"
-	"vertebra/api/prescriptions"
-	"vertebra/api/prescriptions/message"
 	"vertebra/api/quota"
 	"vertebra/api/tokens"
 	"vertebra/cluster"
-	"vertebra/index"
-	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
-
-// profiles says what is searched: a line for each kind of record.
-func profiles() map[record.Table]*index.Profile {
-	return map[record.Table]*index.Profile{
-		record.Demographics: demographics.Profile(),
-	}
-}
-
-// searchRecords makes search records again of what earlier builds wrote.
-func searchRecords() map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error) {
-	return map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){
-		record.Demographics: func(v record.Reader, stored record.Record, now time.Time) (index.Document, error) {
-			return demographics.StoredDocument(v, stored, now)
-		},
-	}
-}
-
-// queries makes the searches that other nodes send: a line for each service that has any.
-func queries() map[string]index.QueryMaker {
-	return map[string]index.QueryMaker{
-		demographics.QueryName:   demographics.DecodeQuery,
-		prescriptions.QueryReady: prescriptions.MakeReady,
-		audit.QueryBlocks:        audit.MakeBlocks,
-		audit.QueryBlocksBefore:  audit.MakeBlocks,
-	}
-}
-
-// timers says what is done with a record that comes due: a line for each service that has
-// any.
-func timers() map[record.Table]cluster.TimerRule {
-	all := map[record.Table]cluster.TimerRule{}
-	maps.Copy(all, api.Timers())
-	maps.Copy(all, delivery.Timers())
-	maps.Copy(all, api.PrescriptionTimers())
-	maps.Copy(all, tokens.Timers())
-	maps.Copy(all, archive.Timers())
-	return all
-}
-
-// tasks are the timers that do something beyond their shard: a line for each table.
-func tasks(edge *atomic.Pointer[api.Edge]) map[record.Table]cluster.TimerTask {
-	all := map[record.Table]cluster.TimerTask{
-		record.Hooks: onEdge(edge, func(e *api.Edge, r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
-			return e.Deliverer.Task(r, key, now)
-		}),
-		record.AuditIndexes: onEdge(edge, func(e *api.Edge, r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
-			return e.Indexer.Due(r, key, now)
-		}),
-	}
-	for _, table := range api.TaskTables() {
-		all[table] = onEdge(edge, (*api.Edge).Task)
-	}
-	return all
-}
-
-// errNoEdge: a record came due before the node has its edge. It is tried again.
-var errNoEdge = errors.New("the node is not open yet")
-
-// onEdge makes a task of one of the edge's, which a node has only once it runs.
-func onEdge(edge *atomic.Pointer[api.Edge], task func(*api.Edge, record.Reader, record.Key, time.Time) (cluster.Job, error)) cluster.TimerTask {
-	return func(v record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
-		e := edge.Load()
-		if e == nil {
-			return nil, errNoEdge
-		}
-		return task(e, v, key, now)
-	}
-}
 
 // startNode wires a node: the cluster's part of it, the edge over that, and the
 // two ports. It returns when those answer: that needs the control group, and no other shard.
@@ -119,13 +40,12 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	if err != nil {
 		return nil, err
 	}
-	ports := &ports{tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
+	ports := &ports{services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
 	defer func() {
 		if err != nil {
 			inTime(&err, nodeStopTimeout, ports.stop) // ctx may have ended
 		}
 	}()
-	outbox := api.NewOutbox()
 	if !s.Sandbox { // which limits nobody
 		ports.quotas = quota.NewLedger(ports.now)
 	}
@@ -133,19 +53,18 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	if err != nil {
 		return nil, err
 	}
-	node, err := cluster.Start(ctx, cluster.Config{
+	node, err := cluster.Start(ctx, ports.services.Complete(cluster.Config{
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.lab.fs(), Shards: s.Shards,
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: revision(),
-		Profiles: profiles(), Documents: searchRecords(), Queries: queries(), ElectionTimeout: s.ElectionTimeout, ReadLeases: s.ReadLeases, Logger: with.log, Network: network,
-		Tracer: tracer, Timers: timers(), Tasks: tasks(&ports.edge), TaskKind: delivery.Kind, Backfills: []cluster.Backfill{api.MergeBackfill(), api.RestrictionBackfill(), api.PeopleBackfill()},
-		Outbox: outbox.Rules(), Follow: outbox.Follow(), Telling: telling(ports.quotas),
+		ElectionTimeout: s.ElectionTimeout, ReadLeases: s.ReadLeases, Logger: with.log, Network: network,
+		Tracer: tracer, Telling: telling(ports.quotas),
 		Keys: keys, EncryptExisting: s.EncryptExisting, Beside: []string{accessFolder}, Notices: s.certificates().notices,
-	})
+	}))
 	if err != nil {
 		return nil, err
 	}
 	ports.node = node
-	outbox.Began(node.Writes)
+	ports.services.Started(node)
 	if !s.Sandbox {
 		s.warnFixed(node.Formed(), with.log)
 	}
@@ -166,7 +85,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	if err := ports.open(s, with); err != nil {
 		return nil, err
 	}
-	outbox.LinkTo(s.links(ports.http.Addr()))
+	ports.services.LinkTo(s.links(ports.http.Addr()))
 	return &running{
 		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(),
 		shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
@@ -197,7 +116,7 @@ func (p parts) awaits(what string) (over func()) {
 // ports are the ways into a node: its edge over HTTP and gRPC.
 type ports struct {
 	node       *cluster.Node
-	edge       atomic.Pointer[api.Edge]
+	services   *api.Node
 	quotas     *quota.Ledger // nil: nobody is limited
 	http, grpc net.Listener
 	httpServer *http.Server
@@ -218,24 +137,22 @@ func (p *ports) open(s settings, with parts) error {
 	over := edge.NodeCluster{Node: p.node}
 	random := rand.Reader
 	tokens := tokens.Store{Cluster: over, Cache: &tokens.Cache{}}
-	numbers := demographics.NumberRange{First: 400_000_000, Last: 799_999_999} // by nine leading digits, as England and Wales issue them
-	var domains []string                                                       // of pseudonyms: an operator makes those of a real cluster
+	var domains []string // of pseudonyms: an operator makes those of a real cluster
 	who, audiences := s.authenticator(tokens)
 	if s.Sandbox {
-		numbers, domains = demographics.TestNumbers(), access.SandboxDomains()
+		domains = access.SandboxDomains()
 	}
-	edge, err := api.New(api.Config{
+	edge, err := p.services.Open(api.Config{
 		Cluster: over, Access: who, Random: random, Domains: domains,
 		Signatures: s.signatures(with.registry),
 		Audiences:  audiences, Audit: p.accesses.log(), Quotas: p.quotas,
 		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
-		Numbers: func() (fhir.Number, error) { return demographics.Allocate(random, numbers) },
+		Numbers: api.Numbers(random, s.Sandbox),
 		Metrics: with.registry, Log: with.log, Tracer: p.tracer,
 	})
 	if err != nil {
 		return err
 	}
-	p.edge.Store(edge)
 	p.tokens = tokens
 	p.operator = auditing(p.node, edge.Operator())
 	services, err := edge.Handler()
@@ -249,8 +166,8 @@ func (p *ports) open(s settings, with parts) error {
 }
 
 // signatures is what is asked of prescriptions.
-func (s *settings) signatures(registry *prometheus.Registry) message.Signatures {
-	asked := message.Signatures{Verified: !s.Sandbox}
+func (s *settings) signatures(registry *prometheus.Registry) api.Signatures {
+	asked := api.Signatures{Verified: !s.Sandbox}
 	if s.prescribers == nil {
 		return asked
 	}
@@ -263,7 +180,7 @@ func (s *settings) signatures(registry *prometheus.Registry) message.Signatures 
 
 // now is the cluster's time once there is an edge, and nobody is counted before.
 func (p *ports) now() time.Time {
-	if p.edge.Load() == nil {
+	if !p.services.Opened() {
 		return time.Time{}
 	}
 	return p.node.Now()
@@ -399,9 +316,7 @@ func checkData(ctx context.Context, data string, keys *sealed.Keyring) (_ checkR
 	if err != nil {
 		return checkReport{}, err
 	}
-	node, err := cluster.Start(ctx, cluster.Config{
-		NodeID: belongs.Node, Dir: data, Keys: keys, Profiles: profiles(),
-	})
+	node, err := cluster.Start(ctx, api.NewNode().Stored(cluster.Config{NodeID: belongs.Node, Dir: data, Keys: keys}))
 	if err != nil {
 		return checkReport{}, err
 	}
@@ -412,7 +327,7 @@ func checkData(ctx context.Context, data string, keys *sealed.Keyring) (_ checkR
 	var found checkReport
 	report, err := node.Check(ctx, cluster.CheckOptions{
 		Found:  func(line string) { found.Findings = append(found.Findings, line) },
-		Audits: audits(),
+		Audits: api.Checks(),
 	})
 	found.Shards, found.Records = int64(report.Shards), int64(report.Records)
 	found.Postings, found.Documents = int64(report.Postings), int64(report.Indexed)

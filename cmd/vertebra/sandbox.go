@@ -29,7 +29,7 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, tokens access.Tokens,
 		tokens = nil // they come from /oauth2/token only
 	}
 	calls := sandbox.Handler(sandbox.Config{
-		Cluster: over, Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
+		Cluster: over, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
 		Applications: sandboxRecords{over},
 		Remember:     sandboxRecords{over}.remember,
 		Fault:        s.fault,

@@ -17,13 +17,9 @@ import (
 	"vertebra/api"
 	"vertebra/api/access"
 	"vertebra/api/backend"
-	"vertebra/api/demographics"
-	"vertebra/api/fhir"
 	"vertebra/cluster"
-	"vertebra/index"
 	"vertebra/lab/labdisk"
 	"vertebra/storage"
-	"vertebra/storage/record"
 )
 
 // machine is one of the cluster. Its disk and its clock outlive its node. One goroutine at a time switches it on and off.
@@ -138,14 +134,13 @@ func (m *machine) off() error {
 
 // run runs the node until the context ends, or until it cannot go on.
 func (m *machine) run(ctx context.Context, closed *error) error {
-	config, outbox := m.config(), api.NewOutbox()
-	config.Outbox, config.Follow = outbox.Rules(), outbox.Follow()
-	node, err := cluster.Start(ctx, config)
+	services := api.NewNode()
+	node, err := cluster.Start(ctx, services.Complete(m.config()))
 	if err != nil {
 		return err
 	}
-	outbox.Began(node.Writes)
-	server, err := m.serve(node)
+	services.Started(node)
+	server, err := m.serve(node, services)
 	if err == nil {
 		m.runs(node)
 		select {
@@ -165,7 +160,7 @@ func (m *machine) runs(node *cluster.Node) {
 	m.node = node
 }
 
-// config is that of the node, with the searches of the service that clients use.
+// config is that of the node.
 func (m *machine) config() cluster.Config {
 	peer, gossip := m.net.listen(m.ip, peerPort), m.net.listen(m.ip, gossipPort)
 	var join []string
@@ -176,8 +171,6 @@ func (m *machine) config() cluster.Config {
 	}
 	return cluster.Config{
 		NodeID: m.name, DataCentre: "dc-" + m.name, Dir: m.dir, FS: m.bad.FS, Shards: shards, CacheBytes: 1 << 20, Logger: m.log, Clock: m.clock,
-		Profiles:        map[record.Table]*index.Profile{record.Demographics: demographics.Profile()},
-		Queries:         map[string]index.QueryMaker{demographics.QueryName: demographics.DecodeQuery},
 		ElectionTimeout: m.electionTimeout, ReadLeases: m.readLeases, Grace: grace,
 		Network: &cluster.Network{
 			Cluster: "simulated", Peer: peer, PeerAddress: peer.Addr().String(), Join: join, Expect: m.of, HTTP: m.endpoint(),
@@ -188,10 +181,10 @@ func (m *machine) config() cluster.Config {
 }
 
 // serve opens the node's port for clients.
-func (m *machine) serve(node *cluster.Node) (*http.Server, error) {
-	e, err := api.New(api.Config{
+func (m *machine) serve(node *cluster.Node, services *api.Node) (*http.Server, error) {
+	e, err := services.Open(api.Config{
 		Cluster: backend.Node{Node: node}, Access: access.Gateway{}, Random: rand.Reader, Log: m.log,
-		Numbers:  func() (fhir.Number, error) { return demographics.Allocate(rand.Reader, demographics.TestNumbers()) },
+		Numbers:  api.Numbers(rand.Reader, true),
 		CoreWait: func() time.Duration { return 0 }, // the simulated machine has cores of its own
 	})
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 
 	"vertebra/api/backend"
 	"vertebra/api/events"
-	"vertebra/api/mailboxes"
+	"vertebra/api/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
 // Kind is the kind of the tasks of events: URLs may be slow, many at once, and hold up nothing else.
-func Kind(key record.Key) cluster.TaskKind {
+func (*Outbox) Kind(key record.Key) cluster.TaskKind {
 	if key.Table == record.Hooks && !events.IsTransfer(key) {
 		return cluster.TaskKind{Name: "webhooks", Places: hookPlaces}
 	}
@@ -160,8 +160,9 @@ type Deliverer struct {
 	// Random is where ids are drawn from.
 	Random io.Reader
 	Log    *slog.Logger
+	Post   service.Post
 	// Send puts a message into its mailbox: the same one again changes nothing.
-	Send func(ctx context.Context, m mailboxes.Message, body io.Reader) error
+	Send func(ctx context.Context, m service.Message, body io.Reader) error
 	// NoOutbox is what operators are answered where the cluster has none, as one for tests.
 	NoOutbox error
 

@@ -10,7 +10,6 @@ import (
 
 	"vertebra/api/backend"
 	"vertebra/api/events"
-	"vertebra/api/mailboxes"
 	"vertebra/api/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -176,10 +175,10 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err erro
 	if (r.Mailbox == "") == (r.Webhook == "") || r.Since.IsZero() {
 		return a, badOperation("a mailbox or a webhook, and a time are needed")
 	}
-	to, there := mailboxes.Subject(r.Mailbox), false
+	to, there := d.Post.Subject(r.Mailbox), false
 	if r.Webhook == "" {
 		var ods string
-		ods, err = mailboxes.Owner(ctx, backend.People(d.Cluster, cluster.Freshness{}), r.Mailbox)
+		ods, err = d.Post.Owner(ctx, backend.People(d.Cluster, cluster.Freshness{}), r.Mailbox)
 		there = ods != ""
 	} else {
 		to = events.HookSubject(r.Webhook)

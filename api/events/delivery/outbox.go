@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"vertebra/api/events"
-	"vertebra/api/mailboxes"
 	"vertebra/api/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -22,6 +21,7 @@ type Outbox struct {
 	authorities *events.Authorities
 	mailboxes   *registered
 	told        []Told
+	post        service.Post
 	// writes reports whether all nodes know what a cluster version brought. Until Began is called none do.
 	writes atomic.Pointer[func(version int) bool]
 	// links is events.Book.Links; nil while it is not known where clients reach this node.
@@ -38,12 +38,13 @@ func (o *Outbox) LinkTo(url string) {
 func (o *Outbox) Began(writes func(version int) bool) { o.writes.Store(&writes) }
 
 // NewOutbox returns one that knows of no subscription yet. told are service.Service.Told of the services that have it.
-func NewOutbox(told ...Told) *Outbox {
+func NewOutbox(post service.Post, told ...Told) *Outbox {
 	return &Outbox{
 		told:        told,
+		post:        post,
 		book:        events.Book{Index: events.NewIndex(), Areas: events.NewAreas(), Lives: &events.Lives{}},
 		authorities: events.NewAuthorities(),
-		mailboxes:   &registered{ids: map[record.Subject]mailboxes.Address{}},
+		mailboxes:   &registered{post: post, ids: map[record.Subject]service.Addressee{}},
 	}
 }
 
@@ -68,15 +69,16 @@ func (o *Outbox) Follow() map[record.Table]cluster.Follower {
 
 // registered are the mailboxes that there are. It locks itself.
 type registered struct {
-	mu  sync.RWMutex
-	ids map[record.Subject]mailboxes.Address
+	post service.Post
+	mu   sync.RWMutex
+	ids  map[record.Subject]service.Addressee
 }
 
 // Reset implements cluster.Follower.
 func (m *registered) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ids = map[record.Subject]mailboxes.Address{}
+	m.ids = map[record.Subject]service.Addressee{}
 }
 
 // Put implements cluster.Follower. A registration that cannot be read is there, and found
@@ -88,13 +90,13 @@ func (m *registered) Put(key record.Key, body []byte) {
 		delete(m.ids, key.Subject)
 		return
 	}
-	m.ids[key.Subject], _ = mailboxes.ReadAddress(body)
+	m.ids[key.Subject] = m.post.Addressee(body)
 }
 
 func (m *registered) has(id string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	_, has := m.ids[mailboxes.RegistrySubject(id)]
+	_, has := m.ids[m.post.Registration(id)]
 	return has
 }
 
@@ -104,8 +106,8 @@ func (m *registered) of(organisation, workflow string) (ids []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.ids {
-		if strings.EqualFold(a.ODS, organisation) && a.Takes(workflow) {
-			ids = append(ids, a.ID)
+		if strings.EqualFold(a.Organisation, organisation) && a.Takes(workflow) {
+			ids = append(ids, a.Mailbox)
 		}
 	}
 	slices.Sort(ids)
@@ -131,7 +133,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 		if err != nil {
 			return nil, nil // nobody can be told of it: the outbox must go on
 		}
-		return deliveries([]events.Notice{n})
+		return o.deliveries([]events.Notice{n})
 	}
 	book := o.book
 	if links := o.links.Load(); links != nil {
@@ -157,7 +159,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 			all[i].Of = peopleOf(e.Subject, all[i].About)
 		}
 	}
-	return deliveries(all)
+	return o.deliveries(all)
 }
 
 // peopleOf are whom a notice of an event tells of: whose event it is, and the others that it names.
@@ -190,7 +192,7 @@ func (o *Outbox) addressed(n service.Notice) (all []events.Notice) {
 // maxDeliveryBytes is the most that a delivery carries (cluster.Outbox).
 const maxDeliveryBytes = 64 << 10
 
-func deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
+func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
 	all := make([]cluster.Delivery, 0, len(notices))
 	for _, n := range notices {
 		body, err := n.Encode()
@@ -200,7 +202,7 @@ func deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
 		if len(body) > maxDeliveryBytes {
 			continue // nothing that is made here is: what others publish is kept in parts
 		}
-		d := cluster.Delivery{Kind: kindMessage, To: mailboxes.Subject(n.Mailbox), Body: body, Unjudged: n.Elsewhere}
+		d := cluster.Delivery{Kind: kindMessage, To: o.post.Subject(n.Mailbox), Body: body, Unjudged: n.Elsewhere}
 		if n.Packed {
 			d.Unpacked = events.UnpackedSize(n.Body)
 		}
@@ -222,7 +224,7 @@ func deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
 // Deliver gives deliveries to one target. All of one target are of one kind, but for
 // mailboxes, where large messages are fetched later.
 func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
-	var drafts []mailboxes.Draft
+	var drafts []service.Message
 	for _, d := range given {
 		n, err := events.DecodeNotice(d.Body)
 		if err != nil {
@@ -241,7 +243,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 		case kindTransfer:
 			err = events.BeginTransfer(v, to, n, &m, now)
 		default:
-			var draft mailboxes.Draft
+			var draft service.Message
 			draft, err = o.draft(n)
 			drafts = append(drafts, draft)
 		}
@@ -253,7 +255,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 		m.Subject = to
 		return m, nil
 	}
-	messages, err := mailboxes.Deliver(v, now, drafts...)
+	messages, err := o.post.Deliver(v, now, drafts)
 	messages.Reads, messages.Writes = append(messages.Reads, m.Reads...), append(messages.Writes, m.Writes...)
 	return messages, err
 }
@@ -279,23 +281,22 @@ func undeliverable(given []cluster.Delivery) error {
 }
 
 // draft is the message of a notice.
-func (o *Outbox) draft(n events.Notice) (mailboxes.Draft, error) {
+func (o *Outbox) draft(n events.Notice) (service.Message, error) {
 	if !o.mailboxes.has(n.Mailbox) {
-		return mailboxes.Draft{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
+		return service.Message{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
 	}
 	body := n.Body
 	if n.Packed {
 		var err error
 		if body, err = events.Unpack(body); err != nil {
-			return mailboxes.Draft{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
+			return service.Message{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
 		}
 	}
-	return mailboxes.Draft{Message: noticeMessage(n), Body: body}, nil
+	m := noticeMessage(n)
+	m.Body = body
+	return m, nil
 }
 
-func noticeMessage(n events.Notice) mailboxes.Message {
-	return mailboxes.Message{
-		ID: mailboxes.MessageID(n.Mailbox, n.ID), From: mailboxes.Notifier, To: n.Mailbox,
-		Workflow: n.Workflow, PartnerID: n.Partner, ContentType: n.ContentType, About: n.Of,
-	}
+func noticeMessage(n events.Notice) service.Message {
+	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.Of}
 }

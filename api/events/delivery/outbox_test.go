@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"vertebra/api/events"
+	"vertebra/api/service"
 	"vertebra/cluster"
+	"vertebra/storage/record"
 )
 
 // TestWhatIsGivenUpTogether: all for a mailbox that there is not, and all that a webhook did not take.
@@ -30,9 +32,14 @@ func TestWhatIsGivenUpTogether(t *testing.T) {
 		cluster.ErrUndeliverable:   {deliveries(old, next)},
 	} {
 		for _, some := range given {
-			if _, err := NewOutbox().Deliver(nil, "to", some, time.Time{}); !errors.Is(err, want) {
+			if _, err := NewOutbox(noMailboxes{}).Deliver(nil, "to", some, time.Time{}); !errors.Is(err, want) {
 				t.Errorf("%d of kind %s: %v, want %v", len(some), some[0].Kind, err, want)
 			}
 		}
 	}
 }
+
+type noMailboxes struct{ service.Post }
+
+func (noMailboxes) Subject(mailbox string) record.Subject      { return record.Subject(mailbox) }
+func (noMailboxes) Registration(mailbox string) record.Subject { return record.Subject(mailbox) }

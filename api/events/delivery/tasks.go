@@ -15,18 +15,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// Timers are the timers of events by table. They are pure.
-func Timers() map[record.Table]cluster.TimerRule {
-	return map[record.Table]cluster.TimerRule{
-		record.EventParts: func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			return events.DuePart(v, key, now)
-		},
-		record.EventStages: func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			return events.DueTestSignal(v, key, now)
-		},
-	}
-}
-
 // Task is the task of table Hooks: the first signals that wait for a URL are sent,
 // or a large message is put into its mailbox.
 func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {

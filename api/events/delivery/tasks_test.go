@@ -141,7 +141,7 @@ func TestWithheld(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if gone, err := NewOutbox().Rules().Withheld(cluster.Delivery{Body: body, Again: c.again}, unread); gone || !errors.Is(err, c.want) {
+		if gone, err := NewOutbox(nil).Rules().Withheld(cluster.Delivery{Body: body, Again: c.again}, unread); gone || !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, %v", c, gone, err)
 		}
 	}

@@ -39,9 +39,10 @@ func Messages() service.Service {
 		Name: "events", Prefix: messagesPrefix, Words: fhir.SpineWordsSTU3, Untyped: true,
 		Types:    []string{events.FormXML, "application/xml+fhir", events.FormJSON, "application/json+fhir"},
 		Access:   events.Rules(),
-		Unrouted: withoutID(fhir.SpineWordsSTU3),
-		Form:     inFormAskedFor,
-		Large:    map[string]int{publishPath: events.MaxMessageBytes},
+		Unrouted: withoutID(fhir.SpineWordsSTU3), Seed: seedSystems,
+		Timers: map[record.Table]service.Timer{record.EventParts: events.DuePart, record.EventStages: events.DueTestSignal},
+		Form:   inFormAskedFor,
+		Large:  map[string]int{publishPath: events.MaxMessageBytes},
 		Errors: []service.Row{
 			service.Corrupt("events.ErrCorrupt", events.ErrCorrupt),
 			service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),

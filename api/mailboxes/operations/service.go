@@ -19,6 +19,7 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Name: "mailboxes", Prefix: "/messageexchange", Access: table(),
+		Seed: seedMailboxes,
 		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 			if allowed == nil {
 				return mailboxes.NoSuchPath()

@@ -12,16 +12,21 @@ import (
 	"vertebra/api/prescriptions/message"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// dispensingPrefix is where today's systems dispense. Whatever the path, the prescriptions are the same, and so are the calls.
-const dispensingPrefix = "/fhir-dispensing/FHIR/R4"
-
-// Service declares electronic prescriptions, at the path under which systems both prescribe and dispense.
+// Service declares electronic prescriptions.
 func Service() service.Service {
 	return service.Service{
-		Name: "prescriptions", Prefix: "/electronic-prescriptions/FHIR/R4", Access: message.Rules(),
+		Name: "prescriptions", Prefix: prefix, Paths: paths(), Unrouted: unrouted, Access: message.Rules(),
+		Stored: service.Stored{
+			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
+			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
+		},
+		Timers: map[record.Table]service.Timer{
+			record.Prescriptions: prescriptions.Due, record.PrescriptionReleases: prescriptions.Due, record.PrescriptionUpdates: prescriptions.Due,
+		},
 		Told: told, Follow: prescriptions.StopAtDeath,
 		Errors: []service.Row{
 			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},      // answered in words of its own

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"vertebra/api/demographics"
+	"vertebra/api"
 	"vertebra/bench/load"
 	"vertebra/cmd/vertebra/textfile"
 )
@@ -129,7 +129,7 @@ func look(r *bufio.Reader) ([]byte, error) {
 
 // number gives a test number to a Patient without one.
 func (f *File) number(text []byte) ([]byte, error) {
-	numbered, given, err := demographics.WithTestNumber(text)
+	numbered, given, err := api.WithTestNumber(text)
 	if given {
 		f.passed.numbered++
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/demographics"
+	"vertebra/api"
 	"vertebra/api/fhir"
 )
 
@@ -142,7 +142,7 @@ func isNumberless(text []byte) bool {
 			return false
 		}
 		people++
-		if patient, err := fhir.ParseJSON(record.Text); err != nil || demographics.HasNumber(patient) {
+		if patient, err := fhir.ParseJSON(record.Text); err != nil || api.HasNumber(patient) {
 			return false
 		}
 	}

@@ -1,12 +1,13 @@
-package sandbox
+package operations
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 
 	"vertebra/api/mailboxes"
+	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
@@ -18,11 +19,14 @@ const (
 	anyWorkflow = "*"
 )
 
-// seedMailboxes are the mailboxes that a seed asks for: a list, or the word fixtures, and
-// those of its organisations.
-func (s seed) seedMailboxes() ([]mailboxes.Mailbox, error) {
+// seedMailboxes takes the mailboxes that a seed asks for, a list or the word fixtures, and those of its organisations.
+func seedMailboxes(s service.Seed) (service.Seeding, error) {
+	var text json.RawMessage
+	if err := s.Take("mailboxes", &text); err != nil {
+		return nil, err
+	}
 	var all []mailboxes.Mailbox
-	switch text := bytes.TrimSpace(s.Mailboxes); {
+	switch {
 	case len(text) == 0, string(text) == "null":
 	case string(text) == `"fixtures"`:
 		// Those of the public sandbox, the general practice that orders of the prescription service come from, and
@@ -35,13 +39,13 @@ func (s seed) seedMailboxes() ([]mailboxes.Mailbox, error) {
 			{ID: "X26HC036", Name: "National data opt-out", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"SPINE_NTT_UPHOLDING"}, Service: true},
 		}
 	case text[0] != '[':
-		return nil, &badRequest{"seed.mailboxes", `is a list of mailboxes or "fixtures"`}
+		return nil, &service.SeedError{Field: "seed.mailboxes", Reason: `is a list of mailboxes or "fixtures"`}
 	default:
-		if err := decode("seed.mailboxes", text, &all); err != nil {
+		if err := s.Take("mailboxes", &all); err != nil {
 			return nil, err
 		}
-		if len(all) > maxListed {
-			return nil, &badRequest{"seed.mailboxes", fmt.Sprintf("more than %d", maxListed)}
+		if len(all) > service.MaxSeeded {
+			return nil, &service.SeedError{Field: "seed.mailboxes", Reason: fmt.Sprintf("more than %d", service.MaxSeeded)}
 		}
 	}
 	named := map[string]bool{}
@@ -49,7 +53,7 @@ func (s seed) seedMailboxes() ([]mailboxes.Mailbox, error) {
 		all[i] = withSecrets(m)
 		named[m.ID] = true
 		if err := all[i].Check(); err != nil {
-			return nil, &badRequest{fmt.Sprintf("seed.mailboxes[%d]", i), err.Error()}
+			return nil, &service.SeedError{Field: fmt.Sprintf("seed.mailboxes[%d]", i), Reason: err.Error()}
 		}
 	}
 	for i, o := range s.Organisations {
@@ -58,11 +62,25 @@ func (s seed) seedMailboxes() ([]mailboxes.Mailbox, error) {
 		}
 		m := withSecrets(mailboxes.Mailbox{ID: o.Mailbox, ODS: o.ODS, Organisation: o.ODS, Receives: []string{anyWorkflow}})
 		if err := m.Check(); err != nil {
-			return nil, &badRequest{fmt.Sprintf("seed.organisations[%d].mailbox", i), err.Error()}
+			return nil, &service.SeedError{Field: fmt.Sprintf("seed.organisations[%d].mailbox", i), Reason: err.Error()}
 		}
 		all = append(all, m)
 	}
-	return all, nil
+	return func(ctx context.Context, change service.Change) error {
+		for i, m := range all {
+			m.Renamed = true // a seed says how things are, and not who they were
+			err := change(ctx, mailboxes.RegistrySubject(m.ID), func(v record.Reader) (record.Mutation, error) {
+				return mailboxes.Register(v, m)
+			})
+			if errors.Is(err, mailboxes.ErrBadMailbox) {
+				return &service.SeedError{Field: fmt.Sprintf("seed.mailboxes[%d]", i), Reason: err.Error()}
+			}
+			if err != nil {
+				return service.SeedAt("seed.mailboxes", err)
+			}
+		}
+		return nil
+	}, nil
 }
 
 func withSecrets(m mailboxes.Mailbox) mailboxes.Mailbox {
@@ -73,21 +91,4 @@ func withSecrets(m mailboxes.Mailbox) mailboxes.Mailbox {
 		m.SharedKey = mailboxSharedKey
 	}
 	return m
-}
-
-// register makes the mailboxes.
-func (c Config) register(ctx context.Context, all []mailboxes.Mailbox) error {
-	for i, m := range all {
-		m.Renamed = true // a seed says how things are, and not who they were
-		err := c.change(ctx, mailboxes.RegistrySubject(m.ID), func(v record.Reader) (record.Mutation, error) {
-			return mailboxes.Register(v, m)
-		})
-		if errors.Is(err, mailboxes.ErrBadMailbox) {
-			return &badRequest{fmt.Sprintf("seed.mailboxes[%d]", i), err.Error()}
-		}
-		if err != nil {
-			return at("seed.mailboxes", err)
-		}
-	}
-	return nil
 }

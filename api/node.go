@@ -1,0 +1,142 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"vertebra/api/audit/archive"
+	"vertebra/api/edge"
+	"vertebra/api/service"
+	"vertebra/api/tokens"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Node joins the services to one node. A node runs timers and delivers events as soon as it leads, which is before it has an edge:
+//
+//	services := api.NewNode()
+//	node, err := cluster.Start(ctx, services.Complete(config))
+//	services.Started(node)
+//	edge, err := services.Open(api.Config{Cluster: backend.Node{Node: node}, ...})
+//
+// It is safe for concurrent use.
+type Node struct {
+	declared edge.Services
+	outbox   *Outbox
+	edge     atomic.Pointer[Edge]
+}
+
+// NewNode returns the services of a node that has not started.
+func NewNode() *Node { return newNode(declared()) }
+
+func newNode(all edge.Services) *Node { return &Node{declared: all, outbox: newOutbox(all)} }
+
+// Stored adds to a node's configuration how the services' records are searched. That is all that a node needs which serves no
+// client and changes nothing by itself.
+func (n *Node) Stored(c cluster.Config) cluster.Config {
+	for _, s := range n.declared {
+		c.Queries, c.Profiles = with(c.Queries, s.Queries), with(c.Profiles, s.Profiles)
+	}
+	return c
+}
+
+// Complete adds to a node's configuration all that the services declare.
+func (n *Node) Complete(c cluster.Config) cluster.Config {
+	c = n.Stored(c)
+	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Follow(), n.outbox.Kind
+	c.Timers = with(c.Timers, tokens.Timers(), archive.Timers())
+	tasks := map[record.Table]func(*Edge) cluster.TimerTask{
+		record.Hooks:        func(e *Edge) cluster.TimerTask { return e.Deliverer.Task },
+		record.AuditIndexes: func(e *Edge) cluster.TimerTask { return e.Indexer.Due },
+	}
+	for i, s := range n.declared {
+		c.Documents = with(c.Documents, s.Documents)
+		for table, timer := range s.Timers {
+			c.Timers[table] = cluster.TimerRule(timer)
+		}
+		for table := range s.Tasks {
+			tasks[table] = func(e *Edge) cluster.TimerTask { return caught(e.services[i].Tasks[table]) }
+		}
+		for _, b := range s.Backfills {
+			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, Owed: func(rec record.Record) (cluster.Ask, bool) {
+				subject, rule := b.Owed(rec)
+				return cluster.Ask{Subject: subject, Rule: rule}, rule != nil
+			}})
+		}
+	}
+	c.Tasks = with(c.Tasks)
+	for table, of := range tasks {
+		c.Tasks[table] = func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+			if e := n.edge.Load(); e != nil {
+				return of(e)(r, key, now)
+			}
+			return nil, errors.New("the node is not open yet") // it is tried again
+		}
+	}
+	return c
+}
+
+// Started tells the services which node they run on.
+func (n *Node) Started(node *cluster.Node) { n.outbox.Began(node.Writes) }
+
+// Open returns the node's edge. Tasks that came due before are done from now on.
+func (n *Node) Open(c Config) (*Edge, error) {
+	e, err := New(c)
+	if err == nil {
+		n.edge.Store(e)
+	}
+	return e, err
+}
+
+// Opened reports whether the node has its edge.
+func (n *Node) Opened() bool { return n.edge.Load() != nil }
+
+// LinkTo says what the addresses in events begin with, such as https://spine.example. Until it is called they are paths.
+func (n *Node) LinkTo(url string) { n.outbox.LinkTo(url) }
+
+// Checks are what services know of their own records, beyond what a check of the store can tell.
+func Checks() (all cluster.Audits) {
+	for _, s := range declared() {
+		all = with(all, s.Checks)
+	}
+	return all
+}
+
+// Seeders read the services' parts of a sandbox's seed.
+func Seeders() (all []service.Seeder) {
+	for _, s := range declared() {
+		if s.Seed != nil {
+			all = append(all, s.Seed)
+		}
+	}
+	return all
+}
+
+// with returns a new map with the entries of all.
+func with[K comparable, V any](all ...map[K]V) map[K]V {
+	joined := map[K]V{}
+	for _, m := range all {
+		maps.Copy(joined, m)
+	}
+	return joined
+}
+
+// caught is a service's task as the cluster runs it. A panic has the job done again, and is seen in the metrics of timers.
+func caught(task service.Task) cluster.TimerTask {
+	return func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
+		job, err := task(r, key, now)
+		if err != nil {
+			return nil, err
+		}
+		return func(ctx context.Context) cluster.TimerRule {
+			var done service.Timer
+			if err := edge.Caught(func() error { done = job(ctx); return nil }); err != nil {
+				return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }
+			}
+			return cluster.TimerRule(done)
+		}, nil
+	}
+}

@@ -1,0 +1,34 @@
+package service
+
+import (
+	"time"
+
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// Stored is what a node has to know of a service's records before it opens its shards. All of it is pure.
+type Stored struct {
+	// Queries make the service's searches again on other nodes, by index.Query.Name.
+	Queries map[string]index.QueryMaker
+	// Profiles are those with Terms, by their table: the search index is fed their records.
+	Profiles map[record.Table]*index.Profile
+	// Documents make search records again that an earlier build made in another way.
+	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
+	// Checks return what is wrong with a record, for vertebra check.
+	Checks map[record.Table]func(record.Record) []string
+	// Backfills give records what earlier builds did not write.
+	Backfills []Backfill
+}
+
+// Backfill is done once for each shard, when all nodes have a build that needs it no more.
+type Backfill struct {
+	// Name is on disk.
+	Name string
+	// Since is the cluster version whose builds do it by themselves.
+	Since int
+	Table record.Table
+	// Owed returns the change that a record calls for, on any subject; a nil rule for none. The rule may run again, and changes
+	// nothing then.
+	Owed func(record.Record) (record.Subject, func(record.Reader) (record.Mutation, error))
+}
