@@ -74,17 +74,5 @@ func (t *loadTeller) due(now time.Time, load membership.Load) bool {
 	return true
 }
 
-// count looks at what the node has done so far: the writes of shards that it leads, and
-// the views that were opened here.
-func (n *Node) count() counters {
-	c := counters{at: n.config.Clock.Now(), reads: n.Counts.Views.Load(), processor: processorTime()}
-	for _, s := range n.Shards {
-		if r := s.Held.Load(); r != nil {
-			c.writes += r.Led.Load()
-		}
-	}
-	return c
-}
-
 // cores is what the process may use.
 func cores() int { return runtime.GOMAXPROCS(0) }

@@ -141,10 +141,6 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.indexSegments, float64(indexed.Segments))
 	gauge(m.indexDisk, float64(indexed.DiskBytes))
 	gauge(m.indexRefused, float64(indexed.Refused))
-	m.collectEncryption(gauge)
-}
-
-func (m *nodeMetrics) collectEncryption(gauge func(*prometheus.Desc, float64, ...string)) {
 	s, err := m.node.Encryption()
 	if err != nil || !s.On {
 		return // what cannot be told is left out

@@ -19,16 +19,12 @@ func (n *Node) attend(c *transport.Config) {
 	c.Term, c.WhileFollowing, c.Vouch, c.OnMatched, c.OnVisible = n.termOf, n.whileFollowing, n.vouch, n.matched, n.seen
 	c.OnCall, c.OnStream = n.answerPeer, n.serveStream
 	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
-	c.Timing = transport.Timing{BeatLinger: n.config.beatLinger()}
-}
-
-// beatLinger is how long heartbeats wait for each other: raft beats ten times in a
-// timeout, and a fifth less often than that costs idle groups a quarter of what they do.
-func (c Config) beatLinger() time.Duration {
-	if c.ElectionTimeout == 0 {
-		return 20 * time.Millisecond
+	// Heartbeats wait for each other: raft beats ten times in a timeout, and a fifth less often than that costs idle
+	// groups a quarter of what they do.
+	c.Timing = transport.Timing{BeatLinger: 20 * time.Millisecond}
+	if n.config.ElectionTimeout != 0 {
+		c.Timing.BeatLinger = min(c.Timing.BeatLinger, n.config.ElectionTimeout/30)
 	}
-	return min(20*time.Millisecond, c.ElectionTimeout/30)
 }
 
 // replica returns this node's replica of a group, nil when it has none or not yet.

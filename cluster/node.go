@@ -218,30 +218,28 @@ func (n *Node) Ready(ctx context.Context) error {
 // closes the stores. Calls that are under way are answered with an error. Further calls
 // return what the first did.
 func (n *Node) Close() error {
-	n.closing.Do(func() { n.closed = n.close() })
-	return n.closed
-}
-
-func (n *Node) close() error {
-	n.Retire()
-	n.openedOnce()
-	n.End()
-	if n.snapshots != nil {
-		_ = n.snapshots.Close() // before the groups, which may be waiting for what it sends
-	}
-	n.Work.Wait()
-	var errs []error
-	for _, s := range n.Shards {
-		if r := s.Held.Load(); r != nil {
-			errs = append(errs, r.Close())
+	n.closing.Do(func() {
+		n.Retire()
+		n.openedOnce()
+		n.End()
+		if n.snapshots != nil {
+			_ = n.snapshots.Close() // before the groups, which may be waiting for what it sends
 		}
-	}
-	errs = append(errs, n.Connections.Close())
-	if n.Index != nil {
-		errs = append(errs, n.Index.Close())
-	}
-	if n.Store != nil {
-		errs = append(errs, n.Store.Close())
-	}
-	return errors.Join(errs...)
+		n.Work.Wait()
+		var errs []error
+		for _, s := range n.Shards {
+			if r := s.Held.Load(); r != nil {
+				errs = append(errs, r.Close())
+			}
+		}
+		errs = append(errs, n.Connections.Close())
+		if n.Index != nil {
+			errs = append(errs, n.Index.Close())
+		}
+		if n.Store != nil {
+			errs = append(errs, n.Store.Close())
+		}
+		n.closed = errors.Join(errs...)
+	})
+	return n.closed
 }

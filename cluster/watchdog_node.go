@@ -60,7 +60,13 @@ func (w *watch) run(ctx context.Context) {
 	for {
 		now := n.config.Clock.Now()
 		if now.Sub(before.at) >= loadEvery {
-			counted := n.count()
+			// What the node has done so far: the writes of shards that it leads, and the views that were opened here.
+			counted := counters{at: n.config.Clock.Now(), reads: n.Counts.Views.Load(), processor: processorTime()}
+			for _, s := range n.Shards {
+				if r := s.Held.Load(); r != nil {
+					counted.writes += r.Led.Load()
+				}
+			}
 			rates = counted.load(before, cores())
 			before = counted
 			w.measureRoom()

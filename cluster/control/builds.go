@@ -3,7 +3,6 @@ package control
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"strconv"
 	"strings"
 
@@ -78,14 +77,4 @@ func knownIn(body []byte) int {
 		return shard.VersionFirst // nothing new is written as long as it cannot be told
 	}
 	return knows
-}
-
-// setKnows takes what a node has registered over.
-func (e *Entries) setKnows(key record.Key, body []byte) {
-	e.Knows = maps.Clone(e.Knows)
-	if e.Knows == nil {
-		e.Knows = map[string]int{}
-	}
-	e.Knows[strings.TrimPrefix(string(key.Subject), versionSubjects)] = knownIn(body)
-	e.Version = versionOf(e.Nodes, e.Knows)
 }

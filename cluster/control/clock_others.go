@@ -49,7 +49,22 @@ func (g clockWatch) clockLoop(ctx context.Context) {
 		g.askClocks(ctx, answers)
 		wait := clockSoon
 		if len(answers) > 0 {
-			g.judgeClock(answers)
+			// Compare this machine's clock with the others'.
+			now := g.Clock.Base.Now()
+			var shown []time.Time
+			for _, a := range answers {
+				if !a.showed.IsZero() {
+					shown = append(shown, a.showed.Add(now.Sub(a.at)))
+				}
+			}
+			others := summarize(now, shown)
+			g.Clock.Others.Store(others)
+			was := g.Clock.IsAhead() || g.Clock.IsBehind()
+			ahead := others.Ahead(now)
+			g.Clock.Ahead.Store(int64(ahead))
+			if is := g.Clock.IsAhead() || g.Clock.IsBehind(); is != was {
+				g.Log.Warn("this machine's clock and most others'", "differ", is, "ahead_seconds", ahead.Seconds())
+			}
 			wait = clockEvery
 		}
 		select {
@@ -118,23 +133,4 @@ func (g clockWatch) askClock(ctx context.Context, server string) (a clockAnswer,
 // lead each other astray.
 func (g *Control) AnswerClock() []byte {
 	return binary.AppendVarint(nil, g.Clock.Base.Now().UnixMicro())
-}
-
-// judgeClock compares this machine's clock with the others'.
-func (g clockWatch) judgeClock(answers map[string]clockAnswer) {
-	now := g.Clock.Base.Now()
-	var shown []time.Time
-	for _, a := range answers {
-		if !a.showed.IsZero() {
-			shown = append(shown, a.showed.Add(now.Sub(a.at)))
-		}
-	}
-	others := summarize(now, shown)
-	g.Clock.Others.Store(others)
-	was := g.Clock.IsAhead() || g.Clock.IsBehind()
-	ahead := others.Ahead(now)
-	g.Clock.Ahead.Store(int64(ahead))
-	if is := g.Clock.IsAhead() || g.Clock.IsBehind(); is != was {
-		g.Log.Warn("this machine's clock and most others'", "differ", is, "ahead_seconds", ahead.Seconds())
-	}
 }

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -36,14 +37,20 @@ func (g arrival) openGossip(c *Network, belongs bool) (err error) {
 	if belongs {
 		expect = 0
 	}
+	profile := membership.Wide // also with a transport of its own, which is there to put distance in
+	if len(c.Keys) == 0 && c.GossipTransport == nil {
+		profile = membership.Loopback
+	}
+	// Founders must agree on these: each works out the first placement for itself.
+	terms, _ := json.Marshal(formation{Shards: g.config.Shards, Settings: g.config.Settings}) // strings and numbers
 	g.Connections.Gossip, err = membership.Start(membership.Config{
 		Node: membership.Node{
 			ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre,
 			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: g.config.Version,
 		},
-		Expect: expect, Terms: g.foundingTerms(), Bind: c.Gossip, Advertise: c.GossipAdvertise, Listen: c.Listen,
+		Expect: expect, Terms: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, Listen: c.Listen,
 		Transport: c.GossipTransport, Keys: c.Keys, Open: len(c.Keys) == 0, Cluster: c.Cluster,
-		Profile: gossipProfile(c), OnEvent: g.heard, Belongs: g.isSought, Logger: g.Log,
+		Profile: profile, OnEvent: g.heard, Belongs: g.isSought, Logger: g.Log,
 	})
 	close(g.Connections.gossiping)
 	if err == nil && c.OnGossip != nil {
@@ -66,13 +73,6 @@ func (g arrival) renewed(other transport.Peer, called bool) {
 		return
 	}
 	g.Connections.Gossip.Seek(other.Node, other.Incarnation)
-}
-
-func gossipProfile(c *Network) membership.Profile {
-	if len(c.Keys) == 0 && c.GossipTransport == nil {
-		return membership.Loopback
-	}
-	return membership.Wide // a transport of its own is there to put distance in
 }
 
 // ErrCopied: another process uses this node's id, a copied data folder for instance, and

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -106,7 +107,19 @@ func (d *Directory) Centre(node string) string {
 func (d *Directory) Version() int { return d.Load().Version }
 
 // Leases reports whether all servers heed read leases.
-func (d *Directory) Leases(servers []raft.Server) bool { return d.Load().leases(servers) }
+func (d *Directory) Leases(servers []raft.Server) bool {
+	e := d.Load()
+	if e.Version < shard.VersionReadLeases {
+		return false
+	}
+	for i := range servers {
+		server, err := placement.ParseServer(string(servers[i].ID))
+		if err != nil || !e.Leasing[server.Node] {
+			return false
+		}
+	}
+	return true
+}
 
 func (e *Entries) setNode(n placement.Node) {
 	i, found := slices.BinarySearchFunc(e.Nodes, n.ID, func(n placement.Node, id string) int { return cmp.Compare(n.ID, id) })
@@ -141,17 +154,13 @@ func (g *Control) FollowControl(m *record.Mutation) {
 		if w.Key.Table == record.Settings {
 			g.followRecord(w.Key, w.Body)
 		} else if follower := g.config.Follow[w.Key.Table]; follower != nil {
-			follower.Put(w.Key, present(w))
+			var body []byte // nil only if the record is gone
+			if w.Version != 0 {
+				body = append([]byte{}, w.Body...)
+			}
+			follower.Put(w.Key, body)
 		}
 	}
-}
-
-// present is a write's body, a copy that is never nil unless the record is gone.
-func present(w *record.Write) []byte {
-	if w.Version == 0 {
-		return nil
-	}
-	return append([]byte{}, w.Body...)
 }
 
 // followRecord takes over one record. One that a later build wrote leaves what is known:
@@ -173,11 +182,24 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 			g.Directory.update(func(e *Entries) { e.Settings = s })
 		}
 	case isVersionKey(key):
-		g.Directory.update(func(e *Entries) { e.setKnows(key, body) })
+		g.Directory.update(func(e *Entries) {
+			e.Knows = maps.Clone(e.Knows)
+			if e.Knows == nil {
+				e.Knows = map[string]int{}
+			}
+			e.Knows[strings.TrimPrefix(string(key.Subject), versionSubjects)] = knownIn(body)
+			e.Version = versionOf(e.Nodes, e.Knows)
+		})
 	case isKeptKey(key):
 		err = g.followKept(key, body)
 	case isLeasingKey(key):
-		g.Directory.update(func(e *Entries) { e.setLeasing(key, body) })
+		g.Directory.update(func(e *Entries) {
+			e.Leasing = maps.Clone(e.Leasing)
+			if e.Leasing == nil {
+				e.Leasing = map[string]bool{}
+			}
+			e.Leasing[strings.TrimPrefix(string(key.Subject), leasingSubjects)] = string(body) == "on"
+		})
 	case isNodeKey(key):
 		var of placement.Node
 		if of, err = placement.DecodeNode(body); err == nil {

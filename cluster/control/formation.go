@@ -50,13 +50,6 @@ func (g *Control) Formed() Formed {
 	}
 }
 
-// foundingTerms are what founders must agree on: they work out the first placement each
-// for itself.
-func (g arrival) foundingTerms() string {
-	terms, _ := json.Marshal(formation{Shards: g.config.Shards, Settings: g.config.Settings}) // strings and numbers
-	return string(terms)
-}
-
 // Connect finds the cluster, or, where the node may, forms it with the others that are expected. Without a
 // Network the node is a cluster by itself.
 func (g *Control) Connect(ctx context.Context, identity placement.Server, founds bool) error {
@@ -174,20 +167,15 @@ func (g arrival) found(members []membership.Member) formation {
 	formed := formation{Shards: g.config.Shards, Settings: g.config.Settings}
 	var ids []string
 	for _, m := range members {
-		formed.Founders = append(formed.Founders, nodeOf(m, placement.Active))
+		formed.Founders = append(formed.Founders, placement.Node{
+			ID: m.ID, Incarnation: m.Incarnation, DataCentre: m.DataCentre, State: placement.Active, Version: m.Version,
+			Addresses: placement.Addresses{HTTP: m.HTTP, GRPC: m.GRPC, Peer: m.Peer, Gossip: m.Address},
+		})
 		ids = append(ids, m.ID)
 	}
 	// Not what a node meant that should have joined one, and all that founders can say that lost their disks together.
 	g.Log.Info("a new cluster is formed, without data: if these nodes had any, their data folders are not what they were", "nodes", ids, "shards", formed.Shards)
 	return formed
-}
-
-// nodeOf is a member of gossip as the control group knows it.
-func nodeOf(m membership.Member, state placement.State) placement.Node {
-	return placement.Node{
-		ID: m.ID, Incarnation: m.Incarnation, DataCentre: m.DataCentre, State: state, Version: m.Version,
-		Addresses: placement.Addresses{HTTP: m.HTTP, GRPC: m.GRPC, Peer: m.Peer, Gossip: m.Address},
-	}
 }
 
 // foresee works out the first placement, as every founder does, so that groups can be

@@ -2,13 +2,10 @@ package control
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -29,29 +26,6 @@ import (
 const leasingSubjects = record.ControlPrefix + "read-leases/"
 
 func isLeasingKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), leasingSubjects) }
-
-// setLeasing takes over what a node said.
-func (e *Entries) setLeasing(key record.Key, body []byte) {
-	e.Leasing = maps.Clone(e.Leasing)
-	if e.Leasing == nil {
-		e.Leasing = map[string]bool{}
-	}
-	e.Leasing[strings.TrimPrefix(string(key.Subject), leasingSubjects)] = string(body) == "on"
-}
-
-// leases reports whether all of a group's servers heed read leases.
-func (e *Entries) leases(servers []raft.Server) bool {
-	if e.Version < shard.VersionReadLeases {
-		return false
-	}
-	for i := range servers {
-		server, err := placement.ParseServer(string(servers[i].ID))
-		if err != nil || !e.Leasing[server.Node] {
-			return false
-		}
-	}
-	return true
-}
 
 // heedsLeases reports whether this node, when it begins to lead a shard, has to reckon with read
 // leases. The control group has none: it is read to know of them.
@@ -75,15 +49,9 @@ func (g *Control) heedsLeases() bool {
 func (g *Control) Retire() {
 	g.Retiring.Store(true)
 	g.handOverAll()
-	g.outlastLeases()
-}
-
-// outlastLeases returns when no read lease is left that this node has or gave. It is a follower
-// by then, and has to get what is written meanwhile: else writes would wait for the leases to end.
-//
-// Where it is the preferred leader it may be handed leadership back in that time. Ending then, it
-// would leave its shards to an election.
-func (g *Control) outlastLeases() {
+	// Wait until no read lease is left that this node has or gave. It is a follower by now, and has to get what is
+	// written meanwhile: else writes would wait for the leases to end. Where it is the preferred leader it may be
+	// handed leadership back in that time; ending then, it would leave its shards to an election.
 	if !g.ReadLeases || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
 		return
 	}

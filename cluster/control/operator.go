@@ -151,7 +151,22 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 			return m, err
 		}
 		err = changeRecord(&m, v, nodeKey(id), nodeChange(id, func(now placement.Node) (placement.Node, error) {
-			return g.removed(now, held.Holds(now.Server()), lost)
+			votes := slices.ContainsFunc(held.Holds(now.Server()), func(r placement.Replica) bool { return r.Shard != 0 || r.Role == placement.Voter })
+			switch {
+			case now.State == placement.Removed:
+				return now, nil
+			case lost && now.State != placement.Lost && g.Connections.Alive(now.Server()): // one that hangs may still gossip
+				return now, refuse("node %s was heard from a moment ago: drain it, or wait some seconds if it has just died", now.ID)
+			case lost:
+			case now.State == placement.Lost:
+				return now, refuseState(now)
+			case now.State != placement.Draining && now.State != placement.Joining:
+				return now, refuse("node %s is %s: drain it first", now.ID, now.State)
+			case votes:
+				return now, refuse("node %s still holds replicas: wait until the status says that it is drained", now.ID)
+			}
+			now.State, now.Since = placement.Removed, g.Now()
+			return now, nil
 		}))
 		if err == nil && len(m.Writes) > 0 {
 			m.Reads = append(m.Reads, record.Read{Key: placementKey(), Version: stored.Version})
@@ -159,26 +174,6 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 		return m, err
 	})
 	return err
-}
-
-// removed is a node once it is removed, or why it may not be.
-func (g *Control) removed(now placement.Node, holds []placement.Replica, lost bool) (placement.Node, error) {
-	votes := slices.ContainsFunc(holds, func(r placement.Replica) bool { return r.Shard != 0 || r.Role == placement.Voter })
-	switch {
-	case now.State == placement.Removed:
-		return now, nil
-	case lost && now.State != placement.Lost && g.Connections.Alive(now.Server()): // one that hangs may still gossip
-		return now, refuse("node %s was heard from a moment ago: drain it, or wait some seconds if it has just died", now.ID)
-	case lost:
-	case now.State == placement.Lost:
-		return now, refuseState(now)
-	case now.State != placement.Draining && now.State != placement.Joining:
-		return now, refuse("node %s is %s: drain it first", now.ID, now.State)
-	case votes:
-		return now, refuse("node %s still holds replicas: wait until the status says that it is drained", now.ID)
-	}
-	now.State, now.Since = placement.Removed, g.Now()
-	return now, nil
 }
 
 // MoveReplica begins a move. An empty to only takes the replica away, an empty from only

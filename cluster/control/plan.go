@@ -91,7 +91,9 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 		return false, err
 	}
 	for i := range nodes {
-		nodes[i].State = n.stateOf(nodes[i])
+		if stored, known := n.Directory.Load().Node(nodes[i].ID); known {
+			nodes[i].State = stored.State
+		}
 	}
 	changed, err := n.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		changed := false
@@ -178,14 +180,6 @@ func (p *planner) witness(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// stateOf is a node's state as it is stored now.
-func (g *Control) stateOf(of placement.Node) placement.State {
-	if now, known := g.Directory.Load().Node(of.ID); known {
-		return now.State
-	}
-	return of.State
 }
 
 // nodes are those of the control group with what gossip says about them now.
@@ -286,7 +280,9 @@ func (p *planner) carryOn(ctx context.Context, now placement.Placement, m placem
 		if at < 0 {
 			return nil // Plan gives the move up
 		}
-		request.Address = raftAddress(nodes[at])
+		// Raft refuses two servers at one address, and a node with an emptied disk stands where its former self did,
+		// which still has its vote. The transport leaves out what is behind the mark.
+		request.Address = nodes[at].Addresses.Peer + "#" + nodes[at].Incarnation
 		if err := p.node.openAt(ctx, request.Server, OpenRequest{request.Shard, now.Version, m.ID}); err != nil {
 			return err
 		}
@@ -365,8 +361,3 @@ func (g *Control) step(ctx context.Context, q stepRequest) (stepAnswer, error) {
 	}
 	return stepAnswer{}, nil
 }
-
-// raftAddress is what raft calls a server that is added. Raft refuses two servers at one
-// address, and a node with an emptied disk stands where its former self did, which still
-// has its vote. The transport leaves out what is behind the mark.
-func raftAddress(of placement.Node) string { return of.Addresses.Peer + "#" + of.Incarnation }

@@ -84,7 +84,12 @@ func (g registration) askAdmitted(ctx context.Context) error {
 func (g registration) register(ctx context.Context) error {
 	err := g.belongs(ctx)
 	if err == nil {
-		err = g.tellVersion(ctx)
+		// Tell the control group what this build knows. One that cannot read what the cluster writes gets ErrTooOld.
+		id := g.identity.Node
+		_, err = g.Decide(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+			err = g.changeVersion(&m, v, id, g.config.Knows)
+			return m, err
+		})
 	}
 	if errors.Is(err, ErrRemoved) || errors.Is(err, ErrTooOld) {
 		g.Fail(err)
@@ -141,17 +146,6 @@ func (g registration) learnCluster(ctx context.Context) error {
 	g.formed.Cluster = formed.Cluster // nobody else reads it
 	g.Connections.Gossip.SetFounded(formed.Cluster)
 	return nil
-}
-
-// tellVersion tells the control group what this node's build knows. It returns ErrTooOld for one
-// that cannot read what the cluster writes.
-func (g registration) tellVersion(ctx context.Context) error {
-	id := g.identity.Node
-	_, err := g.Decide(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		err = g.changeVersion(&m, v, id, g.config.Knows)
-		return m, err
-	})
-	return err
 }
 
 // tellLeasing tells the control group whether this node was started with read leases, and

@@ -56,7 +56,11 @@ func (f *Folder) noticed(folder, file, reason string) {
 		return
 	}
 	f.Run(func() {
-		if err := f.noteDamage(d); err != nil {
+		raw, err := json.Marshal(d)
+		if err == nil {
+			err = storage.WriteFile(f.below, filepath.Join(f.config.Dir, damageNote), raw)
+		}
+		if err != nil {
 			f.Log.Error("damage was not noted", "error", err)
 		}
 		f.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
@@ -69,14 +73,6 @@ func (f *Folder) OrDamaged(err error) error {
 		return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, d.File, d.Reason, err)
 	}
 	return err
-}
-
-func (f *Folder) noteDamage(d damage) error {
-	raw, err := json.Marshal(d)
-	if err != nil {
-		return err
-	}
-	return storage.WriteFile(f.below, filepath.Join(f.config.Dir, damageNote), raw)
 }
 
 // recallDamage reads the note of a node that ended. A note that cannot be read says that
@@ -124,22 +120,18 @@ func (f *Folder) openSound() error {
 				return err
 			}
 		}
-		err := f.openStore()
+		var err error
+		f.Store, err = storage.Open(f.config.Dir, storage.Options{
+			FS: f.disk, CacheBytes: f.config.CacheBytes, Logger: f.Log,
+			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, AwaitRoom: f.config.AwaitRoom,
+			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.noticed(d.Folder, d.File, d.Reason) }},
+		})
 		found = nil
 		if !errors.As(err, &found) {
 			return err
 		}
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, found)
-}
-
-func (f *Folder) openStore() (err error) {
-	f.Store, err = storage.Open(f.config.Dir, storage.Options{
-		FS: f.disk, CacheBytes: f.config.CacheBytes, Logger: f.Log,
-		UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, AwaitRoom: f.config.AwaitRoom,
-		Events: storage.Events{Damaged: func(d *storage.DamageError) { f.noticed(d.Folder, d.File, d.Reason) }},
-	})
-	return err
 }
 
 // putAside takes what is damaged out of the way, and what does not go without it.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
-	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -54,25 +53,13 @@ func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
 		f.disk = f.sealed
 	}
 	if len(found) > 0 {
-		return &storage.DamageError{Folder: folderOf(found[0]), File: found[0], Reason: sealed.ErrHeader.Error()}, nil
+		part := storage.StateFolder
+		if filepath.Base(filepath.Dir(found[0])) == storage.LogFolder {
+			part = storage.LogFolder
+		}
+		return &storage.DamageError{Folder: part, File: found[0], Reason: sealed.ErrHeader.Error()}, nil
 	}
 	return nil, nil
-}
-
-// folderOf is which part of the store a file belongs to.
-func folderOf(file string) string {
-	if filepath.Base(filepath.Dir(file)) == storage.LogFolder {
-		return storage.LogFolder
-	}
-	return storage.StateFolder
-}
-
-// sealer encrypts the files of the search index; nil without keys.
-func (f *Folder) sealer() index.Sealer {
-	if f.config.Keys == nil {
-		return nil
-	}
-	return f.config.Keys
 }
 
 // ReloadKeys reads the keys anew, and has files brought to the newest version.

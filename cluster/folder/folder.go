@@ -67,9 +67,11 @@ func (f *Folder) Open(profiles []*index.Profile, persisted func(shard uint16, up
 	if err != nil {
 		return Identity{}, err
 	}
-	return identity, f.openIndex(index.Options{
-		Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: profiles, Sealer: f.sealer(), Logger: f.Log, OnPersisted: persisted,
-	})
+	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: profiles, Logger: f.Log, OnPersisted: persisted}
+	if f.config.Keys != nil { // a nil pointer would make a Sealer that is not nil
+		options.Sealer = f.config.Keys
+	}
+	return identity, f.openIndex(options)
 }
 
 // Tend begins what goes on until the node closes. changed is told when the cluster version may be another one.

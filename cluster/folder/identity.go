@@ -22,9 +22,6 @@ type Identity struct {
 	Incarnation string `json:"incarnation"`
 }
 
-// serverID is the node's name in the raft groups.
-func (i Identity) serverID() string { return i.Node + "@" + i.Incarnation }
-
 const identityKey = "identity"
 
 // ErrNoNode: the folder is not a node's.
@@ -101,7 +98,16 @@ func (f *Folder) identify() (Identity, error) {
 		return Identity{}, err
 	}
 	if raw == nil {
-		return f.newIdentity()
+		var random [8]byte
+		if _, err := rand.Read(random[:]); err != nil {
+			return Identity{}, err
+		}
+		made := Identity{Node: f.config.NodeID, Incarnation: hex.EncodeToString(random[:])}
+		encoded, err := json.Marshal(made)
+		if err != nil {
+			return Identity{}, err
+		}
+		return made, f.Store.Log(0).SetStable(identityKey, encoded)
 	}
 	if under, err := log.Stable(recoveryNote); err != nil || len(under) > 0 {
 		return Identity{}, cmp.Or(err, ErrRecovering)
@@ -116,18 +122,5 @@ func (f *Folder) identify() (Identity, error) {
 	return found, nil
 }
 
-func (f *Folder) newIdentity() (Identity, error) {
-	var random [8]byte
-	if _, err := rand.Read(random[:]); err != nil {
-		return Identity{}, err
-	}
-	made := Identity{Node: f.config.NodeID, Incarnation: hex.EncodeToString(random[:])}
-	raw, err := json.Marshal(made)
-	if err != nil {
-		return Identity{}, err
-	}
-	return made, f.Store.Log(0).SetStable(identityKey, raw)
-}
-
 // String names the node with its incarnation: what no other folder has ever been.
-func (i Identity) String() string { return i.serverID() }
+func (i Identity) String() string { return i.Node + "@" + i.Incarnation }

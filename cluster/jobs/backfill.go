@@ -43,20 +43,6 @@ type backfilling struct {
 	owed  int         // decisions that were called for
 }
 
-// backfillAll does what is left of each backfill. After an error it goes on where it was.
-func (j *jobs) backfillAll(ctx context.Context) error {
-	var failed error
-	for _, b := range j.all.config.Backfills {
-		if j.Host.Places.Version() < b.Since {
-			continue // more would be left out behind it
-		}
-		if err := j.Backfill(ctx, b); err != nil {
-			failed = errors.Join(failed, err)
-		}
-	}
-	return failed
-}
-
 func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 	walk := j.backfills[b.Name]
 	low, high := j.State.Slots()

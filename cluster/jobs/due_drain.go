@@ -53,7 +53,9 @@ func (a *All) RunDue(ctx context.Context) error {
 // runTimers says whether any timer has run meanwhile.
 func (a *All) runTimers(ctx context.Context) (ran bool, err error) {
 	to := a.host.Clock.Now().UnixMicro()
-	ran, err = a.AtEach(func(s *shard.Shard) (bool, error) { return drainTimers(ctx, s, to) })
+	ran, err = a.AtEach(func(s *shard.Shard) (bool, error) {
+		return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
+	})
 	if err != nil && ctx.Err() != nil {
 		return ran, fmt.Errorf("%w: %w", ErrTimersLeft, err)
 	}
@@ -66,11 +68,6 @@ func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) 
 	before := j.timers.fired.Load()
 	err = j.timers.drains.Wait(ctx, j.Ctx, to, j.timers.wake)
 	return j.timers.fired.Load() != before, err
-}
-
-// drainTimers waits where the shard is led.
-func drainTimers(ctx context.Context, s *shard.Shard, to int64) (bool, error) {
-	return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
 }
 
 // drainAt asks the leader of a shard, here or elsewhere, a question that is answered yes

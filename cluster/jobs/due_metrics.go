@@ -1,10 +1,6 @@
 package jobs
 
 import (
-	"strconv"
-	"time"
-	"vertebra/cluster/shard"
-
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -27,12 +23,4 @@ func newTimerMetrics() timerMetrics {
 		overdue: prometheus.NewDesc("vertebra_cluster_timer_overdue_seconds",
 			"For how long the earliest timer of a shard that this node leads has been due and not been done.", []string{"shard"}, nil),
 	}
-}
-
-func (m *timerMetrics) fire(id shard.ShardID, late time.Duration) {
-	m.lateness.WithLabelValues(strconv.Itoa(int(id))).Observe(late.Seconds())
-}
-
-func (m *timerMetrics) fail(id shard.ShardID, count int) {
-	m.failed.WithLabelValues(strconv.Itoa(int(id))).Add(float64(count))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -20,15 +21,6 @@ type timer struct {
 
 func (t timer) posting() record.Posting {
 	return record.Posting{Field: record.FieldDue, Value: record.DueValue(t.due)}
-}
-
-// measure says how late the earliest is that is not done.
-func (t *timerRun) measure(batch []timer, now time.Time) {
-	earliest := t.parked.earliest()
-	for _, each := range batch {
-		earliest = min(earliest, each.due)
-	}
-	t.jobs.timers.overdue.Store(max(0, now.UnixMicro()-earliest))
 }
 
 // timerRun runs a shard's timers for as long as this node leads one term. It is the loop's
@@ -79,35 +71,31 @@ func (t *timerRun) loop(ctx context.Context) {
 		batch, more, err := t.find(ctx, now)
 		if err != nil {
 			j.Host.Log.Warn("timers put off", "shard", j.ID, "error", err)
-			t.rest(ctx)
+			select {
+			case <-t.jobs.Clock.Base.After(timerAgain):
+			case <-ctx.Done():
+			}
 			continue
 		}
-		t.measure(batch, now)
+		// How late is the earliest timer that is not done?
+		earliest := t.parked.earliest()
+		for _, each := range batch {
+			earliest = min(earliest, each.due)
+		}
+		t.jobs.timers.overdue.Store(max(0, now.UnixMicro()-earliest))
 		if len(batch) > 0 {
 			t.fire(ctx, batch)
 			continue
 		}
 		if !more {
-			t.settle(drains, now)
+			// Callers that wait for a time that is over are answered, but not while a timer has failed only now and
+			// then: most likely another change was in its way.
+			if !t.parked.fresh(now.UnixMicro()) {
+				j.timers.drains.Settle(drains, now.UnixMicro())
+			}
 			j.timers.sleep(ctx, j.Clock, min(t.next, t.parked.next))
 		}
 	}
-}
-
-func (t *timerRun) rest(ctx context.Context) {
-	select {
-	case <-t.jobs.Clock.Base.After(timerAgain):
-	case <-ctx.Done():
-	}
-}
-
-// settle answers who waits for a time that is over. What has failed only now and then is
-// waited for: most likely somebody was in the way.
-func (t *timerRun) settle(drains []*shard.Drain, now time.Time) {
-	if t.parked.fresh(now.UnixMicro()) {
-		return
-	}
-	t.jobs.timers.drains.Settle(drains, now.UnixMicro())
 }
 
 // find returns what is due now, at most timerBatch; more says that there may be more.
@@ -210,7 +198,7 @@ func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
 		}
 	}
 	if failed > 0 {
-		t.jobs.all.timers.fail(t.jobs.ID, failed)
+		t.jobs.all.timers.failed.WithLabelValues(strconv.Itoa(int(t.jobs.ID))).Add(float64(failed))
 		t.jobs.Host.Log.Warn("timers failed and will be tried again", "shard", t.jobs.ID, "failed", failed, "table", int(first.timer.key.Table), "one", first.err)
 	}
 }
@@ -268,7 +256,7 @@ func (j *jobs) decideTimer(ctx context.Context, of timer, rule TimerRule) error 
 	}
 	if err == nil && fired {
 		j.timers.fired.Add(1)
-		j.all.timers.fire(j.ID, j.Clock.Now().Sub(time.UnixMicro(of.due)))
+		j.all.timers.lateness.WithLabelValues(strconv.Itoa(int(j.ID))).Observe(j.Clock.Now().Sub(time.UnixMicro(of.due)).Seconds())
 	}
 	return err
 }

@@ -13,7 +13,8 @@ func (a *All) Collector() prometheus.Collector { return jobsCollector{a} }
 type jobsCollector struct{ all *All }
 
 func (c jobsCollector) collectors() []prometheus.Collector {
-	return append(c.all.Outbox.collectors(), c.all.timers.failed, c.all.timers.lateness)
+	o := &c.all.Outbox
+	return []prometheus.Collector{o.latency, o.given, o.Queued, o.failures, c.all.timers.failed, c.all.timers.lateness}
 }
 
 // Describe implements prometheus.Collector.

@@ -237,7 +237,9 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		var lines []*outboxLine
 		if err == nil && len(events) > 0 {
 			at = events[len(events)-1].EventID
-			events = happenedSince(events, since)
+			for len(events) > 0 && events[0].Time < since { // a shard's time does not go back
+				events = events[1:]
+			}
 			var matched int
 			if lines, matched, err = run.match(ctx, view, events); err == nil && matched < len(events) {
 				at, more = events[matched-1].EventID, true
@@ -263,15 +265,6 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 			return replayed, &at, nil
 		}
 	}
-}
-
-func happenedSince(events []Event, since int64) []Event {
-	for i := range events { // a shard's time does not go back
-		if events[i].Time >= since {
-			return events[i:]
-		}
-	}
-	return nil
 }
 
 func (j *jobs) enqueueAgain(ctx context.Context, line *outboxLine) error {

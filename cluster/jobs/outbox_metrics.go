@@ -1,8 +1,6 @@
 package jobs
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -28,16 +26,5 @@ func newOutboxMetrics() outboxMetrics {
 		failures: counter("vertebra_cluster_outbox_failures_total", "Rounds of an outbox that failed and were done again."),
 		behind: prometheus.NewDesc("vertebra_cluster_outbox_behind_seconds",
 			"For how long the earliest event of a shard that this node leads has not been delivered.", []string{"shard"}, nil),
-	}
-}
-
-func (o *outboxMetrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{o.latency, o.given, o.Queued, o.failures}
-}
-
-// deliver observes how long events took.
-func (o *outboxMetrics) deliver(now time.Time, events []Event) {
-	for i := range events {
-		o.latency.Observe(now.Sub(time.UnixMicro(events[i].Time)).Seconds())
 	}
 }

@@ -165,7 +165,10 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	o.Jobs.outbox.behind.Store(max(1, o.Jobs.Clock.Now().UnixMicro()-events[0].Time))
 	defer func() {
 		if err == nil {
-			o.Jobs.all.Outbox.deliver(o.Jobs.Clock.Now(), events)
+			now := o.Jobs.Clock.Now()
+			for i := range events {
+				o.Jobs.all.Outbox.latency.Observe(now.Sub(time.UnixMicro(events[i].Time)).Seconds())
+			}
 		}
 	}()
 	lines, matched, err := o.match(ctx, view, events)

@@ -58,8 +58,22 @@ func (a *All) ReindexLoop(ctx context.Context) {
 				continue
 			}
 			j := Of(r)
-			if err := errors.Join(j.backfillAll(ctx), j.makeWhole(ctx)); err != nil && !errors.Is(err, errElsewhere) && ctx.Err() == nil {
-				a.host.Log.Warn("reindexing a shard is put off", "shard", r.ID, "error", err)
+			// After an error a backfill goes on where it was.
+			var failed error
+			for _, b := range j.all.config.Backfills {
+				if j.Host.Places.Version() < b.Since {
+					continue // more would be left out behind it
+				}
+				if err := j.Backfill(ctx, b); err != nil {
+					failed = errors.Join(failed, err)
+				}
+			}
+			// Until the last older build is gone, more is written that would have to be reindexed.
+			if j.Host.Places.Version() >= j.all.config.composedSince() && !j.IsMade(ctx) {
+				failed = errors.Join(failed, j.Reindex(ctx))
+			}
+			if failed != nil && !errors.Is(failed, errElsewhere) && ctx.Err() == nil {
+				a.host.Log.Warn("reindexing a shard is put off", "shard", r.ID, "error", failed)
 				next = min(2*wait, reindexPause)
 			}
 		}
@@ -199,15 +213,6 @@ func (j *jobs) note(ctx context.Context, key record.Key, rule shard.Rule) error 
 		return err
 	}
 	return j.Visible.Wait(ctx, noted.Position.Of(j.ID).Index)
-}
-
-// makeWhole reindexes the shard unless that was done. Before the last older build is gone, more is
-// written that would have to be reindexed.
-func (j *jobs) makeWhole(ctx context.Context) error {
-	if j.Host.Places.Version() < j.all.config.composedSince() || j.IsMade(ctx) {
-		return nil
-	}
-	return j.Reindex(ctx)
 }
 
 // Reindex gives every record of the shard the postings that it lacks. After an error it goes on

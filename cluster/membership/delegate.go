@@ -54,17 +54,6 @@ func (v *voice) founding() founding {
 	return v.card.founding
 }
 
-// report spreads this node's load.
-func (v *voice) report(load Load) {
-	var r report
-	v.change(func(c *card) {
-		c.node.Load = load
-		v.number++
-		r = report{id: c.node.ID, started: c.node.Started.UnixMilli(), number: v.number, load: load}
-	})
-	v.spread(r)
-}
-
 // spread remembers a report and passes it on, if it is news.
 func (v *voice) spread(r report) {
 	if v.table.reported(r) {

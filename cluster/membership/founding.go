@@ -64,7 +64,12 @@ func (g *Gossip) WaitForExpected(ctx context.Context, n int) ([]Member, error) {
 	g.work.Go(func() { g.exchange(waiting) })
 	for {
 		var listened <-chan time.Time
-		left := g.listens()
+		// For how long this node has yet to listen before it votes.
+		now := g.config.Clock.Now()
+		left := g.config.Listen - now.Sub(g.began)
+		if c := g.claim.Load(); c != nil {
+			left = max(left, claimKept-now.Sub(c.at))
+		}
 		if left > 0 {
 			listened = g.config.Clock.After(left)
 		}
@@ -113,16 +118,6 @@ func (g *Gossip) Claimant() string {
 		return c.by
 	}
 	return ""
-}
-
-// listens returns for how long this node has yet to listen before it votes.
-func (g *Gossip) listens() time.Duration {
-	now := g.config.Clock.Now()
-	left := g.config.Listen - now.Sub(g.began)
-	if c := g.claim.Load(); c != nil {
-		left = max(left, claimKept-now.Sub(c.at))
-	}
-	return left
 }
 
 // exchange tells and asks one live node after the other all that is known, until the

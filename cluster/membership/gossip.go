@@ -96,7 +96,16 @@ func (g *Gossip) Members() []Member {
 func (g *Gossip) Strangers() []Member { return g.table.strange() }
 
 // SetLoad spreads this node's load.
-func (g *Gossip) SetLoad(load Load) { g.voice.report(load) }
+func (g *Gossip) SetLoad(load Load) {
+	v := g.voice
+	var r report
+	v.change(func(c *card) {
+		c.node.Load = load
+		v.number++
+		r = report{id: c.node.ID, started: c.node.Started.UnixMilli(), number: v.number, load: load}
+	})
+	v.spread(r)
+}
 
 // Join contacts the addresses ("host:port") until one of them answers, with waits that
 // double up to ten seconds, until the context ends. Those that did not answer are found

@@ -35,7 +35,25 @@ func (g *Gossip) reconnect() {
 			return
 		case <-g.config.Clock.After(seekEvery):
 		}
-		missing := g.missing()
+		// Addresses that Join was given where no member is known, and those of nodes that failed or left. A node that left comes
+		// back by itself, unless its disk was emptied meanwhile and it knows no other node.
+		var missing []string
+		if joining := g.joining.Load(); joining != nil {
+			now := g.config.Clock.Now()
+			g.contacts.mu.Lock()
+			for _, address := range *joining {
+				if at, answered := g.contacts.answered[address]; !answered || now.Sub(at) >= namedEvery {
+					missing = append(missing, address)
+				}
+			}
+			g.contacts.mu.Unlock()
+		}
+		for _, m := range g.Members() {
+			missing = slices.DeleteFunc(missing, func(address string) bool { return address == m.Address })
+			if m.Liveness != Alive && (g.config.Belongs == nil || g.config.Belongs(m.ID)) {
+				missing = append(missing, m.Address)
+			}
+		}
 		for i := range min(seeksAtOnce, len(missing)) {
 			g.contact(missing[(turn+i)%len(missing)])
 		}
@@ -75,26 +93,4 @@ func (g *Gossip) Seek(id, incarnation string) {
 	if m := g.table.member(id); m.ID != "" && (m.Incarnation != incarnation || m.Liveness != Alive) {
 		g.contact(m.Address)
 	}
-}
-
-// missing lists where nodes gossiped that failed or left, and the addresses that Join was told of where no member is
-// known. One that left comes back by itself, unless its disk was emptied meanwhile and it knows no other node.
-func (g *Gossip) missing() (addresses []string) {
-	if joining := g.joining.Load(); joining != nil {
-		now := g.config.Clock.Now()
-		g.contacts.mu.Lock()
-		for _, address := range *joining {
-			if at, answered := g.contacts.answered[address]; !answered || now.Sub(at) >= namedEvery {
-				addresses = append(addresses, address)
-			}
-		}
-		g.contacts.mu.Unlock()
-	}
-	for _, m := range g.Members() {
-		addresses = slices.DeleteFunc(addresses, func(address string) bool { return address == m.Address })
-		if m.Liveness != Alive && (g.config.Belongs == nil || g.config.Belongs(m.ID)) {
-			addresses = append(addresses, m.Address)
-		}
-	}
-	return addresses
 }

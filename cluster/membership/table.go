@@ -122,7 +122,15 @@ func (t *table) heard(c card, address string) {
 	defer t.mu.Unlock()
 	old, known := t.members[c.node.ID]
 	if !known && len(t.members) >= maxMembers {
-		t.forget()
+		// Make room: the node that has been dead longest is forgotten.
+		oldest := ""
+		for id, m := range t.members {
+			if m.Liveness != Alive && (oldest == "" || m.Since.Before(t.members[oldest].Since)) {
+				oldest = id
+			}
+		}
+		delete(t.members, oldest)
+		delete(t.reports, oldest)
 	}
 	m := old
 	m.Node, m.Address = c.node, address
@@ -290,18 +298,6 @@ func (t *table) live() (count int) {
 		}
 	}
 	return count
-}
-
-// forget makes room: the node that has been dead longest is not remembered.
-func (t *table) forget() {
-	oldest := ""
-	for id, m := range t.members {
-		if m.Liveness != Alive && (oldest == "" || m.Since.Before(t.members[oldest].Since)) {
-			oldest = id
-		}
-	}
-	delete(t.members, oldest)
-	delete(t.reports, oldest)
 }
 
 func (t *table) wake() {

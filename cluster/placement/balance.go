@@ -30,7 +30,23 @@ type hop struct {
 // the last could take. The last hop of the shortest such way comes first; each
 // shortens the way that is left, so it comes to an end.
 func (d *draft) level(role Role) (change, bool) {
-	hops := d.hops(role)
+	// By node, what could be moved from it.
+	hops := make([][]hop, len(d.nodes))
+	for _, s := range d.open() {
+		if !d.healthy(s.ID, Server{}) || role == Learner && s.Everywhere {
+			continue
+		}
+		for from, n := range d.nodes {
+			if d.role(s.ID, n.Server()) != role {
+				continue
+			}
+			for to, m := range d.nodes {
+				if !d.busy[m.ID] && d.mayTake(m, s, role) && d.standsAsWell(s, n, m, role) {
+					hops[from] = append(hops[from], hop{s.ID, to})
+				}
+			}
+		}
+	}
 	order := make([]int, len(d.nodes))
 	for i := range order {
 		order[i] = i
@@ -67,27 +83,6 @@ func (d *draft) relieve(from int, hops [][]hop, role Role) (change, bool) {
 		}
 	}
 	return change{}, false
-}
-
-// hops lists, by node, what could be moved from it.
-func (d *draft) hops(role Role) [][]hop {
-	hops := make([][]hop, len(d.nodes))
-	for _, s := range d.open() {
-		if !d.healthy(s.ID, Server{}) || role == Learner && s.Everywhere {
-			continue
-		}
-		for from, n := range d.nodes {
-			if d.role(s.ID, n.Server()) != role {
-				continue
-			}
-			for to, m := range d.nodes {
-				if !d.busy[m.ID] && d.mayTake(m, s, role) && d.standsAsWell(s, n, m, role) {
-					hops[from] = append(hops[from], hop{s.ID, to})
-				}
-			}
-		}
-	}
-	return hops
 }
 
 // standsAsWell: the shard is spread as well with m as with n.

@@ -126,7 +126,7 @@ func (d *draft) node(server Server) (Node, bool) {
 // back under another incarnation has left its old replicas behind.
 func (d *draft) gone(server Server) bool {
 	n, known := d.node(server)
-	return !known || n.gone(d.settings.Grace, d.now)
+	return !known || n.State == Removed || n.State == Lost && d.now.Sub(n.Since) >= d.settings.Grace
 }
 
 func (d *draft) draining(server Server) bool {
@@ -143,19 +143,6 @@ func (d *draft) dead(server Server) bool {
 // writtenOff: nobody waits for the server to answer again. One that drains is not wanted back.
 func (d *draft) writtenOff(server Server) bool {
 	return d.gone(server) || d.draining(server) && d.dead(server)
-}
-
-// deadFirst puts the servers whose votes do not count now in front of the others.
-func (d *draft) deadFirst(servers []Server) []Server {
-	var dead, live []Server
-	for _, server := range servers {
-		if d.dead(server) {
-			dead = append(dead, server)
-		} else {
-			live = append(live, server)
-		}
-	}
-	return append(dead, live...)
 }
 
 func (d *draft) centre(server Server) string {

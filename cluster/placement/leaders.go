@@ -55,7 +55,7 @@ func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	may := map[int]float64{} // by node, the share of the shard's writes that came from its data centre
 	best := 0.0
 	for i, n := range d.nodes {
-		if n.leads() && n.Server() != leaving && slices.Contains(p.Replicas, Replica{shard, n.Server(), Voter}) {
+		if n.takes() && !n.Load.Slow && n.Server() != leaving && slices.Contains(p.Replicas, Replica{shard, n.Server(), Voter}) {
 			if n.ID == d.settings.Kept[shard] {
 				return []int{i}
 			}

@@ -119,7 +119,16 @@ func (m Move) next(v groupView) Step {
 	case m.Add == Server{}:
 		return m.retire(v)
 	case v.role(m.Add) == m.As:
-		return m.arrived(v)
+		// The old replica goes next, unless the new server died while the old one is there: then the new one goes
+		// again.
+		switch {
+		case m.As == Voter && !v.live[m.Add] && v.role(m.Remove) == Voter && v.live[m.Remove]:
+			return v.leave(m.Add, Remove)
+		case m.As == Learner && v.live[m.Add] && !v.caughtUp(m.Add):
+			return Step{CatchUp, m.Add}
+		default:
+			return m.retire(v)
+		}
 	case m.Abandoned && v.role(m.Add) == Learner && !m.Keep:
 		return v.leave(m.Add, Remove) // the move added it, and no majority counts on it yet
 	case m.Abandoned:
@@ -147,19 +156,6 @@ func (m Move) advance(v groupView) Step {
 		return Step{Hold, late}
 	}
 	return Step{Promote, m.Add}
-}
-
-// arrived goes on with the old replica, unless the new server died while the old one
-// is there: then the new one goes again.
-func (m Move) arrived(v groupView) Step {
-	switch {
-	case m.As == Voter && !v.live[m.Add] && v.role(m.Remove) == Voter && v.live[m.Remove]:
-		return v.leave(m.Add, Remove)
-	case m.As == Learner && v.live[m.Add] && !v.caughtUp(m.Add):
-		return Step{CatchUp, m.Add}
-	default:
-		return m.retire(v)
-	}
 }
 
 // retire takes the old replica away, or makes it a learner.

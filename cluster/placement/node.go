@@ -91,14 +91,6 @@ func (n Node) live() bool { return !n.Down && n.State != Removed && n.State != L
 // takes reports whether the node may be given a shard.
 func (n Node) takes() bool { return n.State == Active && !n.Down && !n.Load.ReadOnly }
 
-// leads reports whether the node may lead a shard that it votes in.
-func (n Node) leads() bool { return n.takes() && !n.Load.Slow }
-
-// gone reports whether what the node held must be replaced now.
-func (n Node) gone(grace time.Duration, now time.Time) bool {
-	return n.State == Removed || n.State == Lost && now.Sub(n.Since) >= grace
-}
-
 // Witness returns the node with what gossip says about it: an active node that is
 // down becomes lost, a lost one that answers under its own incarnation active again.
 // Other states are the operator's and stay.

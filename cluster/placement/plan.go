@@ -89,7 +89,12 @@ func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision 
 			d.busy[c.add.Node] = true
 			continue // it shall have just this node, and waits for it
 		}
-		move := d.move(c, next.NextMove)
+		s, _ := d.shard(c.shard) // changes are of shards that there are
+		move := Move{
+			ID: next.NextMove, Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason, Started: d.now,
+			Demote: c.remove != (Server{}) && d.role(s.ID, c.remove) == Voter && d.demotes(s, c.remove),
+			Keep:   d.role(s.ID, c.add) == Learner,
+		}
 		count(c)
 		d.apply(c)
 		next.NextMove++
@@ -112,15 +117,6 @@ func (d *draft) repairs(c change) bool {
 		return s.Everywhere || c.as == Voter
 	}
 	return s.Everywhere || d.writtenOff(c.remove)
-}
-
-func (d *draft) move(c change, id uint64) Move {
-	s, _ := d.shard(c.shard) // changes are of shards that there are
-	return Move{
-		ID: id, Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason, Started: d.now,
-		Demote: c.remove != (Server{}) && d.role(s.ID, c.remove) == Voter && d.demotes(s, c.remove),
-		Keep:   d.role(s.ID, c.add) == Learner,
-	}
 }
 
 // abandon gives up moves that stand in the way of a repair: with a voter of the shard
@@ -206,7 +202,16 @@ func (d *draft) replaceDraining() (change, bool) {
 // safe to take a live one.
 func (d *draft) replaceVoter(must func(Server) bool, reason func(Server) string) (change, bool) {
 	for _, s := range d.open() {
-		voters := d.deadFirst(d.with(s.ID, Voter))
+		// Servers whose votes do not count now come first.
+		var dead, live []Server
+		for _, server := range d.with(s.ID, Voter) {
+			if d.dead(server) {
+				dead = append(dead, server)
+			} else {
+				live = append(live, server)
+			}
+		}
+		voters := append(dead, live...)
 		for _, server := range voters {
 			if !must(server) {
 				continue

@@ -23,7 +23,11 @@ func (s Status) Text() string {
 	if s.From != "" {
 		from = ", as " + s.From + " sees it"
 	}
-	nodes, centres := s.members(), map[string]bool{}
+	// Nodes that are removed and left nothing behind are not shown: over the years they outnumber the others.
+	nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeStatus) bool {
+		return n.State == Removed && len(s.ShardsOf(n.ID)) == 0
+	})
+	centres := map[string]bool{}
 	for _, n := range nodes {
 		centres[n.DataCentre] = true
 	}
@@ -140,14 +144,6 @@ func (s Status) health() string {
 		return fmt.Sprintf("degraded (%s)", count(risks, "risk"))
 	}
 	return "healthy"
-}
-
-// members are the nodes but for those that are removed and left nothing behind: over
-// the years these become more than the others.
-func (s Status) members() []NodeStatus {
-	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeStatus) bool {
-		return n.State == Removed && len(s.ShardsOf(n.ID)) == 0
-	})
 }
 
 // marked lists replicas by their nodes' names.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"vertebra/cluster/transfer"
 	"vertebra/consensus"
 )
 
@@ -66,12 +65,6 @@ func (h *Host) countAway(server string) {
 		return
 	}
 	h.Counts.far.Inc()
-}
-
-// pulled follows the pull of a shard's state.
-func (c *Counts) pulled(id ShardID) func(transfer.Progress) {
-	gauge := c.pulledBytes.WithLabelValues(strconv.Itoa(int(id)))
-	return func(p transfer.Progress) { gauge.Set(float64(p.Bytes)) }
 }
 
 // observers are told by a shard's group what happens there.

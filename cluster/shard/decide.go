@@ -244,7 +244,15 @@ func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decide
 		refusal = view.shareDocuments(&mutation)
 	}
 	if version < VersionCovers {
-		mutation.Writes = withoutCovers(mutation.Writes)
+		// Older nodes cannot read postings that cover. The rule's own writes stay as they are: it may have kept them.
+		writes := slices.Clone(mutation.Writes)
+		for i := range writes {
+			writes[i].Postings = slices.Clone(writes[i].Postings)
+			for j := range writes[i].Postings {
+				writes[i].Postings[j].Covers = false
+			}
+		}
+		mutation.Writes = writes
 	}
 	return mutation, decided, view.refusal(refusal)
 }
@@ -277,17 +285,4 @@ func (d *Decision) Made(result record.Result, err error) (Decided, error) {
 	}
 	at := max(result.Index, result.ReplayIndex)
 	return Decided{Replay: result.Replay, Position: Position{}.With(Place{d.Shard.ID, d.Shard.generation, at})}, nil
-}
-
-// withoutCovers returns writes as a node can read them that does not know VersionCovers. The rule's
-// own are left as they are: it may have kept them.
-func withoutCovers(writes []record.Write) []record.Write {
-	writes = slices.Clone(writes)
-	for i := range writes {
-		writes[i].Postings = slices.Clone(writes[i].Postings)
-		for j := range writes[i].Postings {
-			writes[i].Postings[j].Covers = false
-		}
-	}
-	return writes
 }

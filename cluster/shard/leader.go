@@ -154,7 +154,13 @@ func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
 	asked := r.Clock.Base.Now()
 	term, err := r.Group().ProveLeader(ctx)
 	if err == nil {
-		err = r.awaitMarker(ctx, term)
+		// All that earlier leaders acknowledged has to be visible. OnLeadership sees to that before the first proof in
+		// a term, unless an earlier leader's read leases hold it up.
+		if now, marker, leading := r.Tenure(); !leading || now != term {
+			err = consensus.ErrNotLeader
+		} else if r.Visible.Load() < marker && r.Visible.Wait(ctx, marker) != nil {
+			err = Retry(ErrUnavailable, time.Second)
+		}
 	}
 	if err == nil {
 		r.Current.Store(true)
@@ -163,17 +169,6 @@ func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
 	err = fromConsensus(err)
 	hop.End(err)
 	return term, err
-}
-
-// awaitMarker returns when all is visible that earlier leaders acknowledged. OnLeadership sees to
-// that before the first proof in a term, unless an earlier leader's read leases hold it up.
-func (r *Replica) awaitMarker(ctx context.Context, term uint64) error {
-	if now, marker, leading := r.Tenure(); !leading || now != term {
-		return consensus.ErrNotLeader
-	} else if r.Visible.Load() < marker && r.Visible.Wait(ctx, marker) != nil {
-		return Retry(ErrUnavailable, time.Second)
-	}
-	return nil
 }
 
 // Propose has a command replicated and returns its result once that is visible

@@ -62,16 +62,6 @@ func (l *lease) hold(since time.Time, term uint64) {
 	}
 }
 
-// ask notes that a linearizable read came.
-func (l *lease) ask(now time.Duration) {
-	if before := l.asked.Load(); now-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
-		l.asked.Store(int64(now))
-		if before != 0 && now-time.Duration(before) < leaseWanted {
-			l.wanted.Store(int64(now + leaseWanted))
-		}
-	}
-}
-
 // wholeShard is what a search reads, where a record is in one slot.
 const wholeShard record.Slot = record.ControlSlot
 
@@ -85,7 +75,14 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 		return false
 	}
 	now := r.Clock.Base.Now()
-	r.Lease.ask(r.Host.Uptime(now))
+	// Note that a linearizable read came.
+	uptime := r.Host.Uptime(now)
+	if before := r.Lease.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
+		r.Lease.asked.Store(int64(uptime))
+		if before != 0 && uptime-time.Duration(before) < leaseWanted {
+			r.Lease.wanted.Store(int64(uptime + leaseWanted))
+		}
+	}
 	held := r.Lease.Held.Load()
 	if !held.Lasts(now) {
 		return false

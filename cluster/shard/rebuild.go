@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -72,12 +73,6 @@ func (r Feeder) HideFromSearch() {
 	r.rebuilding.epoch.Add(1)
 }
 
-// searchEpoch is what a search remembers when it begins; when it is another one, or none,
-// once the search has opened its views, the search may have missed something.
-func (r Feeder) searchEpoch() (epoch uint64, searchable bool) {
-	return r.rebuilding.epoch.Load(), r.Searchable.Load()
-}
-
 // endRebuild stops a rebuild that is under way: the state is about to be another one.
 func (r Feeder) endRebuild() {
 	r.rebuilding.mu.Lock()
@@ -98,7 +93,15 @@ func (r Feeder) Rebuild(ctx context.Context) error {
 	low, high := r.State.Slots()
 	at := r.Fed.Load()
 	for slot := low; slot <= high; slot += rebuildSlots {
-		if err := r.awaitQueue(ctx); err != nil {
+		// Most of the index's queue is left to writes, which would be refused if it were full.
+		for r.index.Lag().Queued > rebuildQueue {
+			select {
+			case <-r.Clock.Base.After(searchablePoll):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		fed, documents, err := r.reindexSlots(ctx, slot, min(slot+rebuildSlots-1, high))
@@ -134,19 +137,6 @@ func (r Feeder) Rebuild(ctx context.Context) error {
 // rebuildBytes is what indexing a document counts for: it takes about as long as
 // copying a person's records.
 const rebuildBytes = 2 << 10
-
-// awaitQueue returns when the search index' queue is short enough to give it more: most
-// of it is for those who write, who would be refused where it is full.
-func (r Feeder) awaitQueue(ctx context.Context) error {
-	for r.index.Lag().Queued > rebuildQueue {
-		select {
-		case <-r.Clock.Base.After(searchablePoll):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return ctx.Err()
-}
 
 // reindexSlots gives the documents of some slots to the search index as they are at what
 // it was fed last. Nothing is fed meanwhile: an older state of a document must not come
@@ -202,7 +192,11 @@ func (r Feeder) Persisted(upTo uint64) error {
 	if r.Ctx.Err() != nil {
 		return nil // it is of a replica that was here before
 	}
-	return r.dropQueue(upTo)
+	// The note is written first: should only it survive a crash, the index is asked for more than it needs to give.
+	if err := r.State.SetLocal(droppedNote, binary.AppendUvarint(nil, upTo)); err != nil {
+		return err
+	}
+	return r.State.DropQueue(upTo)
 }
 
 // searchablePoll is how often a node without peers looks whether its index is there again.

@@ -2,11 +2,9 @@ package shard
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"vertebra/index"
-	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -44,8 +42,13 @@ func (r Feeder) refill() error {
 		if err != nil {
 			return err
 		}
-		if profile := r.Host.Profiles[queued.Key.Table]; profile != nil || queued.Wipe {
-			updates = append(updates, r.updateOf(queued, profile))
+		if queued.Wipe {
+			updates = append(updates, index.Update{Shard: uint16(r.ID), Index: queued.Index, Wipe: true})
+		} else if profile := r.Host.Profiles[queued.Key.Table]; profile != nil {
+			updates = append(updates, index.Update{
+				Shard: uint16(r.ID), Index: queued.Index, ID: DocumentID(queued.Key),
+				Profile: profile.Number, Document: index.Document(queued.Document),
+			})
 		}
 		// What is refilled is applied, so no Admit can hold it up; it is given on in portions
 		// to let bleve start before the last is read.
@@ -60,37 +63,6 @@ func (r Feeder) refill() error {
 }
 
 const refillPortion = 5000
-
-func (r Feeder) updateOf(q storage.Queued, profile *index.Profile) index.Update {
-	if q.Wipe {
-		return index.Update{Shard: uint16(r.ID), Index: q.Index, Wipe: true}
-	}
-	return index.Update{
-		Shard: uint16(r.ID), Index: q.Index, ID: DocumentID(q.Key),
-		Profile: profile.Number, Document: index.Document(q.Document),
-	}
-}
-
-// orElsewhere is the error of a search. One that the search index could not be read for has others search in the
-// node's place: the node ends, and begins again with another index.
-func orElsewhere(in []*Replica, err error) error {
-	if !errors.Is(err, index.ErrDamaged) && !errors.Is(err, index.ErrFailed) {
-		return err
-	}
-	for _, r := range in {
-		Feeder{r}.HideFromSearch()
-	}
-	return ErrNotHeld
-}
-
-// dropQueue forgets what the search index has on disk. The note is written first:
-// should only it survive a crash, the index is asked for more than it needs to give.
-func (r Feeder) dropQueue(upTo uint64) error {
-	if err := r.State.SetLocal(droppedNote, binary.AppendUvarint(nil, upTo)); err != nil {
-		return err
-	}
-	return r.State.DropQueue(upTo)
-}
 
 // updatesOf lists what a mutation changes in the search index, appended to
 // updates. Only tables with a profile are searched, and a document that is what it was

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 
 	"vertebra/cluster/transfer"
 	"vertebra/consensus/transport"
@@ -29,7 +30,8 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	hop := snapshotHop(r)
 	defer func() { hop.End(err) }()
 	from := &SnapshotSources{Replica: r}
-	counted := r.Host.Counts.pulled(r.ID)
+	gauge := r.Host.Counts.pulledBytes.WithLabelValues(strconv.Itoa(int(r.ID)))
+	counted := func(p transfer.Progress) { gauge.Set(float64(p.Bytes)) }
 	importer, manifest, err := transfer.Pull(r.Ctx, from.dial, r.Host.Store, transfer.PullRequest{
 		Shard: storage.ShardID(r.ID), AtLeast: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 	}, func(p transfer.Progress) {

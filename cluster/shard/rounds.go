@@ -68,23 +68,6 @@ const (
 	roundFar     = 5 * time.Millisecond
 )
 
-// most is how many rounds may be under way.
-func (at *rounds) most() int {
-	if at.took > 0 && at.took < roundFar {
-		return 1
-	}
-	return roundsFlying
-}
-
-// note takes in how long a round took: the least lately, which rises a little with each that
-// took longer, since where cores are short most do.
-func (at *rounds) note(took time.Duration) {
-	if at.took == 0 {
-		at.took = took
-	}
-	at.took = max(1, min(took, at.took+at.took/32+1))
-}
-
 // ask returns what the server shows of the shard, asked after the call began, and when
 // that was. It may want a read lease too.
 func (q *roundsOf) ask(ctx context.Context, server string, id ShardID, lease bool) (Shown, time.Time, error) {
@@ -133,7 +116,11 @@ func (q *roundsOf) take(at *rounds) *round {
 
 // launch sends the round that waits, if one may go; q.mu is held.
 func (q *roundsOf) launch(at *rounds) {
-	if at.next == nil || at.Gathering || at.Flying >= at.most() {
+	most := roundsFlying
+	if at.took > 0 && at.took < roundFar {
+		most = 1
+	}
+	if at.next == nil || at.Gathering || at.Flying >= most {
 		return
 	}
 	at.Flying++
@@ -149,7 +136,13 @@ func (q *roundsOf) launch(at *rounds) {
 		defer q.Mu.Unlock()
 		at.Flying--
 		if r != nil && r.failure == nil {
-			at.note(q.Host.Clock.Base.Now().Sub(r.sent))
+			// The shortest recent round. It rises a little with each that took longer, since where cores are short most
+			// do.
+			took := q.Host.Clock.Base.Now().Sub(r.sent)
+			if at.took == 0 {
+				at.took = took
+			}
+			at.took = max(1, min(took, at.took+at.took/32+1))
 		}
 		if r != nil && r.failure != nil && at.next != nil {
 			// Who waited behind it would wait as long again, and may find another leader by now.

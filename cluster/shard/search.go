@@ -146,8 +146,15 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 		s = newNarrowSearch(ctx, q)
 		found.Position, err = s.searchIn(t.Host.Index, in, epochs)
 	}
+	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
+		// Other nodes search in this one's place: it ends, and begins again with another index.
+		for _, r := range in {
+			Feeder{r}.HideFromSearch()
+		}
+		return Found{}, ErrNotHeld
+	}
 	if err != nil {
-		return Found{}, orElsewhere(in, err)
+		return Found{}, err
 	}
 	found.TooMany = s.full()
 	for of, score := range s.Matches {
@@ -159,11 +166,24 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 // searchIn runs the search in replicas whose search index is in the given epochs, and returns where
 // they are.
 func (s *search) searchIn(engine *index.Engine, in []*Replica, epochs []uint64) (at Position, err error) {
-	defer func() { err = errors.Join(err, s.close()) }()
+	defer func() {
+		for _, view := range s.views {
+			view.Close()
+		}
+		if s.reading != nil {
+			err = errors.Join(err, s.reading.Close())
+		}
+	}()
 	// Bleve before the views: what it has in this reading is not newer than they are, and what
 	// becomes visible until they are open is in its queue.
-	if err := s.readIndex(engine, in); err != nil {
-		return at, err
+	if s.open != nil {
+		shards := make([]uint16, len(in))
+		for i, r := range in {
+			shards[i] = uint16(r.ID)
+		}
+		if s.reading, err = engine.Begin(shards); err != nil {
+			return at, FromIndex(err)
+		}
 	}
 	if at, err = s.openViews(in); err != nil {
 		return at, err
@@ -179,8 +199,7 @@ func (s *search) searchIn(engine *index.Engine, in []*Replica, epochs []uint64) 
 func searchEpochs(in []*Replica) ([]uint64, error) {
 	epochs := make([]uint64, len(in))
 	for i, r := range in {
-		var searchable bool
-		if epochs[i], searchable = (Feeder{r}).searchEpoch(); !searchable {
+		if epochs[i] = r.rebuilding.epoch.Load(); !r.Searchable.Load() {
 			return nil, ErrNotHeld
 		}
 	}
@@ -284,19 +303,6 @@ func newNarrowSearch(ctx context.Context, q *index.Query) *search {
 	}
 }
 
-// readIndex begins to read the search index, if the query needs it.
-func (s *search) readIndex(engine *index.Engine, in []*Replica) (err error) {
-	if s.open == nil {
-		return nil
-	}
-	shards := make([]uint16, len(in))
-	for i, r := range in {
-		shards[i] = uint16(r.ID)
-	}
-	s.reading, err = engine.Begin(shards)
-	return FromIndex(err)
-}
-
 // openViews opens each replica at its visible index, and returns where they are.
 func (s *search) openViews(in []*Replica) (at Position, err error) {
 	for _, r := range in {
@@ -309,16 +315,6 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 		at = at.With(place)
 	}
 	return at, nil
-}
-
-func (s *search) close() error {
-	for _, view := range s.views {
-		view.Close()
-	}
-	if s.reading == nil {
-		return nil
-	}
-	return s.reading.Close()
 }
 
 // full reports whether the answer is known to be "too many".

@@ -161,8 +161,17 @@ func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*V
 // asked for, with how old it may be.
 func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age time.Duration, err error) {
 	if at := f.Position.Of(r.ID); at.Index > 0 {
-		if err := r.awaitPlace(ctx, at); err != nil {
-			return 0, err
+		// A place beyond what the leader shows was not handed out by this shard: waiting for it would hang.
+		if at.Generation != r.Shard.generation {
+			return 0, ErrBadPosition
+		}
+		if at.Index > r.Visible.Load() {
+			if err := r.Prove(ctx); err != nil {
+				return 0, err
+			}
+			if at.Index > r.Visible.Load() {
+				return 0, ErrBadPosition
+			}
 		}
 	}
 	switch f.Level {
@@ -203,23 +212,6 @@ func (r *Replica) Age() (age time.Duration, known bool) {
 		return 0, false
 	}
 	return passed(*at, r.Clock.Base.Now()), true
-}
-
-// awaitPlace waits for a place that a client brought. One that lies beyond what the
-// leader shows was not handed out by this shard: waiting for it would hang.
-func (r *Replica) awaitPlace(ctx context.Context, at Place) error {
-	if at.Generation != r.Shard.generation {
-		return ErrBadPosition
-	}
-	if at.Index > r.Visible.Load() {
-		if err := r.Prove(ctx); err != nil {
-			return err
-		}
-		if at.Index > r.Visible.Load() {
-			return ErrBadPosition
-		}
-	}
-	return nil
 }
 
 // StateView opens the state at the visible index.

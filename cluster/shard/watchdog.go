@@ -115,7 +115,11 @@ func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
 		if why = p.exceeded(now, 1); why == "" {
 			return "", false
 		}
-		p.Length = p.next(now)
+		if p.Length == 0 || now.Sub(p.ended) > p.Rules.Forgotten {
+			p.Length = p.Rules.Quarantine
+		} else {
+			p.Length = min(2*p.Length, p.Rules.QuarantineMost)
+		}
 		p.Quarantined, p.Until = why, now.Add(p.Length)
 		return why, true
 	}
@@ -126,14 +130,6 @@ func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
 	}
 	p.Quarantined, p.ended = "", now
 	return "", false
-}
-
-// next is how long a quarantine that begins now lasts.
-func (p *Pacer) next(now time.Time) time.Duration {
-	if p.Length == 0 || now.Sub(p.ended) > p.Rules.Forgotten {
-		return p.Rules.Quarantine
-	}
-	return min(2*p.Length, p.Rules.QuarantineMost)
 }
 
 // exceeded returns what takes longer than the part of the rules' limit.

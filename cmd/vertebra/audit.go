@@ -93,9 +93,24 @@ func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request m
 		}
 		request[name] = at
 	}
-	headers, err := q.headers(o.environ)
-	if err != nil {
-		return err
+	// The headers name the operator and the reason.
+	headers := http.Header{}
+	if q.application != "" {
+		headers.Set("NHSD-Access-Mode", string(access.Application))
+		headers.Set("NHSD-Application-ID", q.application)
+		headers.Set("NHSD-Scopes", access.AuditScope)
+	} else if file := cmp.Or(q.token, variable(o.environ, "TOKEN_FILE")); file != "" {
+		token, err := textfile.Read(file)
+		if err != nil {
+			return fmt.Errorf("audit: %w", err)
+		}
+		headers.Set("Authorization", "Bearer "+string(bytes.TrimSpace(token)))
+	} else {
+		return misuse(errors.New("audit: who asks? --token-file names a token with the scope " + access.AuditScope +
+			"; a node of --access gateway wants --application"))
+	}
+	if q.reason != "" {
+		headers.Set("Vertebra-Reason", q.reason)
 	}
 	return o.stream(ctx, "accesses", headers, request, func(answer *http.Response) error {
 		if kind := answer.Header.Get("Content-Type"); kind != archive.ContentType { // a refusal of a node of another build
@@ -107,29 +122,6 @@ func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request m
 		}
 		return nil
 	})
-}
-
-// headers name the operator and the reason, as the node reads them.
-func (q auditQuestion) headers(environ []string) (http.Header, error) {
-	h := http.Header{}
-	if q.application != "" {
-		h.Set("NHSD-Access-Mode", string(access.Application))
-		h.Set("NHSD-Application-ID", q.application)
-		h.Set("NHSD-Scopes", access.AuditScope)
-	} else if file := cmp.Or(q.token, variable(environ, "TOKEN_FILE")); file != "" {
-		token, err := textfile.Read(file)
-		if err != nil {
-			return nil, fmt.Errorf("audit: %w", err)
-		}
-		h.Set("Authorization", "Bearer "+string(bytes.TrimSpace(token)))
-	} else {
-		return nil, misuse(errors.New("audit: who asks? --token-file names a token with the scope " + access.AuditScope +
-			"; a node of --access gateway wants --application"))
-	}
-	if q.reason != "" {
-		h.Set("Vertebra-Reason", q.reason)
-	}
-	return h, nil
 }
 
 func (o *operator) auditVerifyCommand() *cobra.Command {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -163,18 +162,14 @@ func (p *program) measureAll(ctx context.Context, target bench.Target, workloads
 		return fmt.Errorf("fresh: %w", err)
 	}
 	report.Fresh = results
-	return writeFresh(p.stdout, results)
-}
-
-// writeFresh writes the rows of a freshness run and, for each way, how many people were found.
-func writeFresh(w io.Writer, results []bench.Result) error {
+	// The rows and, for each way, how many people were found.
 	for _, r := range results {
-		if err := bench.WriteRow(w, r); err != nil {
+		if err := bench.WriteRow(p.stdout, r); err != nil {
 			return err
 		}
 	}
 	for _, r := range results[1:] {
-		if _, err := fmt.Fprintf(w, "%s: found at once %d of %d\n", r.Workload, r.Operations, r.Operations+r.Wrong()); err != nil {
+		if _, err := fmt.Fprintf(p.stdout, "%s: found at once %d of %d\n", r.Workload, r.Operations, r.Operations+r.Wrong()); err != nil {
 			return err
 		}
 	}

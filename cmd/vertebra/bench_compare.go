@@ -101,19 +101,15 @@ Exit status: 0 faster or cannot tell, 1 stopped, 2 wrong use, 3 slower.`,
 			return &statusError{exitUsage, err}
 		}
 		if len(files) == 2 {
-			return p.compareFiles(files, s)
+			runs, err := readRuns(files)
+			if err != nil {
+				return err
+			}
+			return p.writeVerdict(runs[0], runs[1], s.rule(s.Paired))
 		}
 		return p.compareBinaries(cmd.Context(), s)
 	})
 	return cmd
-}
-
-func (p *program) compareFiles(files []string, s compareSettings) error {
-	runs, err := readRuns(files)
-	if err != nil {
-		return err
-	}
-	return p.writeVerdict(runs[0], runs[1], s.rule(s.Paired))
 }
 
 func (s compareSettings) rule(pairs bool) verdict.Rule {

@@ -47,22 +47,19 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 		if _, err := s.validate(); err != nil {
 			return &statusError{exitUsage, err}
 		}
-		return p.runRecords(cmd.Context(), s)
-	})
-	return cmd
-}
-
-// runRecords loads, if it is to, and measures.
-func (p *program) runRecords(ctx context.Context, s recordSettings) (err error) {
-	if s.Token, err = prepareSandbox(ctx, s.HTTP); err != nil {
-		return err
-	}
-	if s.Load {
-		if err := p.loadRecords(ctx, s); err != nil {
+		ctx := cmd.Context()
+		var err error
+		if s.Token, err = prepareSandbox(ctx, s.HTTP); err != nil {
 			return err
 		}
-	}
-	return p.measure(ctx, bench.RecordWorkloads(), s.benchSettings)
+		if s.Load {
+			if err := p.loadRecords(ctx, s); err != nil {
+				return err
+			}
+		}
+		return p.measure(ctx, bench.RecordWorkloads(), s.benchSettings)
+	})
+	return cmd
 }
 
 // recordPermission lets the sandbox's own application see all that is loaded.

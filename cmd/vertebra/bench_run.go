@@ -58,6 +58,10 @@ type runSettings struct {
 }
 
 func (p *program) benchRunCommand() *cobra.Command {
+	var mixes strings.Builder
+	for _, m := range bench.Mixes() {
+		fmt.Fprintf(&mixes, "  %-16s %s\n", m.Name, m.Says)
+	}
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run a workload against a cluster of real processes, and keep what was seen",
@@ -73,7 +77,7 @@ they arrived. --steps plays several rates, --search looks for the highest at whi
 of reads and of writes stay within --p99-reads and --p99-writes.
 
 Workloads:
-` + mixList() + `
+` + mixes.String() + `
 Operations and traces can be run alone by their own names, as trace-exact.
 
 A fault is what:whom:at:for, as kill:leader:10s:5s or cut:dc3:30s:15s.
@@ -100,15 +104,6 @@ held what was asked for.`,
 	flags.String("html", "", "file for the page of it")
 	cmd.RunE = configured(p, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
 	return cmd
-}
-
-// mixList is a line for each mix.
-func mixList() string {
-	var b strings.Builder
-	for _, m := range bench.Mixes() {
-		fmt.Fprintf(&b, "  %-16s %s\n", m.Name, m.Says)
-	}
-	return b.String()
 }
 
 // addRunFlags adds the flags that bench compare has too.
@@ -232,7 +227,29 @@ func (p *program) runWorkload(ctx context.Context, s runSettings, plan harness.P
 func (p *program) play(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
 	switch {
 	case s.Search:
-		return p.search(ctx, s, stage)
+		aim := harness.Aim{Reads: s.Reads, Writes: s.Writes}
+		highest, err := harness.Search(ctx, s.Rate, 0.05, func(rate float64) (bool, error) {
+			phase, err := stage.Play(ctx, fmt.Sprintf("%.0f/s", rate), rate)
+			if err != nil {
+				return false, err
+			}
+			held, why := aim.Held(phase)
+			result := "held"
+			if !held {
+				result = "not held: " + why
+			}
+			reads, writes := harness.Latencies(phase)
+			fmt.Fprintf(p.stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n", rate, reads.At(99).Round(10*time.Microsecond), writes.At(99).Round(10*time.Microsecond), result)
+			return held, nil
+		})
+		if err != nil {
+			return err
+		}
+		if highest == 0 {
+			return &statusError{exitFindings, fmt.Errorf("no rate holds a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
+		}
+		fmt.Fprintf(p.stdout, "%.0f/s is the highest rate that holds a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
+		return nil
 	case len(s.Steps) > 0:
 		for _, text := range s.Steps {
 			rate, err := parseRate(text)
@@ -260,36 +277,6 @@ func parseRate(text string) (rate float64, err error) {
 		return 0, fmt.Errorf("%q is no rate up to %d", text, maxRate)
 	}
 	return rate, nil
-}
-
-// search looks for the highest rate that holds the aim.
-func (p *program) search(ctx context.Context, s runSettings, stage *harness.Stage) error {
-	aim := harness.Aim{Reads: s.Reads, Writes: s.Writes}
-	highest, err := harness.Search(ctx, s.Rate, 0.05, func(rate float64) (bool, error) {
-		phase, err := stage.Play(ctx, fmt.Sprintf("%.0f/s", rate), rate)
-		if err != nil {
-			return false, err
-		}
-		held, why := aim.Held(phase)
-		reads, writes := harness.Latencies(phase)
-		fmt.Fprintf(p.stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n", rate, reads.At(99).Round(10*time.Microsecond), writes.At(99).Round(10*time.Microsecond), heldText(held, why))
-		return held, nil
-	})
-	if err != nil {
-		return err
-	}
-	if highest == 0 {
-		return &statusError{exitFindings, fmt.Errorf("no rate holds a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
-	}
-	fmt.Fprintf(p.stdout, "%.0f/s is the highest rate that holds a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
-	return nil
-}
-
-func heldText(held bool, why string) string {
-	if held {
-		return "held"
-	}
-	return "not held: " + why
 }
 
 // keepRuns prints a run and writes the files that were asked for.

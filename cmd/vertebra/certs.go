@@ -28,7 +28,21 @@ func certsDevCommand(p *program) *cobra.Command {
 	var o certs.Options
 	var days int
 	cmd := command("dev --out DIR --nodes n1,n2,n3", "Make a folder for --certs, with authorities of its own", cobra.NoArgs, func(context.Context, []string) error {
-		if err := checkCerts(dir, o, days); err != nil {
+		var f faults
+		f.check(dir != "", "out", "is required")
+		f.check(len(o.Nodes) > 0 && len(o.Nodes) <= maxCertified, "nodes", "%d nodes are not between 1 and %d", len(o.Nodes), maxCertified)
+		for i, node := range o.Nodes {
+			f.check(validName(node), "nodes", "%q is not a name: lower-case letters, digits and dashes, 63 at most", node)
+			f.check(!slices.Contains(o.Nodes[:i], node), "nodes", "%q is there twice", node)
+			// These would be written over by another's files.
+			f.check(!strings.HasSuffix(node, "-server") && !strings.HasSuffix(node, "-ca") && node != certs.Gateway && node != certs.Operator, "nodes", "%q is the name of other files", node)
+		}
+		f.check(len(o.Hosts) <= maxCertified, "host", "%d hosts are over %d", len(o.Hosts), maxCertified)
+		for _, host := range o.Hosts {
+			f.check(host != "" && (net.ParseIP(host) != nil || !strings.ContainsAny(host, ":/ ")), "host", "%q is neither a name nor an address", host)
+		}
+		f.check(days >= 1 && days <= 3650, "days", "%d is not between 1 and 3650", days)
+		if err := errors.Join(f...); err != nil {
 			return misuse(err)
 		}
 		o.Validity, o.Now, o.Random = time.Duration(days)*24*time.Hour, time.Now(), rand.Reader
@@ -52,24 +66,6 @@ authority of your own: this one is for trials.`
 	flags.BoolVar(&o.Operators, "operators", false, "with an authority of operators, and one operator")
 	flags.IntVar(&days, "days", 365, "days for which the certificates are valid")
 	return cmd
-}
-
-func checkCerts(dir string, o certs.Options, days int) error {
-	var f faults
-	f.check(dir != "", "out", "is required")
-	f.check(len(o.Nodes) > 0 && len(o.Nodes) <= maxCertified, "nodes", "%d nodes are not between 1 and %d", len(o.Nodes), maxCertified)
-	for i, node := range o.Nodes {
-		f.check(validName(node), "nodes", "%q is not a name: lower-case letters, digits and dashes, 63 at most", node)
-		f.check(!slices.Contains(o.Nodes[:i], node), "nodes", "%q is there twice", node)
-		// These would be written over by another's files.
-		f.check(!strings.HasSuffix(node, "-server") && !strings.HasSuffix(node, "-ca") && node != certs.Gateway && node != certs.Operator, "nodes", "%q is the name of other files", node)
-	}
-	f.check(len(o.Hosts) <= maxCertified, "host", "%d hosts are over %d", len(o.Hosts), maxCertified)
-	for _, host := range o.Hosts {
-		f.check(host != "" && (net.ParseIP(host) != nil || !strings.ContainsAny(host, ":/ ")), "host", "%q is neither a name nor an address", host)
-	}
-	f.check(days >= 1 && days <= 3650, "days", "%d is not between 1 and 3650", days)
-	return errors.Join(f...)
 }
 
 func certsRevokeCommand(p *program) *cobra.Command {

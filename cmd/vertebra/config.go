@@ -83,7 +83,8 @@ func (g given) set(flag *pflag.Flag) error {
 			return nil
 		default:
 			if err := flag.Value.Set(decimal(flag.Value.Type(), text)); err != nil {
-				return refuse("%q is no %s%s", text, flag.Value.Type(), hint(flag))
+				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false"}
+				return refuse("%q is no %s%s", text, flag.Value.Type(), hints[flag.Value.Type()])
 			}
 		}
 	}
@@ -94,16 +95,6 @@ func (g given) set(flag *pflag.Flag) error {
 	}
 	flag.Changed = true
 	return nil
-}
-
-func hint(flag *pflag.Flag) string {
-	switch flag.Value.Type() {
-	case "duration":
-		return " such as 90s or 24h"
-	case "bool":
-		return ": true or false"
-	}
-	return ""
 }
 
 // configured makes a command of what its settings describe and of what is done with that. Settings that
@@ -241,17 +232,14 @@ func (v decimalValue) Set(text string) error { return v.Value.Set(decimal(v.Type
 // inDecimal has the flags of a command, and of those below it, take whole numbers as decimal does.
 func inDecimal(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
-		flags.VisitAll(func(flag *pflag.Flag) { flag.Value = asDecimal(flag.Value) })
+		flags.VisitAll(func(flag *pflag.Flag) {
+			switch flag.Value.Type() {
+			case "int", "int64", "uint64":
+				flag.Value = decimalValue{flag.Value}
+			}
+		})
 	}
 	for _, sub := range cmd.Commands() {
 		inDecimal(sub)
 	}
-}
-
-func asDecimal(value pflag.Value) pflag.Value {
-	switch value.Type() {
-	case "int", "int64", "uint64":
-		return decimalValue{value}
-	}
-	return value
 }

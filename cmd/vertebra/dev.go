@@ -95,8 +95,15 @@ func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 	}
 	into := loadSettings{GRPC: node.grpcAddress, Batch: 256, InFlight: 8}
 	if s.Access == accessStrict {
-		var err error
-		if into.Token, err = fillerToken(ctx, node.tokens); err != nil {
+		// A sandbox that wants tokens is filled with one that no client learns. It does not expire: the clock of a
+		// sandbox may be anywhere.
+		token, err := access.NewToken(rand.Reader)
+		if err != nil {
+			return err
+		}
+		filler := access.Caller{Mode: access.Application, Application: "sandbox-filler", Scopes: []string{access.LoadScope}}
+		into.Token = token
+		if err := node.tokens.PutToken(ctx, access.TokenID(token), filler); err != nil {
 			return err
 		}
 	}
@@ -115,17 +122,6 @@ func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 	defer file.close()
 	defer file.note(f.program.stderr)
 	return f.program.fill(ctx, file.source, into)
-}
-
-// fillerToken is a token for filling a sandbox that takes nobody without one. It is told to
-// nobody, and does not end: the clock of a sandbox may be anywhere.
-func fillerToken(ctx context.Context, tokens access.Tokens) (string, error) {
-	token, err := access.NewToken(rand.Reader)
-	if err != nil {
-		return "", err
-	}
-	filler := access.Caller{Mode: access.Application, Application: "sandbox-filler", Scopes: []string{access.LoadScope}}
-	return token, tokens.PutToken(ctx, access.TokenID(token), filler)
 }
 
 // madeUpFile is where a sandbox that keeps its data has how many made-up people it was given, and of

@@ -101,7 +101,16 @@ func newFleet(p *program, s settings, log *slog.Logger) (f *fleet, err error) {
 		n.settings.fault = func(ctx context.Context, fault sandbox.Fault) error { return f.fault(ctx, n, fault) }
 		if s.Nodes > 1 {
 			n.settings.lab = lab{network: f.network, disk: n.disk}
-			n.settings.onPeers = func(peer, gossip string) { f.heard(n, peer, gossip) }
+			n.settings.onPeers = func(peer, gossip string) {
+				// Noted so that the node can be started at the same addresses again.
+				f.mu.Lock()
+				defer f.mu.Unlock()
+				n.settings.Peer, n.settings.Gossip = peer, gossip
+				if n == f.nodes[0] && n.gossip == "" {
+					close(f.found)
+				}
+				n.gossip = gossip
+			}
 		}
 		f.nodes = append(f.nodes, n)
 	}
@@ -153,17 +162,6 @@ func fleetFile(s settings) (f wan.File, err error) {
 	// about others.
 	f.Nodes = nodes
 	return f, errors.Join(err, f.Check())
-}
-
-// heard notes where a node hears the others, so that it can be started there again.
-func (f *fleet) heard(n *fleetNode, peer, gossip string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n.settings.Peer, n.settings.Gossip = peer, gossip
-	if n == f.nodes[0] && n.gossip == "" {
-		close(f.found)
-	}
-	n.gossip = gossip
 }
 
 // start runs a node until it is stopped; prepare is called when it is up. The channel

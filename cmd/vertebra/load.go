@@ -87,7 +87,15 @@ Exit status: 0 all loaded, 1 stopped, 2 wrong use, 3 loaded but for lines left o
 		if _, err := mergeSettings(flags, p.environ, &s); err != nil {
 			return misuse(err)
 		}
-		if err := s.validate(); err != nil {
+		var f faults
+		err := checkAddress(s.GRPC)
+		f.check(err == nil, "grpc", "%v", err)
+		f.check(err != nil || isLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: people do not travel without TLS, so say --certs", s.GRPC)
+		f.check(s.Application == "" || s.Token == "", "application", "is for a node that knows no tokens: leave out --token")
+		f.check(s.Dates == "" || slices.Contains(dateOrders, s.Dates), "dates", "%q is not %s", s.Dates, strings.Join(dateOrders, ", "))
+		f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
+		f.check(s.InFlight >= 1 && s.InFlight <= 64, "in-flight", "%d is not between 1 and 64", s.InFlight)
+		if err := errors.Join(f...); err != nil {
 			return misuse(err)
 		}
 		return p.runLoad(cmd.Context(), args[0], s)
@@ -103,18 +111,6 @@ func offer(cmd *cobra.Command, flag string, values ...string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic(err) // there is no such flag
 	}
-}
-
-func (s *loadSettings) validate() error {
-	var f faults
-	err := checkAddress(s.GRPC)
-	f.check(err == nil, "grpc", "%v", err)
-	f.check(err != nil || isLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: people do not travel without TLS, so say --certs", s.GRPC)
-	f.check(s.Application == "" || s.Token == "", "application", "is for a node that knows no tokens: leave out --token")
-	f.check(s.Dates == "" || slices.Contains(dateOrders, s.Dates), "dates", "%q is not %s", s.Dates, strings.Join(dateOrders, ", "))
-	f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
-	f.check(s.InFlight >= 1 && s.InFlight <= 64, "in-flight", "%d is not between 1 and 64", s.InFlight)
-	return errors.Join(f...)
 }
 
 // runLoad loads the file, or standard input for "-".

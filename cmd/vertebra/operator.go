@@ -134,7 +134,24 @@ func (c *operatorClient) send(ctx context.Context, method, path string, body any
 	if err != nil {
 		return nil, noAnswer(address, err)
 	}
-	return accepted(answer)
+	if answer.StatusCode == http.StatusOK {
+		return answer, nil
+	}
+	defer answer.Body.Close()
+	failed := &callError{Status: answer.StatusCode}
+	text, err := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
+	if err == nil && json.Unmarshal(text, failed) == nil && failed.Text == "" {
+		failed.Text = outcomeText(text)
+	}
+	switch {
+	case failed.Text == edge.NoSuchPath:
+		failed.Text = fmt.Sprintf("%s is a node's port for clients: --admin or VERTEBRA_OPERATOR_ADMIN names its admin port", answer.Request.URL.Host)
+	case bytes.Contains(text, []byte("HTTP request to an HTTPS server")):
+		failed.Text = fmt.Sprintf("%s speaks TLS: if it is the admin port of a node, --certs names the folder of an operator's certificate", answer.Request.URL.Host)
+	case failed.Text == "":
+		failed.Text = fmt.Sprintf("%s answers %s: is it the admin port of a node?", answer.Request.URL.Host, answer.Status)
+	}
+	return nil, failed
 }
 
 // health is what a node answered when it was asked how it is.
@@ -215,8 +232,9 @@ func noAnswer(address string, err error) error {
 	if errors.As(err, &of) {
 		err = of.Err // without the URL
 	}
+	var op *net.OpError
 	switch {
-	case isUnreached(err):
+	case errors.As(err, &op) && op.Op == "dial": // nothing listens there, so nothing was sent
 		return fmt.Errorf("%s cannot be reached (%w): is the node up, and is this its admin port? --admin or VERTEBRA_OPERATOR_ADMIN names it", address, err)
 	case errors.Is(err, context.DeadlineExceeded): // it was well a moment ago
 		return fmt.Errorf("%s has the call and gave no answer: look at the status before you try again (%w)", address, err)
@@ -226,33 +244,6 @@ func noAnswer(address string, err error) error {
 		err = errors.New("no HTTP")
 	}
 	return fmt.Errorf("%s did not answer as a node's admin port does (%w): if it is one, look at the status before you try again", address, err)
-}
-
-// isUnreached: nobody listens there, so nothing was sent.
-func isUnreached(err error) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial"
-}
-
-func accepted(answer *http.Response) (*http.Response, error) {
-	if answer.StatusCode == http.StatusOK {
-		return answer, nil
-	}
-	defer answer.Body.Close()
-	failed := &callError{Status: answer.StatusCode}
-	text, err := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
-	if err == nil && json.Unmarshal(text, failed) == nil && failed.Text == "" {
-		failed.Text = outcomeText(text)
-	}
-	switch {
-	case failed.Text == edge.NoSuchPath:
-		failed.Text = fmt.Sprintf("%s is a node's port for clients: --admin or VERTEBRA_OPERATOR_ADMIN names its admin port", answer.Request.URL.Host)
-	case bytes.Contains(text, []byte("HTTP request to an HTTPS server")):
-		failed.Text = fmt.Sprintf("%s speaks TLS: if it is the admin port of a node, --certs names the folder of an operator's certificate", answer.Request.URL.Host)
-	case failed.Text == "":
-		failed.Text = fmt.Sprintf("%s answers %s: is it the admin port of a node?", answer.Request.URL.Host, answer.Status)
-	}
-	return nil, failed
 }
 
 // outcomeText is what an OperationOutcome says.

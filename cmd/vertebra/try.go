@@ -35,7 +35,13 @@ type example struct {
 // nodes answer.
 func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *adminServer, also []string) error {
 	base := "http://" + node.httpAddress
-	lines := seedLines(base)
+	// With no people yet: make one up, then read it and see what the sandbox holds.
+	seed := `{"seed":{"patients":["` + seedNumber + `"]}}`
+	lines := []string{
+		curl(base+"/sandbox/v1/seed", header("Content-Type: application/json"), "-d "+quote(seed)),
+		curl(base + demographicsPath + "/Patient/" + seedNumber),
+		curl(base + "/sandbox/v1/patients?n=5"),
+	}
 	switch {
 	case s.Access == accessStrict:
 		// No call is answered without a token: make one person up, see which nodes are there, register the application that is
@@ -146,17 +152,6 @@ func (e example) lines(base string) []string {
 
 // seedNumber is a valid NHS number of the 999 range, for a sandbox without people.
 const seedNumber = "9990000018"
-
-// seedLines are what to try where nobody is yet: make one person up, then read it and
-// see what the sandbox holds.
-func seedLines(base string) []string {
-	seed := `{"seed":{"patients":["` + seedNumber + `"]}}`
-	return []string{
-		curl(base+"/sandbox/v1/seed", header("Content-Type: application/json"), "-d "+quote(seed)),
-		curl(base + demographicsPath + "/Patient/" + seedNumber),
-		curl(base + "/sandbox/v1/patients?n=5"),
-	}
-}
 
 // curl is a command line for a POSIX shell. Each has a request id of its own, since a
 // repeated one is answered from memory.

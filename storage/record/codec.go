@@ -128,7 +128,17 @@ func (m *Mutation) append(b []byte) []byte {
 func (w *Write) append(b []byte) []byte {
 	b = appendKey(b, w.Key)
 	b = binary.AppendUvarint(b, w.Version)
-	b = append(b, w.flags())
+	var flags byte
+	if w.KeepHistory {
+		flags |= flagKeepHistory
+	}
+	if w.SameDocument != 0 {
+		flags |= flagSameDocument
+	}
+	if w.Reindexes != 0 {
+		flags |= flagReindexes
+	}
+	b = append(b, flags)
 	if w.SameDocument != 0 {
 		b = binary.AppendUvarint(b, w.SameDocument)
 	}
@@ -153,19 +163,6 @@ const (
 	flagReindexes
 	flagsKnown = 1<<iota - 1
 )
-
-func (w *Write) flags() (flags byte) {
-	if w.KeepHistory {
-		flags |= flagKeepHistory
-	}
-	if w.SameDocument != 0 {
-		flags |= flagSameDocument
-	}
-	if w.Reindexes != 0 {
-		flags |= flagReindexes
-	}
-	return flags
-}
 
 // AppendBinary appends the outcome's encoding to b. Storage keeps it so.
 func (o *Outcome) AppendBinary(b []byte) []byte {

@@ -127,33 +127,24 @@ func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 		}
 		return &file{File: below, data: data, buffers: &fs.buffers}, nil
 	case h == header{} || !fs.adopt && n < headerBytes:
-		return unwritten(name, below)
+		// No header: a loss of power cut the file's creation off, provided that nothing follows.
+		info, err := below.Stat()
+		if err != nil {
+			return nil, err
+		}
+		if info.Size() > headerBytes {
+			return nil, inFile(name, ErrHeader)
+		}
+		return empty{below}, nil
 	case fs.adopt:
-		return fs.plain(name, below)
+		// Not encrypted. It is opened anew, since its beginning has been read.
+		again, err := fs.FS.Open(name)
+		if err != nil {
+			return nil, err
+		}
+		return again, below.Close()
 	}
 	return nil, inFile(name, fs.notSealed(&h))
-}
-
-// unwritten is a file without a header: its creation was cut off by a loss of power
-// when there is nothing behind it.
-func unwritten(name string, below vfs.File) (vfs.File, error) {
-	info, err := below.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if info.Size() > headerBytes {
-		return nil, inFile(name, ErrHeader)
-	}
-	return empty{below}, nil
-}
-
-// plain opens a file anew that is not encrypted: its beginning has been read.
-func (fs *FS) plain(name string, below vfs.File) (vfs.File, error) {
-	again, err := fs.FS.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	return again, below.Close()
 }
 
 // notSealed says why a file without the magic word cannot be read.

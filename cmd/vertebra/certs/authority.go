@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -51,9 +52,20 @@ func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.Seri
 func revokedName(issuer, serial []byte) string { return string(issuer) + "\x00" + string(serial) }
 
 func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
-	certificates, err := readAuthorities(file)
+	var certificates []*x509.Certificate
+	data, err := os.ReadFile(file)
 	if err != nil {
 		return t, err
+	}
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return t, fmt.Errorf("%w: %s: %w", ErrFolder, file, err)
+		}
+		certificates = append(certificates, c)
+	}
+	if len(certificates) == 0 {
+		return t, fmt.Errorf("%w: %s holds no certificate", ErrFolder, file)
 	}
 	t.roots, t.authorities, t.known = x509.NewCertPool(), certificates, map[string]bool{}
 	for _, c := range certificates {
@@ -61,24 +73,6 @@ func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
 		t.known[string(c.Raw)] = true
 	}
 	return t, t.readRevoked(revokedFile, listed, certificates)
-}
-
-func readAuthorities(file string) (certificates []*x509.Certificate, err error) {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %s: %w", ErrFolder, file, err)
-		}
-		certificates = append(certificates, c)
-	}
-	if len(certificates) == 0 {
-		return nil, fmt.Errorf("%w: %s holds no certificate", ErrFolder, file)
-	}
-	return certificates, nil
 }
 
 // readRevoked reads the lists of a file, each signed by one of the authorities. No file
@@ -97,7 +91,7 @@ func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) 
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
 		}
-		if !signedBy(list, by) {
+		if !slices.ContainsFunc(by, func(c *x509.Certificate) bool { return list.CheckSignatureFrom(c) == nil }) {
 			return fmt.Errorf("%w: %s: a list that none of the authorities has signed", ErrFolder, path)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
@@ -109,13 +103,4 @@ func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) 
 		return fmt.Errorf("%w: %s holds no list", ErrFolder, path)
 	}
 	return nil
-}
-
-func signedBy(list *x509.RevocationList, by []*x509.Certificate) bool {
-	for _, c := range by {
-		if list.CheckSignatureFrom(c) == nil {
-			return true
-		}
-	}
-	return false
 }

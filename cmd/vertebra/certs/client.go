@@ -2,7 +2,9 @@ package certs
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"vertebra/storage/sealed"
@@ -20,9 +22,13 @@ const (
 // and shows the pair. The files are read once: a command ends before they change.
 func Client(dir, name string) (*tls.Config, error) {
 	f := &Folder{dir: dir}
-	roots, err := f.pool("clients-ca.pem")
+	data, err := os.ReadFile(f.path("clients-ca.pem"))
 	if err != nil {
 		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(data) {
+		return nil, fmt.Errorf("%w: %s holds no certificate", ErrFolder, f.path("clients-ca.pem"))
 	}
 	key := filepath.Join(dir, name+".key")
 	if err := sealed.CheckPrivate(key); err != nil {

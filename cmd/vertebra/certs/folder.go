@@ -54,8 +54,13 @@ func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Folder, 
 	if f.operators, err = f.door("operators", log); err != nil {
 		return nil, err
 	}
-	if err := f.openServer(node, log); err != nil {
-		return nil, err
+	// What the node shows to clients need not be there.
+	server := f.pair(node+"-server", log, func(c *x509.Certificate, _ *x509.CertPool) error { return checkValid(c, f.now()) })
+	if _, err := os.Stat(server.files[0]); !errors.Is(err, os.ErrNotExist) {
+		f.server = server
+		if err := server.load(); err != nil {
+			return nil, err
+		}
 	}
 	if f.operators != nil && f.server == nil {
 		return nil, fmt.Errorf("%w: %s has an authority of operators and no certificate to show them", ErrFolder, dir)
@@ -71,16 +76,6 @@ func (f *Folder) door(name string, log *slog.Logger) (*door, error) {
 		return nil, nil
 	}
 	return d, err
-}
-
-// openServer reads what the node shows to clients, if that is there.
-func (f *Folder) openServer(node string, log *slog.Logger) error {
-	server := f.pair(node+"-server", log, func(c *x509.Certificate, _ *x509.CertPool) error { return checkValid(c, f.now()) })
-	if _, err := os.Stat(server.files[0]); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	f.server = server
-	return server.load()
 }
 
 func (f *Folder) pair(name string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
@@ -139,18 +134,6 @@ func (f *Folder) checkPeer(node string, c *x509.Certificate, between *x509.CertP
 		}
 	}
 	return nil
-}
-
-func (f *Folder) pool(name string) (*x509.CertPool, error) {
-	data, err := os.ReadFile(f.path(name))
-	if err != nil {
-		return nil, err
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(data) {
-		return nil, fmt.Errorf("%w: %s holds no certificate", ErrFolder, f.path(name))
-	}
-	return pool, nil
 }
 
 // Peer is who the node is to the others, and whom it believes.

@@ -88,7 +88,17 @@ func (o Options) files() (files []file, err error) {
 		if err != nil {
 			return nil, err
 		}
-		server, err := clients.issue(node+"-server", o.serverTemplate(node))
+		serving := o.template(node, x509.ExtKeyUsageServerAuth)
+		serving.DNSNames = []string{"localhost", node}
+		serving.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
+		for _, host := range o.Hosts {
+			if ip := net.ParseIP(host); ip != nil {
+				serving.IPAddresses = append(serving.IPAddresses, ip)
+			} else {
+				serving.DNSNames = append(serving.DNSNames, host)
+			}
+		}
+		server, err := clients.issue(node+"-server", serving)
 		if err != nil {
 			return nil, err
 		}
@@ -128,20 +138,6 @@ func (o Options) template(name string, usage ...x509.ExtKeyUsage) *x509.Certific
 func (o Options) peerTemplate(node string) *x509.Certificate {
 	t := o.template(node, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 	t.URIs = []*url.URL{transport.NodeURI(node)}
-	return t
-}
-
-func (o Options) serverTemplate(node string) *x509.Certificate {
-	t := o.template(node, x509.ExtKeyUsageServerAuth)
-	t.DNSNames = []string{"localhost", node}
-	t.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-	for _, host := range o.Hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			t.IPAddresses = append(t.IPAddresses, ip)
-		} else {
-			t.DNSNames = append(t.DNSNames, host)
-		}
-	}
 	return t
 }
 

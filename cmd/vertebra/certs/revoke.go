@@ -28,11 +28,23 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		return err
 	}
 	for _, name := range names {
-		serial, err := serialOf(filepath.Join(dir, name+".pem"), by.Leaf)
+		file := filepath.Join(dir, name+".pem")
+		data, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
-		entries = append(entries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: now})
+		block, _ := pem.Decode(data)
+		if block == nil {
+			return fmt.Errorf("%w: %s holds no certificate", ErrFolder, file)
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err == nil {
+			err = c.CheckSignatureFrom(by.Leaf)
+		}
+		if err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrFolder, file, err)
+		}
+		entries = append(entries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
 	}
 	signer, _ := by.PrivateKey.(crypto.Signer) // what LoadX509KeyPair reads is one
 	list, err := x509.CreateRevocationList(random, &x509.RevocationList{
@@ -64,25 +76,6 @@ func revokedBefore(path string, by *x509.Certificate) ([]x509.RevocationListEntr
 		return nil, fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
 	}
 	return list.RevokedCertificateEntries, nil
-}
-
-func serialOf(path string, by *x509.Certificate) (*big.Int, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	block, _ := pem.Decode(data)
-	if block == nil {
-		return nil, fmt.Errorf("%w: %s holds no certificate", ErrFolder, path)
-	}
-	c, err := x509.ParseCertificate(block.Bytes)
-	if err == nil {
-		err = c.CheckSignatureFrom(by)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
-	}
-	return c.SerialNumber, nil
 }
 
 // putFile puts a file in place by renaming, so that nobody reads half of it.

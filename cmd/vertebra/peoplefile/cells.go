@@ -107,18 +107,6 @@ func readYes(text string) (bool, error) {
 	return false, errYes
 }
 
-// readPhone gives a number back the zero that a spreadsheet takes from it.
-func readPhone(text string) (string, error) {
-	text = code(text)
-	if exponentPattern.MatchString(text) {
-		return "", errRounded
-	}
-	if len(text) == 10 && strings.ContainsRune("12378", rune(text[0])) && strings.Trim(text, "0123456789") == "" {
-		text = "0" + text
-	}
-	return text, nil
-}
-
 func readPostcode(text string) (string, error) {
 	text = strings.ToUpper(code(text))
 	if joined := strings.ReplaceAll(text, " ", ""); ukPostcode.MatchString(joined) {

@@ -132,12 +132,3 @@ func headerOf(r row, renamed map[string]string) (h header, ok bool) {
 	}
 	return h, len(known) > 1
 }
-
-func (h header) columns() (all []Column) {
-	for i, name := range h.cells {
-		if strings.TrimSpace(name) != "" {
-			all = append(all, Column{strings.TrimSpace(name), string(h.fields[i])})
-		}
-	}
-	return all
-}

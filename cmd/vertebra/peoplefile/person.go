@@ -175,9 +175,15 @@ func (p *patient) set(f field, text string, order DateOrder, lines map[field]str
 }
 
 func (p *patient) addPhone(text, use string) error {
-	number, err := readPhone(text)
+	number := code(text)
+	if exponentPattern.MatchString(number) {
+		return errRounded
+	}
+	if len(number) == 10 && strings.ContainsRune("12378", rune(number[0])) && strings.Trim(number, "0123456789") == "" {
+		number = "0" + number // a spreadsheet took the zero away
+	}
 	p.Telecom = append(p.Telecom, telecom{"phone", number, use})
-	return err
+	return nil
 }
 
 func (h header) nameOf(f field) string {

@@ -65,7 +65,12 @@ func (f *File) openTable(o Options) error {
 		}
 	}
 	f.Form = t.String()
-	f.Columns, f.Split = t.header.columns(), t.split
+	f.Columns, f.Split = nil, t.split
+	for i, name := range t.header.cells {
+		if strings.TrimSpace(name) != "" {
+			f.Columns = append(f.Columns, Column{strings.TrimSpace(name), string(t.header.fields[i])})
+		}
+	}
 	return nil
 }
 

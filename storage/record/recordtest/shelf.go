@@ -132,7 +132,26 @@ func (s *Shelf) Apply(m record.Mutation) error {
 	}
 	s.Index++
 	for _, w := range m.Writes {
-		s.write(w, m.Time)
+		if old, ok := s.Records[w.Key]; ok {
+			s.replaced[w.Key] = append(s.replaced[w.Key], version{old, w.KeepHistory})
+		}
+		delete(s.Records, w.Key)
+		delete(s.Documents, w.Key)
+		delete(s.Due, w.Key)
+		made := record.Record{Key: w.Key, Version: w.Version, Index: s.Index, Time: m.Time, Attributes: w.Attributes, Body: w.Body}
+		if w.Version == 0 {
+			s.replaced[w.Key] = append(s.replaced[w.Key], version{made, w.KeepHistory})
+			continue
+		}
+		s.Records[w.Key] = made
+		if len(w.Document) > 0 {
+			s.Documents[w.Key] = w.Document
+		}
+		for _, p := range w.Postings {
+			if micros, ok := p.Due(); ok {
+				s.Due[w.Key] = time.UnixMicro(micros).UTC()
+			}
+		}
 	}
 	for i, a := range m.Appends {
 		rest := binary.BigEndian.AppendUint64([]byte(a.Key.Rest), s.Index)
@@ -183,29 +202,6 @@ func (s *Shelf) refused(m *record.Mutation) error {
 		}
 	}
 	return nil
-}
-
-func (s *Shelf) write(w record.Write, at int64) {
-	if old, ok := s.Records[w.Key]; ok {
-		s.replaced[w.Key] = append(s.replaced[w.Key], version{old, w.KeepHistory})
-	}
-	delete(s.Records, w.Key)
-	delete(s.Documents, w.Key)
-	delete(s.Due, w.Key)
-	made := record.Record{Key: w.Key, Version: w.Version, Index: s.Index, Time: at, Attributes: w.Attributes, Body: w.Body}
-	if w.Version == 0 {
-		s.replaced[w.Key] = append(s.replaced[w.Key], version{made, w.KeepHistory})
-		return
-	}
-	s.Records[w.Key] = made
-	if len(w.Document) > 0 {
-		s.Documents[w.Key] = w.Document
-	}
-	for _, p := range w.Postings {
-		if micros, ok := p.Due(); ok {
-			s.Due[w.Key] = time.UnixMicro(micros).UTC()
-		}
-	}
 }
 
 // past is a shelf as it was at an index. What it yields is collected at once: the shelf may change
