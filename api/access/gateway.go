@@ -24,6 +24,13 @@ type Gateway struct{}
 
 // Identify implements Authenticator.
 func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
+	// A gateway may know more attributes than this build.
+	var known Attributes
+	for _, name := range list(header.Get("Nhse-Pds-Custom-Attributes"), ",") {
+		if one := (Attributes{Attribute(name)}); one.known() {
+			known = append(known, one...)
+		}
+	}
 	caller := Caller{
 		Mode:             Mode(header.Get("NHSD-Access-Mode")),
 		Application:      header.Get("NHSD-Application-ID"),
@@ -35,7 +42,7 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 		Organisation:     header.Get("NHSD-End-User-Organisation-ODS"),
 		Scopes:           list(header.Get("NHSD-Scopes"), " "),
 		Privileged:       header.Get("NHSD-Privileged-Source") == "true",
-		Attributes:       attributes(header.Get("Nhse-Pds-Custom-Attributes")),
+		Attributes:       known,
 	}
 	switch {
 	case caller.Mode == "":
@@ -65,16 +72,6 @@ func (m Mode) Known() bool {
 		return true
 	}
 	return false
-}
-
-// attributes reads those that there are out of a header's value: a gateway may know more.
-func attributes(value string) (known Attributes) {
-	for _, name := range list(value, ",") {
-		if one := (Attributes{Attribute(name)}); one.known() {
-			known = append(known, one...)
-		}
-	}
-	return known
 }
 
 // maxListed bounds the roles and scopes that are read of one header.

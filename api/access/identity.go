@@ -274,24 +274,20 @@ func (c Caller) holding(roles []UserRole) Caller {
 // readRoles reads the roles that a user info or an id_token lists, each once.
 func readRoles(info *fhir.Value) (roles []UserRole) {
 	for _, r := range info.Get(claimRoles).List() {
-		role, ok := readRole(r)
+		role := UserRole{ID: r.Get("person_roleid").Str(), PersonOrganisation: r.Get("person_orgid").Str(),
+			Organisation: r.Get("org_code").Str(), Code: r.Get("role_code").Str()}
+		for _, activity := range r.Get("activity_codes").List() {
+			if activityForm.MatchString(activity.Str()) && len(role.Activities) < maxListed {
+				role.Activities = append(role.Activities, activity.Str())
+			}
+		}
+		ok := digitsForm.MatchString(role.ID) && orgForm.MatchString(role.Organisation) && roleForm.MatchString(role.Code) &&
+			len(role.PersonOrganisation) <= maxNameBytes
 		if ok && len(roles) < maxListed && !slices.ContainsFunc(roles, func(had UserRole) bool { return had.ID == role.ID }) {
 			roles = append(roles, role)
 		}
 	}
 	return roles
-}
-
-func readRole(v *fhir.Value) (UserRole, bool) {
-	role := UserRole{ID: v.Get("person_roleid").Str(), PersonOrganisation: v.Get("person_orgid").Str(),
-		Organisation: v.Get("org_code").Str(), Code: v.Get("role_code").Str()}
-	for _, activity := range v.Get("activity_codes").List() {
-		if activityForm.MatchString(activity.Str()) && len(role.Activities) < maxListed {
-			role.Activities = append(role.Activities, activity.Str())
-		}
-	}
-	return role, digitsForm.MatchString(role.ID) && orgForm.MatchString(role.Organisation) && roleForm.MatchString(role.Code) &&
-		len(role.PersonOrganisation) <= maxNameBytes
 }
 
 // checkedElsewhere reports whether a gateway or the sandbox has checked the caller's roles, and no identity provider

@@ -123,13 +123,6 @@ func take(r record.Reader, n Name, ours Alias, refused Attempt) (m record.Mutati
 	}, nil, nil
 }
 
-// forget removes the alias of an attempt that will make no record any more: the one
-// that it made is deleted, or it was refused, or gave up. Another's is left alone.
-func forget(r record.Reader, n Name, gone Attempt) (m record.Mutation, err error) {
-	m.Subject = n.Subject()
-	return m, Remove(r, &m, n, gone)
-}
-
 // Remove adds to a mutation, which deletes the record that an attempt made, that its
 // alias goes with it. It is for a Name that is AtHome with the person.
 func Remove(r record.Reader, m *record.Mutation, n Name, gone Attempt) error {

@@ -102,7 +102,9 @@ func (a *Abandonment) Next(now time.Time) (Step, bool) {
 }
 
 func (a *Abandonment) forget(r record.Reader) (record.Mutation, error) {
-	m, err := forget(r, a.name, a.gone.Attempt)
+	// The attempt will make no record any more. Another attempt's alias is left alone.
+	m := record.Mutation{Subject: a.name.Subject()}
+	err := Remove(r, &m, a.name, a.gone.Attempt)
 	if err == nil && !a.request.IsZero() && len(m.Writes) > 0 {
 		m.Request, m.Outcome = a.request, a.outcome
 	}

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"bytes"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -108,7 +107,16 @@ func (b *Block) Write(home record.Subject, keep time.Duration) (record.Write, er
 	at := last.UTC().Format(timeForm)
 	document := index.Document(nil).With(fieldBlock, string(home)+separator+w.Key.Rest).With(fieldTime, at)
 	w.Postings = []record.Posting{{Field: postingTime, Value: []byte(at)}, record.Due(last.Add(keep))}
-	people, users := b.marks()
+	people, users := make([]uint32, 0, len(b.Lines)), make([]uint32, 0, len(b.Lines))
+	for _, l := range b.Lines {
+		names := l.names()
+		for person := names.person(); person != nil; person = names.person() {
+			people = append(people, mark(person))
+		}
+		if len(names.user) > 0 {
+			users = append(users, mark(names.user))
+		}
+	}
 	for _, g := range groups(people) {
 		document = document.With(fieldPersonGroup, g.begin).With(fieldPersonMarks, g.marks)
 		w.Postings = append(w.Postings, record.Posting{Field: postingPersonGroup, Value: g.value(at)})
@@ -127,34 +135,7 @@ func blockTime(w record.Write) time.Time {
 	return at
 }
 
-// alsoAt has a block found by another time too: as well as by its people, as by its time.
-func alsoAt(w *record.Write, at time.Time) {
-	last, also := index.Document(w.Document).First(fieldTime), at.UTC().Format(timeForm)
-	w.Document = index.Document(slices.Clone(w.Document)).With(fieldTime, also)
-	for _, p := range slices.Clone(w.Postings) {
-		if p.Field != record.FieldDue {
-			p.Value = bytes.Replace(p.Value, []byte(last), []byte(also), 1)
-			w.Postings = append(w.Postings, p)
-		}
-	}
-}
-
 func (g group) value(at string) []byte { return []byte(g.begin + "\x00" + at + "\x00" + g.marks) }
-
-// marks are those of all people in the block, and of all users.
-func (b *Block) marks() (people, users []uint32) {
-	people, users = make([]uint32, 0, len(b.Lines)), make([]uint32, 0, len(b.Lines))
-	for _, l := range b.Lines {
-		names := l.names()
-		for person := names.person(); person != nil; person = names.person() {
-			people = append(people, mark(person))
-		}
-		if len(names.user) > 0 {
-			users = append(users, mark(names.user))
-		}
-	}
-	return people, users
-}
 
 // separator stands between a block's home and its rest: no home has it.
 const separator = "|"

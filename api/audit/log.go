@@ -12,8 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"vertebra/storage/record"
 )
 
 // ErrUnwritable: an access could not be written down, so it must not be answered.
@@ -160,8 +158,8 @@ func (l *Log) Append(entries ...Entry) error {
 		return err
 	}
 	for i := range entries {
-		if !isStrangers(&entries[i]) {
-			l.encode(&entries[i])
+		if e := &entries[i]; e.Mode != "" || e.Status < 400 { // all but refusals of callers that were not identified
+			l.encode(e)
 		} else if now := l.options.Now(); l.strangers.take(now) {
 			l.encode(&entries[i])
 		} else {
@@ -246,27 +244,23 @@ func (l *Log) encode(e *Entry) {
 	for rest := e.Subjects; ; {
 		some := rest[:min(len(rest), maxSubjects)]
 		rest = rest[len(some):]
-		l.encodeFrame(e, some)
+		at := len(l.buf)
+		b := l.chain.begin(l.buf, kindAccess)
+		b = binary.BigEndian.AppendUint64(b, uint64(e.Time))
+		b = append(b, byte(len(some)))
+		for _, s := range some {
+			b = l.hasher.append(b, s)
+		}
+		l.plain = appendEntry(l.plain[:0], e, some)
+		binary.BigEndian.PutUint64(l.nonce[4:], l.chain.number)
+		b = l.seal.Seal(b, l.nonce[:], l.plain, b[at+4:])
+		l.buf = l.chain.end(b, at)
+		l.recent.note(Line{l.chain.number, e.Time, l.plain})
+		l.counts.Accesses++
 		if len(rest) == 0 {
 			return
 		}
 	}
-}
-
-func (l *Log) encodeFrame(e *Entry, subjects []record.Subject) {
-	at := len(l.buf)
-	b := l.chain.begin(l.buf, kindAccess)
-	b = binary.BigEndian.AppendUint64(b, uint64(e.Time))
-	b = append(b, byte(len(subjects)))
-	for _, s := range subjects {
-		b = l.hasher.append(b, s)
-	}
-	l.plain = appendEntry(l.plain[:0], e, subjects)
-	binary.BigEndian.PutUint64(l.nonce[4:], l.chain.number)
-	b = l.seal.Seal(b, l.nonce[:], l.plain, b[at+4:])
-	l.buf = l.chain.end(b, at)
-	l.recent.note(Line{l.chain.number, e.Time, l.plain})
-	l.counts.Accesses++
 }
 
 // await returns when the frames through a number are in the file. Whoever finds nobody

@@ -130,24 +130,11 @@ func (l *Log) recover(numbers []uint64) error {
 // recoverLast reads every frame of the last segment that is known so far.
 func (l *Log) recoverLast() error {
 	data, err := l.read(l.segments[len(l.segments)-1].number, l.options.SegmentBytes+maxPending+defaultSegment)
-	if err == nil {
-		l.recoverFrames(data)
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-func (l *Log) read(number uint64, most int64) ([]byte, error) {
-	data, err := ReadWhole(l.options.FS, l.path(number), most)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("audit: segment %d: %w", number, err)
-	}
-	return data, nil
-}
-
-// recoverFrames goes through the frames of the last segment. A frame that was changed is
-// Verify's to name; here it only must not keep a node from starting, nor have it take for
-// shipped what is not.
-func (l *Log) recoverFrames(data []byte) {
+	// A frame that was changed is for Verify to name. Here it only must not keep a node from starting, nor make it take for
+	// shipped what is not.
 	s := &l.segments[len(l.segments)-1]
 	at := int64(0)
 	for {
@@ -168,6 +155,15 @@ func (l *Log) recoverFrames(data []byte) {
 		l.logger().Warn("the audit log ends within a frame, of which nobody was answered", "segment", s.number, "bytes", rest)
 	}
 	s.end = at
+	return nil
+}
+
+func (l *Log) read(number uint64, most int64) ([]byte, error) {
+	data, err := ReadWhole(l.options.FS, l.path(number), most)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("audit: segment %d: %w", number, err)
+	}
+	return data, nil
 }
 
 // beginSegment makes the next segment, with its head.
@@ -227,7 +223,15 @@ func (l *Log) create(number uint64, head []byte) (File, error) {
 // has the folder alone cannot sign another log.
 func nodeKey(o Options, fresh bool) (ed25519.PrivateKey, error) {
 	path := o.FS.Join(o.Dir, keyName)
-	sealer, err := keySeal(o.Secret)
+	key, err := hkdf.Key(sha256.New, o.Secret, nil, "vertebra audit node key", 32)
+	if err != nil {
+		return nil, fmt.Errorf("audit: %w", err)
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, fmt.Errorf("audit: %w", err)
+	}
+	sealer, err := cipher.NewGCM(block)
 	if err != nil {
 		return nil, err
 	}
@@ -247,15 +251,11 @@ func nodeKey(o Options, fresh bool) (ed25519.PrivateKey, error) {
 			return nil, fmt.Errorf("audit: %w", err)
 		}
 	}
-	return makeKey(o, path, sealer)
-}
-
-func makeKey(o Options, path string, sealer cipher.AEAD) (ed25519.PrivateKey, error) {
-	fresh := make([]byte, ed25519.SeedSize+sealer.NonceSize())
-	if _, err := io.ReadFull(o.Random, fresh); err != nil {
+	random := make([]byte, ed25519.SeedSize+sealer.NonceSize())
+	if _, err := io.ReadFull(o.Random, random); err != nil {
 		return nil, fmt.Errorf("audit: make a key: %w", err)
 	}
-	seed, nonce := fresh[:ed25519.SeedSize], fresh[ed25519.SeedSize:]
+	seed, nonce := random[:ed25519.SeedSize], random[ed25519.SeedSize:]
 	file, err := o.FS.Create(path)
 	if err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
@@ -265,16 +265,4 @@ func makeKey(o Options, path string, sealer cipher.AEAD) (ed25519.PrivateKey, er
 		return nil, fmt.Errorf("audit: %w", err)
 	}
 	return ed25519.NewKeyFromSeed(seed), nil
-}
-
-func keySeal(secret []byte) (cipher.AEAD, error) {
-	key, err := hkdf.Key(sha256.New, secret, nil, "vertebra audit node key", 32)
-	if err != nil {
-		return nil, fmt.Errorf("audit: %w", err)
-	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, fmt.Errorf("audit: %w", err)
-	}
-	return cipher.NewGCM(block)
 }

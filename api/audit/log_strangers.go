@@ -23,9 +23,6 @@ const (
 	strangersCounted = time.Minute
 )
 
-// isStrangers reports whether an access is a refusal of a caller who was not identified.
-func isStrangers(e *Entry) bool { return e.Mode == "" && e.Status >= 400 }
-
 // take reports whether there is room for one more line, and counts the refusal when there is none.
 func (s *strangers) take(now time.Time) bool {
 	if s.at.IsZero() {

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -150,7 +152,16 @@ func Admit(block record.Write, indexed record.Record) (writes []record.Write, er
 	}
 	writes = []record.Write{block}
 	if last := blockTime(block); !last.After(time.Unix(heed.Closed, 0)) {
-		alsoAt(&writes[0], time.Unix(heed.Closed+1, 0))
+		// The block is found by a later time too, as well by its people as by its time.
+		w := &writes[0]
+		own, also := index.Document(w.Document).First(fieldTime), time.Unix(heed.Closed+1, 0).UTC().Format(timeForm)
+		w.Document = index.Document(slices.Clone(w.Document)).With(fieldTime, also)
+		for _, p := range slices.Clone(w.Postings) {
+			if p.Field != record.FieldDue {
+				p.Value = bytes.Replace(p.Value, []byte(own), []byte(also), 1)
+				w.Postings = append(w.Postings, p)
+			}
+		}
 	}
 	log, _, _, _ := cutRest(block.Key.Rest)
 	if taken, any := heed.Taken[log]; !any || taken < block.Key.Rest {
@@ -271,7 +282,15 @@ func (x *PeopleIndex) expire(v record.Reader, home record.Subject, find Finder) 
 
 // take takes up the oldest blocks that are in no run, and reports whether there were any that are worth it.
 func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (taken bool, damaged int, err error) {
-	blocks, through, err := x.next(find, sizes)
+	// The next blocks, and through when they go: as much time as the last step had, or more where that holds few.
+	var blocks []FoundBlock
+	var through int64
+	for to, span := int64(0), x.Span; err == nil && through == to && to < x.Closed && len(blocks) < sizes.Few; span *= spanRise {
+		if to = x.Closed; span > 0 {
+			to = min(to, x.Through+span)
+		}
+		blocks, through, err = oldestBlocks(find, x.Through+1, to, sizes.Blocks)
+	}
 	if err != nil {
 		return false, 0, err
 	}
@@ -317,18 +336,6 @@ func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, 
 		x.Closed = max(now.Unix(), x.Closed)
 	}
 	return true, damaged, nil
-}
-
-// next finds the blocks that are to be taken up next, and through when they go: as much time as the last step had, or more where
-// that holds few.
-func (x *PeopleIndex) next(find Finder, sizes StepSizes) (blocks []FoundBlock, through int64, err error) {
-	for to, span := int64(0), x.Span; err == nil && through == to && to < x.Closed && len(blocks) < sizes.Few; span *= spanRise {
-		if to = x.Closed; span > 0 {
-			to = min(to, x.Through+span)
-		}
-		blocks, through, err = oldestBlocks(find, x.Through+1, to, sizes.Blocks)
-	}
-	return blocks, through, err
 }
 
 // oldestBlocks finds the blocks of the first part of a time, in the order of their times, and through when that part goes.
@@ -384,7 +391,20 @@ func (m *runMaker) finish() error {
 	}
 	m.run.Number, m.run.Places = m.index.Next, uint64(len(m.places))
 	m.run.Bits = bitsFor(m.run.Places)
-	if err := writePlaces(m.home, m.run, m.places, m.write); err != nil {
+	places := m.places
+	sortPlaces(places)
+	out := placeWriter{home: m.home, write: m.write}
+	for len(places) > 0 {
+		piece, n := pieceOf(places[0].Mark, m.run.Bits), 1
+		for n < len(places) && pieceOf(places[n].Mark, m.run.Bits) == piece {
+			n++
+		}
+		if err := out.add(m.run.Number, piece, places[:n]); err != nil {
+			return err
+		}
+		places = places[n:]
+	}
+	if err := out.flush(); err != nil {
 		return err
 	}
 	m.index.Next++
@@ -395,23 +415,6 @@ func (m *runMaker) finish() error {
 
 // justBefore stands before the rest of a block's key, and behind all that are before it.
 func justBefore(rest string) string { return strings.TrimRight(rest, "0123456789abcdef") }
-
-// writePlaces writes a run of which all places are at hand.
-func writePlaces(home record.Subject, run Run, places []Place, write func([]record.Write) error) error {
-	sortPlaces(places)
-	out := placeWriter{home: home, write: write}
-	for len(places) > 0 {
-		piece, n := pieceOf(places[0].Mark, run.Bits), 1
-		for n < len(places) && pieceOf(places[n].Mark, run.Bits) == piece {
-			n++
-		}
-		if err := out.add(run.Number, piece, places[:n]); err != nil {
-			return err
-		}
-		places = places[n:]
-	}
-	return out.flush()
-}
 
 // placeWriter writes pieces, some together.
 type placeWriter struct {

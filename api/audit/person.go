@@ -25,14 +25,6 @@ var words = fhir.SpineWords
 // table is who may do what. Auditors ask the admin port, which shows more.
 var table = access.Table{{Operation: "FindAccesses", Patient: access.Own, APIs: []string{"access-record"}}}
 
-// allow reports, as an error, that the caller may not ask at all.
-func allow(caller access.Caller) error {
-	if table.Line("FindAccesses").Admits(caller) && caller.Proved() {
-		return nil
-	}
-	return words.Forbidden("Only a patient may ask who looked at their own record")
-}
-
 // ParseOwn reads the parameters of a patient's question: patient, which has to be the
 // caller, and date, up to twice, as ge or le and a day or an instant.
 func ParseOwn(parameters map[string][]string, caller access.Caller, now time.Time) (q Question, err error) {
@@ -171,13 +163,6 @@ func (v *PersonView) Continue(since time.Time, asked record.Subject, dates []str
 	v.others, v.own = slices.DeleteFunc(v.others, before), slices.DeleteFunc(v.own, before)
 }
 
-// incomplete says so in an answer that ends early, in words for clients that follow no links.
-func (v *PersonView) incomplete() []byte {
-	at := v.since.UTC().Format(time.RFC3339)
-	return fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "incomplete",
-		Diagnostics: "Accesses until " + at + " are not in this answer: ask for them with 'date=le" + at + "'"})
-}
-
 // Answer makes the searchset, the newest first.
 func (v *PersonView) Answer() (fhir.Answer, error) {
 	if len(v.others) > MostShown {
@@ -216,7 +201,10 @@ func (v *PersonView) Answer() (fhir.Answer, error) {
 		bundle.Total = &total
 	} else {
 		bundle.Link = []link{{"next", v.next}}
-		bundle.Entry = append(bundle.Entry, entry{v.incomplete(), &mode{"outcome"}})
+		// Said in words too, for clients that follow no links.
+		at := v.since.UTC().Format(time.RFC3339)
+		bundle.Entry = append(bundle.Entry, entry{fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "incomplete",
+			Diagnostics: "Accesses until " + at + " are not in this answer: ask for them with 'date=le" + at + "'"}), &mode{"outcome"}})
 	}
 	body, err := json.Marshal(bundle)
 	return fhir.Answer{Status: 200, Body: body}, err

@@ -120,7 +120,15 @@ func encodePlaces(places []Place) (records [][]byte) {
 			n++
 		}
 		if body == nil {
-			table = tableOf(places)
+			t := placeTable{time: math.MaxInt64}
+			for _, p := range places {
+				at := slices.Index(t.logs, p.Log)
+				if at < 0 {
+					at, t.logs, t.after = len(t.logs), append(t.logs, p.Log), append(t.after, p.After)
+				}
+				t.after[at], t.time = min(t.after[at], p.After), min(t.time, p.Time)
+			}
+			table = t
 			body = table.appendTo([]byte{placesVersion, 0})
 		}
 		body = table.appendPerson(body, slices.Compact(places[:n]))
@@ -140,18 +148,6 @@ type placeTable struct {
 	after []uint64 // the lowest of each log
 	time  int64    // the lowest
 	mark  uint32   // of the person before
-}
-
-func tableOf(places []Place) placeTable {
-	t := placeTable{time: math.MaxInt64}
-	for _, p := range places {
-		at := slices.Index(t.logs, p.Log)
-		if at < 0 {
-			at, t.logs, t.after = len(t.logs), append(t.logs, p.Log), append(t.after, p.After)
-		}
-		t.after[at], t.time = min(t.after[at], p.After), min(t.time, p.Time)
-	}
-	return t
 }
 
 func (t *placeTable) appendTo(b []byte) []byte {

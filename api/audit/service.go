@@ -18,7 +18,12 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Name: "audit", Prefix: prefix, Words: words, Types: []string{"application/fhir+json"}, Access: table,
-		Allow:  func(_ string, caller access.Caller) error { return allow(caller) },
+		Allow: func(_ string, caller access.Caller) error {
+			if table.Line("FindAccesses").Admits(caller) && caller.Proved() {
+				return nil
+			}
+			return words.Forbidden("Only a patient may ask who looked at their own record")
+		},
 		Stored: service.Stored{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
 	}
 }

@@ -84,7 +84,11 @@ func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, er
 		}
 		v.segment(number, data)
 	}
-	v.end()
+	// The log must have what is known of it from elsewhere.
+	v.Last = v.last
+	if v.Segments > 0 && v.last < v.anchor.Number {
+		v.found(0, v.last+1, "the log was cut off: lines %d to %d are missing, which the cluster knows", v.last+1, v.anchor.Number)
+	}
 	return v.Report, nil
 }
 
@@ -281,12 +285,4 @@ func (v *verifier) frame(f frame) {
 		v.found(f.at, f.number, "the cluster knows another line of this number")
 	}
 	v.last, v.chained = f.number, f.link
-}
-
-// end checks that the log has what is known from elsewhere.
-func (v *verifier) end() {
-	v.Last = v.last
-	if v.Segments > 0 && v.last < v.anchor.Number {
-		v.found(0, v.last+1, "the log was cut off: lines %d to %d are missing, which the cluster knows", v.last+1, v.anchor.Number)
-	}
 }

@@ -77,7 +77,11 @@ func ParseRequest(op Operation, body []byte) (Request, error) {
 		return Request{}, UnknownDomain()
 	}
 	if !slices.Contains(types(), q.Type) {
-		return Request{}, words.BadValue("The type must be one of " + typeNames())
+		var names []string
+		for _, t := range types() {
+			names = append(names, string(t))
+		}
+		return Request{}, words.BadValue("The type must be one of " + strings.Join(names, ", "))
 	}
 	most := maxPseudonymised
 	if op == OpReidentify {
@@ -95,14 +99,6 @@ func ParseRequest(op Operation, body []byte) (Request, error) {
 		q.Values[i] = v.Text
 	}
 	return q, nil
-}
-
-func typeNames() string {
-	var names []string
-	for _, t := range types() {
-		names = append(names, string(t))
-	}
-	return strings.Join(names, ", ")
 }
 
 // UnknownDomain: 400, there is no such domain.

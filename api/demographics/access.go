@@ -82,11 +82,7 @@ func Allow(op Operation, caller access.Caller) error {
 		}
 		return nil
 	}
-	return refusal(op, caller.Mode)
-}
-
-// refusal is what a mode is told that an operation is denied to.
-func refusal(op Operation, mode access.Mode) error {
+	mode := caller.Mode
 	switch op {
 	case OpReadCoverage, OpReplaceCoverage:
 		if mode.Known() {

@@ -144,10 +144,6 @@ func ReplaceCoverage(r record.Reader, req CoverageRequest) (fhir.Decision, error
 	}
 	c.version++
 	c.body = asKept(resource).JSON()
-	return c.decide(req), nil
-}
-
-func (c *covered) decide(req CoverageRequest) fhir.Decision {
 	subject := record.Subject(c.number)
 	return fhir.Decision{
 		Mutation: record.Mutation{
@@ -160,7 +156,7 @@ func (c *covered) decide(req CoverageRequest) fhir.Decision {
 			}},
 		},
 		Answer: c.answer(201, req.Links, req.Now),
-	}
+	}, nil
 }
 
 const (

@@ -49,7 +49,16 @@ func (f form) checkAddress(address *fhir.Value, path string) error {
 	if err := f.checkLines(address, path); err != nil {
 		return err
 	}
-	return f.checkAddressKeys(address, path)
+	for i, e := range address.Get("extension").List() {
+		at := path + "/extension/" + strconv.Itoa(i)
+		if !isObject(e) {
+			return f.invalid(e, at)
+		}
+		if absent(e.Get("extension")) {
+			return f.missing(at + "/extension")
+		}
+	}
+	return nil
 }
 
 func (f form) checkLines(address *fhir.Value, path string) error {
@@ -88,19 +97,6 @@ func addressedByKey(address *fhir.Value) bool {
 		}
 	}
 	return false
-}
-
-func (f form) checkAddressKeys(address *fhir.Value, path string) error {
-	for i, e := range address.Get("extension").List() {
-		at := path + "/extension/" + strconv.Itoa(i)
-		if !isObject(e) {
-			return f.invalid(e, at)
-		}
-		if absent(e.Get("extension")) {
-			return f.missing(at + "/extension")
-		}
-	}
-	return nil
 }
 
 // checkAuthority requires who registers the person (contract 1.10).

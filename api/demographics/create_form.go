@@ -157,23 +157,6 @@ func (f form) checkName() error {
 	if given := name.Get("given"); given != nil && len(given.Items) > maxGivenNames {
 		return issues.TooManyValues(pythonValue(given), f.at+"name/0/given")
 	}
-	if err := f.checkNameTexts(name); err != nil {
-		return err
-	}
-	period := name.Get("period")
-	if period == nil {
-		return nil
-	}
-	if !isObject(period) {
-		return f.invalid(period, "name/0/period")
-	}
-	if !absent(period.Get("end")) {
-		return issues.InvalidCreate("An end date can not be provided on usual name")
-	}
-	return f.checkPeriod(period, "name/0/period", true)
-}
-
-func (f form) checkNameTexts(name *fhir.Value) error {
 	family := name.Get("family")
 	if absent(family) {
 		return f.missing("name/0/family")
@@ -186,7 +169,17 @@ func (f form) checkNameTexts(name *fhir.Value) error {
 			return f.invalid(bad, "name/0/"+member)
 		}
 	}
-	return nil
+	period := name.Get("period")
+	if period == nil {
+		return nil
+	}
+	if !isObject(period) {
+		return f.invalid(period, "name/0/period")
+	}
+	if !absent(period.Get("end")) {
+		return issues.InvalidCreate("An end date can not be provided on usual name")
+	}
+	return f.checkPeriod(period, "name/0/period", true)
 }
 
 // badNameText returns the first text of a member that no name may have there, nil when
@@ -289,12 +282,3 @@ func isEmail(s string) bool {
 // pythonValue writes a JSON value as the service's error texts do, clipped to what
 // an answer may repeat.
 func pythonValue(v *fhir.Value) string { return fhir.Shortened(fhir.Python(v)) }
-
-// pythonStrings is pythonValue of a list of strings.
-func pythonStrings(values []string) string {
-	list := fhir.NewArray()
-	for _, v := range values {
-		list.Items = append(list.Items, fhir.NewString(v))
-	}
-	return pythonValue(list)
-}

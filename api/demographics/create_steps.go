@@ -40,13 +40,8 @@ type creation struct {
 // create makes a person.
 func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, body []byte) (fhir.Answer, error) {
 	n := &creation{server: s, call: c, newcomer: newcomer, request: c.Request(body)}
-	return n.create(ctx)
-}
-
-// create makes the person: claim the identity, make sure that nobody has it, create
-// under the claim, release it (DESIGN.md, Records found by another id). The claim
-// is what keeps two requests from creating two people of one.
-func (n *creation) create(ctx context.Context) (fhir.Answer, error) {
+	// Claim the identity, make sure that no person has it, create under the claim, release it (DESIGN.md, Records found by
+	// another id). The claim keeps two requests from creating one person twice.
 	for range createTries {
 		claim, err := n.claim(ctx)
 		if err != nil {

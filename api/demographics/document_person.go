@@ -42,7 +42,19 @@ func PersonDocument(p Person) index.Document {
 		d.member(member.Str, value)
 		return true
 	})
-	d.history(p.Register.History)
+	h := p.Register.History
+	for _, raw := range h.Name {
+		d.names(gjson.ParseBytes(raw), fieldPastFamily, fieldPastGiven)
+	}
+	for _, raw := range h.Address {
+		d.add(fieldPastPostcode, plainPostcode(gjson.GetBytes(raw, "postalCode").String()))
+	}
+	for _, raw := range h.Telecom {
+		d.telecom(gjson.ParseBytes(raw), fieldPastPhone, fieldPastEmail)
+	}
+	for _, gender := range h.Gender {
+		d.gender(fieldPastGender, gender)
+	}
 	return d.document
 }
 
@@ -115,7 +127,9 @@ func (d *documentBuilder) member(name string, value gjson.Result) {
 	case "managingOrganization":
 		d.add(fieldOrganisation, plain(value.Get("identifier.value").String()))
 	case "meta":
-		d.security(value.Get("security.0.code").String())
+		if code := value.Get("security.0.code").String(); code != "U" {
+			d.add(fieldSecurity, plain(code))
+		}
 	case "extension":
 		each(value, d.extension)
 	}
@@ -130,12 +144,6 @@ func (d *documentBuilder) gender(f index.Field, code string) {
 }
 
 func isRareGender(letter string) bool { return letter != "" && letter != "m" && letter != "f" }
-
-func (d *documentBuilder) security(code string) {
-	if code != "U" {
-		d.add(fieldSecurity, plain(code))
-	}
-}
 
 func (d *documentBuilder) extension(e gjson.Result) {
 	if strings.HasSuffix(e.Get("url").String(), "/Extension-UKCore-NominatedPharmacy") {
@@ -220,21 +228,6 @@ func (d *documentBuilder) telecom(t gjson.Result, phone, email index.Field) {
 		d.add(phone, dialled(number))
 	case "email":
 		d.add(email, plain(t.Get("value").String()))
-	}
-}
-
-func (d *documentBuilder) history(h Values) {
-	for _, raw := range h.Name {
-		d.names(gjson.ParseBytes(raw), fieldPastFamily, fieldPastGiven)
-	}
-	for _, raw := range h.Address {
-		d.add(fieldPastPostcode, plainPostcode(gjson.GetBytes(raw, "postalCode").String()))
-	}
-	for _, raw := range h.Telecom {
-		d.telecom(gjson.ParseBytes(raw), fieldPastPhone, fieldPastEmail)
-	}
-	for _, gender := range h.Gender {
-		d.gender(fieldPastGender, gender)
 	}
 }
 

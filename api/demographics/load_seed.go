@@ -78,8 +78,13 @@ func (f seedForm) readPatient() error {
 	if p.Get("resourceType").Str() != "Patient" {
 		return seedFault(p.Get("resourceType"), at+"resourceType")
 	}
-	if err := checkLists(p, at); err != nil {
-		return err
+	// What the contract says is a list of objects has to be one.
+	for _, name := range []string{"identifier", "name", "address", "telecom", "contact", "generalPractitioner", "extension"} {
+		if v := p.Get(name); v != nil {
+			if err := checkObjects(v, at+name); err != nil {
+				return err
+			}
+		}
 	}
 	if err := f.readNumber(); err != nil {
 		return err
@@ -103,7 +108,16 @@ func (f seedForm) readPatient() error {
 	if err := f.tidy(); err != nil {
 		return err
 	}
-	dropBlankLines(p)
+	// Address lines that say nothing (contract 1.8) go on the way in, as in POST and PATCH: what is stored is what is
+	// answered, and a read decodes nothing.
+	for _, address := range p.Get("address").List() {
+		if lines := address.Get("line"); isArray(lines) {
+			lines.Items = slices.DeleteFunc(lines.Items, func(line *fhir.Value) bool { return line.Str() == "" && line.Kind == fhir.KindString })
+			if len(lines.Items) == 0 {
+				address.Delete("line")
+			}
+		}
+	}
 	nameItems(p)
 	if code := p.Get("meta").Get("security").At(0).Get("code").Str(); code != "" {
 		s.security = people.Security(code[0])
@@ -125,20 +139,6 @@ func (s *Seed) write(p *fhir.Value) {
 	body := p.JSON()
 	at := bytes.IndexByte(body, 0)
 	s.before, s.after = body[:at:at], body[at+1:]
-}
-
-// dropBlankLines leaves out the address lines that say nothing (contract 1.8).
-// They go on the way in, as they do in POST and PATCH: what is stored is what is
-// answered, and a read decodes nothing.
-func dropBlankLines(p *fhir.Value) {
-	for _, address := range p.Get("address").List() {
-		if lines := address.Get("line"); isArray(lines) {
-			lines.Items = slices.DeleteFunc(lines.Items, func(line *fhir.Value) bool { return line.Str() == "" && line.Kind == fhir.KindString })
-			if len(lines.Items) == 0 {
-				address.Delete("line")
-			}
-		}
-	}
 }
 
 // nameItems gives the items that came without an id one: an update names by it what it means, and a
@@ -221,18 +221,6 @@ func isGender(text string) bool {
 		return true
 	}
 	return false
-}
-
-// checkLists checks that what the contract says is a list of objects is one.
-func checkLists(p *fhir.Value, at string) error {
-	for _, name := range []string{"identifier", "name", "address", "telecom", "contact", "generalPractitioner", "extension"} {
-		if v := p.Get(name); v != nil {
-			if err := checkObjects(v, at+name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 func checkObjects(list *fhir.Value, path string) error {

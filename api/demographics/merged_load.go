@@ -21,9 +21,20 @@ func (s *Seed) LoadMerged(load func() error, decide func(record.Subject, func(re
 		err := load()
 		var unasked *UnaskedError
 		if errors.As(err, &unasked) {
-			if err := s.askAll(unasked, decide); err != nil {
-				return err
+			// The numbers that were merged into the seed's are asked how restricted they are.
+			var strictest people.Security
+			for _, number := range unasked.Numbers {
+				var security people.Security
+				err := decide(record.Subject(number), func(r record.Reader) (m record.Mutation, err error) {
+					m, security, err = s.AskMerged(r, number)
+					return m, err
+				})
+				if err != nil {
+					return err
+				}
+				strictest = strictest.Stricter(security)
 			}
+			*s = s.Asked(unasked, strictest)
 			continue
 		}
 		var unnoted *UnnotedError
@@ -48,22 +59,4 @@ func (s *Seed) LoadMerged(load func() error, decide func(record.Subject, func(re
 		}
 	}
 	return ErrContended
-}
-
-// askAll asks the numbers that were merged into the seed's how restricted they are.
-func (s *Seed) askAll(unasked *UnaskedError, decide func(record.Subject, func(record.Reader) (record.Mutation, error)) error) error {
-	var strictest people.Security
-	for _, number := range unasked.Numbers {
-		var security people.Security
-		err := decide(record.Subject(number), func(r record.Reader) (m record.Mutation, err error) {
-			m, security, err = s.AskMerged(r, number)
-			return m, err
-		})
-		if err != nil {
-			return err
-		}
-		strictest = strictest.Stricter(security)
-	}
-	*s = s.Asked(unasked, strictest)
-	return nil
 }

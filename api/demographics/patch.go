@@ -101,9 +101,19 @@ func (req *PatchRequest) admit() (fhir.Number, error) {
 
 // patched returns a stored Patient and its next version.
 func patched(rec record.Record, of people.Security, patches []*fhir.Value, req PatchRequest) (before, after *fhir.Value, err error) {
-	operations, err := parseOperations(patches)
-	if err != nil {
-		return nil, nil, err
+	// The op of every operation is looked at before any path (contract 1.9.1).
+	for i, p := range patches {
+		if err := checkOp(p, strconv.Itoa(i)); err != nil {
+			return nil, nil, err
+		}
+	}
+	operations := make([]fhir.PatchOperation, len(patches))
+	for i, p := range patches {
+		o, err := parseOperation(p, strconv.Itoa(i))
+		if err != nil {
+			return nil, nil, err
+		}
+		operations[i] = o
 	}
 	tree, err := fhir.ParseJSON(rec.Body)
 	if err != nil {

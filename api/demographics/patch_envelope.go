@@ -39,25 +39,6 @@ func parsePatches(body []byte) ([]*fhir.Value, error) {
 	return patches, nil
 }
 
-// parseOperations reads the operations. The op of every one is looked at before
-// any path (contract 1.9.1).
-func parseOperations(patches []*fhir.Value) ([]fhir.PatchOperation, error) {
-	for i, p := range patches {
-		if err := checkOp(p, strconv.Itoa(i)); err != nil {
-			return nil, err
-		}
-	}
-	operations := make([]fhir.PatchOperation, len(patches))
-	for i, p := range patches {
-		o, err := parseOperation(p, strconv.Itoa(i))
-		if err != nil {
-			return nil, err
-		}
-		operations[i] = o
-	}
-	return operations, nil
-}
-
 func checkOp(p *fhir.Value, at string) error {
 	if p.Kind != fhir.KindObject {
 		return issues.InvalidValue(pythonValue(p), at)

@@ -30,13 +30,6 @@ func (u *update) checkName(c *change) error {
 	if given := c.after.Get("given"); c.touched("given") && len(given.List()) > maxGivenNames {
 		return issues.TooManyValues(pythonValue(given), c.at("given"))
 	}
-	if err := c.checkNameTexts(); err != nil {
-		return err
-	}
-	return u.checkPeriod(c, true)
-}
-
-func (c *change) checkNameTexts() error {
 	if family := c.after.Get("family"); c.touched("family") && !nameText(family) {
 		return issues.InvalidValue(valueText(family), c.at("family"))
 	}
@@ -48,7 +41,7 @@ func (c *change) checkNameTexts() error {
 			return issues.InvalidValue(valueText(bad), c.at(member))
 		}
 	}
-	return nil
+	return u.checkPeriod(c, true)
 }
 
 // typedName turns the texts of a name into the form in which names are stored, whatever keyboard they come

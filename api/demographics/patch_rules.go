@@ -58,13 +58,42 @@ func (u *update) checkItems() error {
 
 func (u *update) checkItem(c *change) error {
 	if c.after == nil {
-		return u.checkRemoved(c)
+		// Not everything may be taken away.
+		switch c.list {
+		case "name":
+			if c.before.Get("use").Str() == "usual" {
+				return issues.ForbiddenUpdate("not permitted to remove usual name")
+			}
+		case "generalPractitioner":
+			return u.checkPractice(c)
+		case "extension":
+			// Extensions that cannot be changed cannot be removed either.
+			switch c.before.Get("url").Str() {
+			case extensionDeath:
+				return issues.ForbiddenUpdate("source not permitted to remove 'deathNotificationStatus'")
+			case extensionNominatedPharmacy, extensionPreferredDispenser, extensionApplianceSupplier,
+				extensionBirthPlace, extensionNHSLanguage, extensionPreference:
+				return nil
+			}
+			return issues.ForbiddenUpdate("source not permitted to remove '" + fhir.Shortened(c.before.Get("url").Str()) + "'")
+		}
+		return nil
 	}
 	if !isObject(c.after) {
 		return issues.InvalidValue(valueText(c.after), c.path)
 	}
-	if err := c.checkShape(); err != nil {
-		return err
+	// Each member that the request touched is one that the item may have, in its form and within bounds.
+	for _, p := range c.after.Properties {
+		if !c.touched(p.Name) {
+			continue
+		}
+		form := shapeOf(c.list, p.Name)
+		if form == noShape {
+			return additionalMember(fhir.Shortened(p.Name))
+		}
+		if !form.fits(p.Value) {
+			return issues.InvalidValue(valueText(p.Value), c.at(p.Name))
+		}
 	}
 	if err := u.checkKind(c); err != nil {
 		return err
@@ -95,29 +124,6 @@ func (u *update) checkKind(c *change) error {
 		return u.checkPractice(c)
 	}
 	return u.checkExtension(c)
-}
-
-// checkRemoved: what may not be taken away.
-func (u *update) checkRemoved(c *change) error {
-	switch c.list {
-	case "name":
-		if c.before.Get("use").Str() == "usual" {
-			return issues.ForbiddenUpdate("not permitted to remove usual name")
-		}
-	case "generalPractitioner":
-		return u.checkPractice(c)
-	case "extension":
-		// Extensions that cannot be changed cannot be removed either.
-		switch c.before.Get("url").Str() {
-		case extensionDeath:
-			return issues.ForbiddenUpdate("source not permitted to remove 'deathNotificationStatus'")
-		case extensionNominatedPharmacy, extensionPreferredDispenser, extensionApplianceSupplier,
-			extensionBirthPlace, extensionNHSLanguage, extensionPreference:
-			return nil
-		}
-		return issues.ForbiddenUpdate("source not permitted to remove '" + fhir.Shortened(c.before.Get("url").Str()) + "'")
-	}
-	return nil
 }
 
 // maxItems bounds each base list; no test patient has more than a handful.
@@ -185,24 +191,6 @@ func shapeOf(list, member string) shape {
 		return objectsShape
 	}
 	return noShape
-}
-
-// checkShape: each member that the request touched is one that the item may have,
-// in its form and within bounds.
-func (c *change) checkShape() error {
-	for _, p := range c.after.Properties {
-		if !c.touched(p.Name) {
-			continue
-		}
-		form := shapeOf(c.list, p.Name)
-		if form == noShape {
-			return additionalMember(fhir.Shortened(p.Name))
-		}
-		if !form.fits(p.Value) {
-			return issues.InvalidValue(valueText(p.Value), c.at(p.Name))
-		}
-	}
-	return nil
 }
 
 // additionalMember refuses a member that an item does not have.

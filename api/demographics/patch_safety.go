@@ -12,18 +12,6 @@ import (
 // is old from changing the wrong item. They look at the operations and, for what a
 // list holds, at the record before any of them.
 
-// checkSafety reports the first rule that the operations break.
-func checkSafety(tree *fhir.Value, operations []fhir.PatchOperation) error {
-	for _, rule := range [...]func(*fhir.Value, []fhir.PatchOperation) error{
-		checkRoots, checkRemovals, checkAdditions, checkIdentified, checkBounds, checkSuppliedIDs,
-	} {
-		if err := rule(tree, operations); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // listKey is the member that tells the items of a base list apart; "" for a member
 // that is no such list.
 func listKey(member string) string {

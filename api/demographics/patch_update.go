@@ -51,8 +51,12 @@ func (u *update) run() error {
 	if err := u.checkPatientMay(); err != nil {
 		return err
 	}
-	if err := checkSafety(u.tree, u.operations); err != nil {
-		return err
+	for _, rule := range [...]func(*fhir.Value, []fhir.PatchOperation) error{
+		checkRoots, checkRemovals, checkAdditions, checkIdentified, checkBounds, checkSuppliedIDs,
+	} {
+		if err := rule(u.tree, u.operations); err != nil {
+			return err
+		}
 	}
 	for i := range u.operations {
 		if err := u.apply(&u.operations[i]); err != nil {
@@ -75,7 +79,16 @@ func (u *update) run() error {
 	if err := u.nameItems(); err != nil {
 		return err
 	}
-	u.dropEmpty()
+	// FHIR knows no empty collections and no empty texts (contract 1.8).
+	for _, list := range baseLists() {
+		v := u.tree.Get(list)
+		if v == nil {
+			continue
+		}
+		if dropEmptyMembers(v); len(v.Items) == 0 {
+			u.tree.Delete(list)
+		}
+	}
 	return nil
 }
 
@@ -217,19 +230,6 @@ func freeID(newID func() string, taken map[string]bool) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("demographics: no free object id in %d tries", maxNewIDs)
-}
-
-// dropEmpty: FHIR knows no empty collections and no empty texts (contract 1.8).
-func (u *update) dropEmpty() {
-	for _, list := range baseLists() {
-		v := u.tree.Get(list)
-		if v == nil {
-			continue
-		}
-		if dropEmptyMembers(v); len(v.Items) == 0 {
-			u.tree.Delete(list)
-		}
-	}
 }
 
 func dropEmptyMembers(v *fhir.Value) {

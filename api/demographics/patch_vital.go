@@ -42,10 +42,6 @@ func (u *update) checkVitals() error {
 	if rest, named := strings.CutSuffix(death.Str(), "Z"); named && u.touched("deceasedDateTime") {
 		death.Text = rest + "+00:00" // the one way in which it is answered (contract 1.8)
 	}
-	return u.checkBirthDate()
-}
-
-func (u *update) checkBirthDate() error {
 	if !u.touched("birthDate") {
 		return nil
 	}

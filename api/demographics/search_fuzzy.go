@@ -214,7 +214,11 @@ func (m *matcher) givenFit(names string) (fit float64, extra int) {
 		if len(recorded) <= i {
 			least = fitMissing
 		}
-		sum += max(least, m.anyGivenFit(i, recorded))
+		best := 0.0
+		for _, r := range recorded[min(1, len(recorded)):] {
+			best = max(best, m.fuzzyGiven[i].fitsInitial(r.plain, r.fold))
+		}
+		sum += max(least, best)
 	}
 	mean := sum / float64(len(m.fuzzyGiven)+1)
 	return min(mean, fitFolded), max(0, len(recorded)-len(m.fuzzyGiven))
@@ -241,14 +245,6 @@ func (m *matcher) firstGivenFit(recorded []recordedWord) float64 {
 	if len(asked) > 1 && asked[0].fold+asked[1].fold == recorded[0].fold ||
 		len(recorded) > 1 && recorded[0].fold+recorded[1].fold == asked[0].fold {
 		return fitFolded
-	}
-	return best
-}
-
-func (m *matcher) anyGivenFit(i int, recorded []recordedWord) float64 {
-	best := 0.0
-	for _, r := range recorded[min(1, len(recorded)):] {
-		best = max(best, m.fuzzyGiven[i].fitsInitial(r.plain, r.fold))
 	}
 	return best
 }

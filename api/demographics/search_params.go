@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"vertebra/api/access"
+	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 )
 
@@ -180,7 +181,11 @@ func checkMultiplicity(p params) error {
 			continue
 		}
 		if len(p.values[name]) > most {
-			return issues.TooManyValues(pythonStrings(p.values[name]), name)
+			list := fhir.NewArray()
+			for _, v := range p.values[name] {
+				list.Items = append(list.Items, fhir.NewString(v))
+			}
+			return issues.TooManyValues(pythonValue(list), name)
 		}
 	}
 	return nil

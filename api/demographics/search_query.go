@@ -14,7 +14,7 @@ const maxSounds = 24
 
 // Query returns the search as the index runs it: the conjunctions that find
 // candidates and the exact Check. Every person whom Check lets through fits some
-// conjunction, but for mistyped names as findMistyped says.
+// conjunction, but for mistyped names as fuzzyCandidates says.
 //
 // It finds up to MaxResults, whatever the search's own limit: Bundle counts people, who may
 // have been found by several records.
@@ -81,7 +81,21 @@ func (m *matcher) fuzzyCandidates() [][]index.Criterion {
 	}
 	if m.family != "" {
 		m.findSounding(find)
-		m.findMistyped(find)
+		// Family names that start with the first two letters of the asked one. A mistake in those two is found by its sound or by
+		// the given name's, or not at all: looking at all people of a birth date costs twenty times as many reads.
+		var starts []string
+		for _, name := range append(m.families(), m.fuzzyFamily.fold) {
+			if letters := firstCharacters(name, start); !slices.Contains(starts, letters) {
+				starts = append(starts, letters)
+			}
+		}
+		for _, f := range []index.Field{fieldFamily, fieldPastFamily} {
+			for _, letters := range starts {
+				if utf8.RuneCountInString(letters) == start {
+					find(index.Criterion{Fields: []index.Field{f}, Op: index.Prefix, Values: []string{letters}})
+				}
+			}
+		}
 	}
 	if len(m.fuzzyGiven) > 0 {
 		find(equals(fieldGivenSound, soundsOf(m.fuzzyGiven[0].nicknames)...))
@@ -113,25 +127,6 @@ func (s Search) families() []string {
 		return []string{s.family, typed}
 	}
 	return []string{s.family}
-}
-
-// findMistyped finds family names that start with the first two letters of the asked
-// one. A mistake in those two is found by its sound or by the given name's, or
-// not at all: looking at everybody of a birth date cost twenty times as many reads.
-func (m *matcher) findMistyped(find func(index.Criterion)) {
-	var starts []string
-	for _, name := range append(m.families(), m.fuzzyFamily.fold) {
-		if letters := firstCharacters(name, start); !slices.Contains(starts, letters) {
-			starts = append(starts, letters)
-		}
-	}
-	for _, f := range []index.Field{fieldFamily, fieldPastFamily} {
-		for _, letters := range starts {
-			if utf8.RuneCountInString(letters) == start {
-				find(index.Criterion{Fields: []index.Field{f}, Op: index.Prefix, Values: []string{letters}})
-			}
-		}
-	}
 }
 
 // soundsOf returns the phonetic codes of names, without repeats.

@@ -137,24 +137,6 @@ func viewOf(caller access.Caller, s people.Security) fhir.Classes {
 	return veryRestrictedView()
 }
 
-// searchViewOf is what the caller sees of a person in a search. Restricted people are
-// reduced for everybody; privileged applications get no address and no practice.
-func searchViewOf(caller access.Caller, s people.Security) fhir.Classes {
-	shown := fhir.ClassesOf(classBase, className, classBirthDate, classVital, classHomeAddress,
-		classContact, classPractice, classDeathNotification)
-	switch s {
-	case people.Unrestricted:
-	case people.Restricted:
-		shown &= restrictedView()
-	default:
-		shown &= veryRestrictedView()
-	}
-	if caller.Mode == access.PrivilegedApplication {
-		shown &^= fhir.ClassesOf(classHomeAddress, classOtherAddress, classPractice)
-	}
-	return shown
-}
-
 // View returns a version of a stored Patient as the caller may see it. What has been restricted
 // since is hidden: now is the newest version. Where the number stands for nobody or for somebody
 // else by now, it is seen only that there was one. The bytes are the stored ones when nothing is
@@ -181,7 +163,20 @@ func SearchView(caller access.Caller, rec record.Record) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.view(rec.Body, searchViewOf(caller, a.Security), caller.Attributes)
+	// Restricted people are reduced for every caller; privileged applications get no address and no practice.
+	shown := fhir.ClassesOf(classBase, className, classBirthDate, classVital, classHomeAddress,
+		classContact, classPractice, classDeathNotification)
+	switch a.Security {
+	case people.Unrestricted:
+	case people.Restricted:
+		shown &= restrictedView()
+	default:
+		shown &= veryRestrictedView()
+	}
+	if caller.Mode == access.PrivilegedApplication {
+		shown &^= fhir.ClassesOf(classHomeAddress, classOtherAddress, classPractice)
+	}
+	return a.view(rec.Body, shown, caller.Attributes)
 }
 
 // view cuts a stored Patient down to what is shown. Who has no consent in it is shown as stored to

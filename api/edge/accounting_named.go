@@ -41,13 +41,6 @@ func (x *Exchange) named() namedPeople {
 	return people
 }
 
-// aboutNamed notes whom the call names, beside those whose records it looks at.
-func (x *Exchange) aboutNamed() {
-	for _, person := range x.named() {
-		x.about(person)
-	}
-}
-
 // full reports whether more people would not be noted.
 func (n *namedPeople) full() bool { return len(*n) >= maxNamed }
 

@@ -190,7 +190,21 @@ type line struct {
 func (s *batches) lines(tasks []task) []line {
 	for i := range tasks {
 		if tasks[i].call.operation.effect == writes {
-			return joined(tasks, linesBy(tasks, false, func(t *task) record.Subject { return t.Subject }))
+			// Decisions that are alone in their lines are put into lines together.
+			lines := linesBy(tasks, false, func(t *task) record.Subject { return t.Subject })
+			others, together := lines[:0], []line(nil)
+			for _, l := range lines {
+				if len(l.tasks) > 1 || tasks[l.tasks[0]].decision == nil {
+					others = append(others, l)
+					continue
+				}
+				if n := len(together); n == 0 || len(together[n-1].tasks) == decisionsTogether {
+					together = append(together, line{together: true})
+				}
+				last := &together[len(together)-1]
+				last.tasks = append(last.tasks, l.tasks[0])
+			}
+			return append(others, together...)
 		}
 	}
 	return linesBy(tasks, true, func(t *task) cluster.ShardID { return s.edge.cluster.Shard(t.Subject) })
@@ -219,23 +233,6 @@ func linesBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []lin
 // decisionsTogether bounds the decisions that are taken together, and so wait for each other's
 // rules.
 const decisionsTogether = 64
-
-// joined puts the decisions that are alone in their lines into lines together.
-func joined(tasks []task, lines []line) []line {
-	others, together := lines[:0], []line(nil)
-	for _, l := range lines {
-		if len(l.tasks) > 1 || tasks[l.tasks[0]].decision == nil {
-			others = append(others, l)
-			continue
-		}
-		if n := len(together); n == 0 || len(together[n-1].tasks) == decisionsTogether {
-			together = append(together, line{together: true})
-		}
-		last := &together[len(together)-1]
-		last.tasks = append(last.tasks, l.tasks[0])
-	}
-	return append(others, together...)
-}
 
 // decideTogether does tasks that are decisions, as many at a time as there are places for.
 func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result) {

@@ -30,7 +30,7 @@ func (c *call) OnBehalfOf(organisation string) { c.behalf = organisation }
 func (c *call) Header(name string) string { return c.sentWith().header(name) }
 
 // Request implements service.Call.
-func (c *call) Request(body []byte) record.RequestID { return c.requestID(body) }
+func (c *call) Request(body []byte) record.RequestID { return c.requestOn("", body) }
 
 // RequestOn implements service.Call.
 func (c *call) RequestOn(thing string, body []byte) record.RequestID { return c.requestOn(thing, body) }
@@ -39,11 +39,22 @@ func (c *call) RequestOn(thing string, body []byte) record.RequestID { return c.
 func (c *call) About(subject record.Subject) { c.about(subject) }
 
 // Conceal implements service.Call.
-func (c *call) Conceal(of people.Holder) { c.conceals(of) }
+func (c *call) Conceal(of people.Holder) {
+	if of.Concealed != nil {
+		c.concealed = of.Concealed.From(c.caller)
+	}
+}
 
-// Assigned implements service.Call.
+// Assigned implements service.Call, by what this node has known for a second at most. Nothing new is taken for an
+// invalidated number: a caller that has the person's right one would never find it.
 func (c *call) Assigned(ctx context.Context, n fhir.Number, refusal error) error {
-	return c.edge.assigned(ctx, record.Subject(n), refusal)
+	return c.edge.glance(ctx, record.Subject(n), cluster.Freshness{Level: cluster.Bounded, MaxAge: standingAge}, func(v View) error {
+		holder, err := people.HolderOf(v, n)
+		if err == nil && holder.Invalidated {
+			return refusal
+		}
+		return err
+	})
 }
 
 // Look implements service.Call. It has a view of its own also in a batch, whose reads share one: another may be in use.
@@ -103,7 +114,11 @@ func (s *steps) Decide(ctx context.Context, subject record.Subject, request reco
 func (s *steps) Unchanged(err error) bool { return service.Is[*cluster.RetryError](err) }
 
 // AboutNamed implements service.Call.
-func (c *call) AboutNamed() { c.aboutNamed() }
+func (c *call) AboutNamed() {
+	for _, person := range c.named() {
+		c.about(person)
+	}
+}
 
 // Search implements service.Call.
 func (c *call) Search(ctx context.Context, q *index.Query) (service.Found, error) {

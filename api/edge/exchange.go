@@ -66,20 +66,16 @@ func exchangeOf(ctx context.Context) *Exchange {
 		return x
 	}
 	method, _ := grpc.Method(ctx)
-	return &Exchange{carrier: metadataCarrier{ctx, sentIn(ctx)}, method: http.MethodPost, path: method}
-}
-
-type sentKey struct{}
-
-// sentIn is the metadata that a gRPC call came with: as receipts noted it, since gRPC itself copies it
-// for each who asks, which took two microseconds of a call. Nobody writes to it.
-func sentIn(ctx context.Context) metadata.MD {
+	// The metadata as receipts noted it: gRPC itself copies it at each request for it, which takes two microseconds of a call.
+	// It is not written to.
 	in, ok := ctx.Value(sentKey{}).(metadata.MD)
 	if !ok { // a server without ServerOptions
 		in, _ = metadata.FromIncomingContext(ctx)
 	}
-	return in
+	return &Exchange{carrier: metadataCarrier{ctx, in}, method: http.MethodPost, path: method}
 }
+
+type sentKey struct{}
 
 type httpCarrier struct{ in, out http.Header }
 

@@ -130,7 +130,8 @@ func (g *gate) move(c class, from *flow, name string) (*flow, error) {
 // let counts a call in.
 func (g *gate) let(f *flow, c class) {
 	g.inside[c]++
-	f.enter(c)
+	f.inside[c]++
+	f.peak[c] = max(f.peak[c], f.inside[c])
 }
 
 // queue takes a place when there is one, or returns the context's error.

@@ -57,11 +57,6 @@ func (g *gate) weight(name string) float64 {
 	return max(1, g.weightOf(name))
 }
 
-func (f *flow) enter(c class) {
-	f.inside[c]++
-	f.peak[c] = max(f.peak[c], f.inside[c])
-}
-
 // fits reports whether one call more of the class is within the flow's share.
 func (f *flow) fits(c class, level [3]float64) bool {
 	inside := 0
@@ -77,14 +72,6 @@ func (f *flow) fits(c class, level [3]float64) bool {
 // load is how much of its share a flow has.
 func (f *flow) load() float64 {
 	return float64(f.inside[classWrite]+f.inside[classRead]+f.inside[classBounded]) / f.weight
-}
-
-// wants is how many calls of the classes up to a pool's the flow would have inside.
-func (f *flow) wants(pool int) (n int) {
-	for c := range pool + 1 {
-		n += f.peak[c] + f.refused[c] + len(f.waiting[c])
-	}
-	return n
 }
 
 // waits reports whether a call of the flow waits for its place.
@@ -118,7 +105,12 @@ type want struct {
 func (g *gate) levelOf(pool int) float64 {
 	wants, all := make([]want, 0, len(g.flows)), 0
 	for _, f := range g.flows {
-		if calls := f.wants(pool); calls > 0 {
+		// How many calls of the classes up to the pool's the flow would have inside.
+		var calls int
+		for c := range pool + 1 {
+			calls += f.peak[c] + f.refused[c] + len(f.waiting[c])
+		}
+		if calls > 0 {
 			wants, all = append(wants, want{calls, f.weight}), all+calls
 		}
 	}
@@ -127,12 +119,7 @@ func (g *gate) levelOf(pool int) float64 {
 	if len(wants) < 2 || float64(all) <= room {
 		return math.Inf(1)
 	}
-	return waterLevel(wants, room)
-}
-
-// waterLevel fills: who wants least for their weight is served first, and what is left is
-// for the others.
-func waterLevel(wants []want, room float64) float64 {
+	// The flow that wants least for its weight is served first, and what is left is for the others.
 	weights := 0.0
 	for _, w := range wants {
 		weights += w.weight

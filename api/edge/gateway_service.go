@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"vertebra/api/fhir"
-	"vertebra/api/service"
 )
 
 // pathOf returns where a method of gRPC answers over HTTP, "" for one that does not.
@@ -38,23 +37,19 @@ func (e *Edge) inWords(f *Failure, x *Exchange) {
 		f.ContentType, f.Issue = s.path.ContentType, s.path.Reword(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
 		return
 	}
-	f.saidBy(&s.Service, x)
-}
-
-// saidBy says the failure as a service does: in its words, and in the form that the client wants.
-func (f *Failure) saidBy(s *service.Service, x *Exchange) {
+	// The service says it in its own words, and in the form that the client wants.
 	switch {
-	case s.Plain != nil:
+	case s.Service.Plain != nil:
 		if !errors.As(f.Cause, new(*fhir.Issue)) && !errors.As(f.Cause, new(ownForm)) {
-			f.Body, f.ContentType = s.Plain(x.said(), f.Status, plainText(f), f.MessageID)
+			f.Body, f.ContentType = s.Service.Plain(x.said(), f.Status, plainText(f), f.MessageID)
 		}
-	case s.Say != nil:
-		f.in(s)
-	case s.Words != (fhir.Words{}):
-		inSpineWords(f, s.Words)
+	case s.Service.Say != nil:
+		f.in(&s.Service)
+	case s.Service.Words != (fhir.Words{}):
+		inSpineWords(f, s.Service.Words)
 	}
-	if _, plain := x.carrier.(httpCarrier); plain && s.Form != nil {
-		if body, contentType := s.Form(x.said(), f.outcome()); contentType != "" {
+	if _, plain := x.carrier.(httpCarrier); plain && s.Service.Form != nil {
+		if body, contentType := s.Service.Form(x.said(), f.outcome()); contentType != "" {
 			f.Body, f.ContentType = body, contentType
 		}
 	}

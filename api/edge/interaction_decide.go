@@ -76,12 +76,10 @@ func (e *Edge) replay(ctx context.Context, c *call, decided Decided, render func
 	return render(view, *decided.Replay)
 }
 
-// requestID is what a retry of the call is recognised by: who asks for what with
-// which X-Request-ID and body. A call without a UUID is not remembered, since two
-// callers may have the same small word.
-func (c *call) requestID(body []byte) record.RequestID { return c.requestOn("", body) }
-
-// requestOn is requestID of a call on one of several things that a subject has. Over HTTP the path
+// requestOn is what a retry of the call is recognised by: the caller, what it asks for, its X-Request-ID and body. A call
+// without a UUID is not remembered, since two callers may have the same small word.
+//
+// The thing, if any, is one of several that a subject has. Over HTTP the path
 // names it, over gRPC the message does: without it two deletions under one X-Request-ID would be
 // one, and the second answered without being made.
 func (c *call) requestOn(thing string, body []byte) record.RequestID {

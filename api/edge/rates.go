@@ -73,7 +73,13 @@ func (r *rates) take(ctx context.Context, x *Exchange, op operation, application
 	now := time.Now()
 	limits := r.limits.Load()
 	if limits.old(now) {
-		limits = r.readLimits(ctx, now)
+		// While the cluster's limits cannot be read the old ones hold.
+		read := &dated[quota.Limits]{read: now}
+		if r.read(ctx, asHere, limitsKey, &read.value) != nil {
+			read.value = r.limits.Load().value
+		}
+		r.limits.Store(read)
+		limits = read
 	}
 	own := r.own(ctx, application, now)
 	v := r.ledger.Take(&limits.value, quota.Ask{Application: application, Service: op.service, Operation: op.path(), Own: own.value.Limit})
@@ -104,16 +110,6 @@ func (r *rates) weight(application string) float64 {
 		return float64(own.value.Weight)
 	}
 	return 1
-}
-
-// readLimits reads the cluster's limits. While they cannot be read the old ones hold.
-func (r *rates) readLimits(ctx context.Context, now time.Time) *dated[quota.Limits] {
-	read := &dated[quota.Limits]{read: now}
-	if r.read(ctx, asHere, limitsKey, &read.value) != nil {
-		read.value = r.limits.Load().value
-	}
-	r.limits.Store(read)
-	return read
 }
 
 // own is what is said of an application alone.

@@ -319,7 +319,7 @@ func (e *Edge) correlate(x *Exchange) string {
 	if id := x.header(headerCorrelationID); id != "" {
 		return id
 	}
-	id, err := e.newUUID()
+	id, err := service.NewUUID(e.random)
 	if err != nil { // an answer counts for more than its id
 		return ""
 	}

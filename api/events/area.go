@@ -39,7 +39,22 @@ func countryOf(p postcode) string {
 	case "":
 		return ""
 	case "ZZ":
-		return pseudoCountry(p)
+		// Other pseudo-postcodes stand for countries abroad, no fixed abode or an unknown address.
+		switch p.outward + p.inward {
+		case "ZZ993CZ":
+			return england
+		case "ZZ993GZ":
+			return wales
+		case "ZZ991WZ":
+			return scotland
+		case "ZZ992WZ":
+			return ulster
+		case "ZZ993HZ":
+			return channelIslands
+		case "ZZ993BZ":
+			return isleOfMan
+		}
+		return ""
 	case "CF", "LD", "LL", "NP", "SA":
 		return wales
 	case "AB", "DD", "DG", "EH", "FK", "G", "HS", "IV", "KA", "KW", "KY", "ML", "PA", "PH", "TD", "ZE":
@@ -54,26 +69,6 @@ func countryOf(p postcode) string {
 		return ""
 	}
 	return england
-}
-
-// pseudoCountry is the country that a pseudo-postcode stands for. All others stand for countries abroad, no
-// fixed abode or an unknown address, which are in none of ours.
-func pseudoCountry(p postcode) string {
-	switch p.outward + p.inward {
-	case "ZZ993CZ":
-		return england
-	case "ZZ993GZ":
-		return wales
-	case "ZZ991WZ":
-		return scotland
-	case "ZZ992WZ":
-		return ulster
-	case "ZZ993HZ":
-		return channelIslands
-	case "ZZ993BZ":
-		return isleOfMan
-	}
-	return ""
 }
 
 // postcode is a postcode, or the start of one, in its two parts: E1 and 7AA. The inward part of a whole one

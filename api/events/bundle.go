@@ -84,7 +84,7 @@ func (b *bundle) header(id, focus string) *fhir.Value {
 	}
 	meta := profile("https://fhir.nhs.uk/STU3/StructureDefinition/Event-MessageHeader-1")
 	meta.SetFirst("lastUpdated", text(instant(o.at)))
-	meta.SetFirst("versionId", text(versionText(max(o.people.after.version, 1))))
+	meta.SetFirst("versionId", text(strconv.FormatUint(max(o.people.after.version, 1), 10)))
 	t, _ := messageType(b.event)
 	return object("resourceType", text("MessageHeader"), "id", text(id), "meta", meta,
 		"extension", fhir.NewArray(routing(about), object("url", text(spineExtension+"MessageEventType-1"),
@@ -143,12 +143,6 @@ func parsed(r gjson.Result) *fhir.Value {
 	return v
 }
 
-// displayName is FAMILY, Given.
-func displayName(p person) string {
-	name := humanName(p)
-	return strings.TrimSuffix(name.Get("family").Str()+", "+name.Get("given").At(0).Str(), ", ")
-}
-
 // resources adds what stands behind the header and returns the id of the focus.
 func (b *bundle) resources() (focus string) {
 	switch b.o.family {
@@ -158,7 +152,17 @@ func (b *bundle) resources() (focus string) {
 		b.service(nationalBody)
 		patient := b.uuid()
 		focus = b.communication(b.o.people.after, patient)
-		b.patient(patient, b.o.people.after, "address", b.addresses())
+		// The address that was left, and the one that was moved to.
+		list := fhir.NewArray()
+		for _, a := range [...]*fhir.Value{
+			address(homeAddress(gjson.GetBytes(b.o.people.before.body, "address")), "old"),
+			address(homeAddress(gjson.GetBytes(b.o.people.after.body, "address")), "home"),
+		} {
+			if a != nil {
+				list.Items = append(list.Items, a)
+			}
+		}
+		b.patient(patient, b.o.people.after, "address", list)
 		return focus
 	case fact.Death:
 		return b.death()
@@ -180,7 +184,9 @@ func (b *bundle) service(provider string) {
 // communication is the focus: that a Patient of the bundle is told of.
 func (b *bundle) communication(p person, patient string) string {
 	about := reference(patient)
-	about.Set("display", text(displayName(p)))
+	// FAMILY, Given.
+	name := humanName(p)
+	about.Set("display", text(strings.TrimSuffix(name.Get("family").Str()+", "+name.Get("given").At(0).Str(), ", ")))
 	return b.add(b.uuid(), "Communication", "status", text("completed"), "subject", about, "sent", text(instant(b.o.at)),
 		"payload", fhir.NewArray(object("contentReference", about)))
 }
@@ -188,7 +194,9 @@ func (b *bundle) communication(p person, patient string) string {
 // patient adds a Patient: identifier, name, gender and birth date, and what more the
 // event says.
 func (b *bundle) patient(id string, p person, members ...any) string {
-	pairs := []any{"identifier", fhir.NewArray(identifier(p.number))}
+	pairs := []any{"identifier", fhir.NewArray(object("extension", fhir.NewArray(object("url", text(careExtension+"NHSNumberVerificationStatus-1"),
+		"valueCodeableConcept", concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-NHSNumberVerificationStatus-1", "01", "Number present and verified")))),
+		"system", text(numberSystem), "value", text(p.number)))}
 	if name := humanName(p); name != nil {
 		pairs = append(pairs, "name", fhir.NewArray(name))
 	}
@@ -203,12 +211,6 @@ func (b *bundle) patient(id string, p person, members ...any) string {
 		}
 	}
 	return b.add(id, "Patient", pairs...)
-}
-
-func identifier(number string) *fhir.Value {
-	return object("extension", fhir.NewArray(object("url", text(careExtension+"NHSNumberVerificationStatus-1"),
-		"valueCodeableConcept", concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-NHSNumberVerificationStatus-1", "01", "Number present and verified")))),
-		"system", text(numberSystem), "value", text(number))
 }
 
 // organisation adds one by its code.
@@ -252,20 +254,6 @@ func (b *bundle) home(p person) *fhir.Value {
 		return fhir.NewArray(a)
 	}
 	return nil
-}
-
-// addresses are the one that was left and the one that was moved to.
-func (b *bundle) addresses() *fhir.Value {
-	list := fhir.NewArray()
-	for _, a := range [...]*fhir.Value{
-		address(homeAddress(gjson.GetBytes(b.o.people.before.body, "address")), "old"),
-		address(homeAddress(gjson.GetBytes(b.o.people.after.body, "address")), "home"),
-	} {
-		if a != nil {
-			list.Items = append(list.Items, a)
-		}
-	}
-	return list
 }
 
 func address(a gjson.Result, use string) *fhir.Value {

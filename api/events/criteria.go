@@ -104,33 +104,53 @@ type criteriaParser struct {
 func (p *criteriaParser) parameter(name, value string) error {
 	switch name {
 	case "serviceType":
-		return p.service(value)
+		p.services++
+		p.criteria.Service = value
+		switch value {
+		case "GP", "CHO", "UHV", "EPCHR":
+			return nil
+		}
+		return badCriteria("serviceType must be GP, CHO, UHV or EPCHR")
 	case "Patient.identifier":
 		return p.person(value)
 	case "MessageHeader.event":
-		return p.event(value)
+		if _, ok := messageType(value); !ok {
+			return badCriteria("MessageHeader.event is not a known event: " + unknownEvent(value, messageNames()))
+		}
+		if len(p.criteria.Events) == maxEvents {
+			return badCriteria("MessageHeader.event comes too often")
+		}
+		p.criteria.Events = append(p.criteria.Events, value)
+		return nil
 	case "subscriptionRuleType":
-		return p.rule(value)
+		p.rules++
+		p.criteria.Rule = Rule(value)
+		switch p.criteria.Rule {
+		case ByPractice, ByAuthority, ByPracticeCCG, ByPostcodeCCG, ByCountry:
+			return nil
+		}
+		return badCriteria("subscriptionRuleType must be GP_GP_GP, UHV_POSTCODE_LACODE, CHO_GP_CCG, CHO_POSTCODE_CCG or COUNTRYCODE")
 	case "Organization.identifier":
 		return p.organisation(value)
 	case "Patient.age":
 		return p.age(value)
 	case "GPRegistration":
-		return p.registration(value)
+		p.gps++
+		registered := value == "RegisteredOnly"
+		if !registered && value != "UnregisteredOnly" {
+			return badCriteria("GPRegistration must be RegisteredOnly or UnregisteredOnly")
+		}
+		p.criteria.Registered = &registered
+		return nil
 	case "tag":
-		return p.tag(value)
-	}
-	return badCriteria("criteria parameter is not supported: " + fhir.Shortened(name))
-}
-
-func (p *criteriaParser) service(value string) error {
-	p.services++
-	p.criteria.Service = value
-	switch value {
-	case "GP", "CHO", "UHV", "EPCHR":
+		p.tags++
+		p.criteria.Tag = value
+		if len(value) > maxTagBytes || strings.ContainsFunc(value, notInTag) {
+			return badCriteria("tag must be at most 100 letters, digits, hyphens, underscores, bars and commas")
+		}
 		return nil
 	}
-	return badCriteria("serviceType must be GP, CHO, UHV or EPCHR")
+	return badCriteria("criteria parameter is not supported: " + fhir.Shortened(name))
 }
 
 func (p *criteriaParser) person(value string) error {
@@ -142,27 +162,6 @@ func (p *criteriaParser) person(value string) error {
 	}
 	p.criteria.Person = number
 	return nil
-}
-
-func (p *criteriaParser) event(value string) error {
-	if _, ok := messageType(value); !ok {
-		return badCriteria("MessageHeader.event is not a known event: " + unknownEvent(value, messageNames()))
-	}
-	if len(p.criteria.Events) == maxEvents {
-		return badCriteria("MessageHeader.event comes too often")
-	}
-	p.criteria.Events = append(p.criteria.Events, value)
-	return nil
-}
-
-func (p *criteriaParser) rule(value string) error {
-	p.rules++
-	p.criteria.Rule = Rule(value)
-	switch p.criteria.Rule {
-	case ByPractice, ByAuthority, ByPracticeCCG, ByPostcodeCCG, ByCountry:
-		return nil
-	}
-	return badCriteria("subscriptionRuleType must be GP_GP_GP, UHV_POSTCODE_LACODE, CHO_GP_CCG, CHO_POSTCODE_CCG or COUNTRYCODE")
 }
 
 // organisation takes a code, bare or behind its system.
@@ -212,25 +211,6 @@ func (p *criteriaParser) age(value string) error {
 	return nil
 }
 
-func (p *criteriaParser) registration(value string) error {
-	p.gps++
-	registered := value == "RegisteredOnly"
-	if !registered && value != "UnregisteredOnly" {
-		return badCriteria("GPRegistration must be RegisteredOnly or UnregisteredOnly")
-	}
-	p.criteria.Registered = &registered
-	return nil
-}
-
-func (p *criteriaParser) tag(value string) error {
-	p.tags++
-	p.criteria.Tag = value
-	if len(value) > maxTagBytes || strings.ContainsFunc(value, notInTag) {
-		return badCriteria("tag must be at most 100 letters, digits, hyphens, underscores, bars and commas")
-	}
-	return nil
-}
-
 func notInTag(r rune) bool {
 	return r != '-' && r != '_' && r != '|' && r != ',' && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
 }
@@ -258,10 +238,6 @@ func (p *criteriaParser) whole() error {
 	if explicit {
 		return nil
 	}
-	return p.wholeGeneric()
-}
-
-func (p *criteriaParser) wholeGeneric() error {
 	switch {
 	case p.rules != 1:
 		return badCriteria("subscriptionRuleType must come exactly once")

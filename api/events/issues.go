@@ -16,13 +16,6 @@ func badCriteria(diagnostics string) error {
 	return words().Coded(400, "value", "INVALID_VALUE", "Invalid value", diagnostics)
 }
 
-// notSupported is 400: an event that nobody can subscribe to any more.
-func notSupported(event string) error {
-	issue := words().Coded(400, "not-supported", "INVALID_VALUE", "Invalid value", "The event "+event+" is no longer supported")
-	issue.Severity = "fatal"
-	return issue
-}
-
 // TooLarge is 413: a message over its limit.
 func TooLarge(most string) error {
 	return words().Coded(413, "too-long", "INVALID_RESOURCE", "Resource is invalid", "The body is larger than "+most)
@@ -30,10 +23,3 @@ func TooLarge(most string) error {
 
 // noSubscription is 404.
 func noSubscription() error { return words().NotFound("No subscription has that id") }
-
-// deprecated is a warning beside a subscription that is accepted.
-func deprecated(event string) *fhir.Issue {
-	issue := words().Coded(201, "informational", "DEPRECATED", "Deprecated", "The event "+event+" is deprecated")
-	issue.Severity = "information"
-	return issue
-}

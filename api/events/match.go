@@ -151,8 +151,14 @@ func (b *Book) values(o *occasion, rule Rule) []string {
 	case ByPracticeCCG:
 		add(b.Areas.ofPractice(practice))
 	case ByAuthority, ByPostcodeCCG, ByCountry:
-		for _, postcode := range o.postcodes() {
-			add(b.Areas.OfPostcode(postcode).by(rule))
+		// Where the person lives, and of a change of address also where the person lived.
+		for _, p := range [...]person{o.people.after, o.people.before} {
+			if p.postcode != "" {
+				add(b.Areas.OfPostcode(p.postcode).by(rule))
+			}
+			if o.family != fact.AddressChange {
+				break
+			}
 		}
 	}
 	return values
@@ -166,21 +172,6 @@ func (a Area) by(rule Rule) string {
 		return a.CCG
 	}
 	return a.Country
-}
-
-// postcodes are where the person lives, and of a change of address also where the person
-// lived.
-func (o *occasion) postcodes() []string {
-	var postcodes []string
-	for _, p := range [...]person{o.people.after, o.people.before} {
-		if p.postcode != "" {
-			postcodes = append(postcodes, p.postcode)
-		}
-		if o.family != fact.AddressChange {
-			break
-		}
-	}
-	return postcodes
 }
 
 // personal are the subscriptions about the person whom the event names: for a birth that
@@ -412,13 +403,7 @@ func signalNotice(e CloudEvent, c *compiled, links string) Notice {
 	case strings.HasPrefix(c.Endpoint, "arn:"):
 		n.Queue = c.Endpoint
 	default:
-		n.Mailbox, n.Workflow = meshEndpoint(c.Endpoint)
+		n.Mailbox, n.Workflow, _ = strings.Cut(strings.TrimPrefix(c.Endpoint, "mesh://"), "?workflow_id=")
 	}
 	return n
-}
-
-// meshEndpoint takes mesh://MAILBOX?workflow_id=ID apart.
-func meshEndpoint(endpoint string) (mailbox, workflow string) {
-	mailbox, workflow, _ = strings.Cut(strings.TrimPrefix(endpoint, "mesh://"), "?workflow_id=")
-	return mailbox, workflow
 }

@@ -51,7 +51,14 @@ func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
 	checkSignalChannel(&f, v.Get("channel"))
 	f.check(v.Get("end") == nil || isString(v.Get("end")), "end", "Please provide a valid end")
 	for _, holder := range [...]*fhir.Value{v, v.Get("channel")} {
-		checkHydration(&f, holder.Get("hydration"))
+		h := holder.Get("hydration")
+		if h == nil {
+			continue
+		}
+		enabled, headers := h.Get("enabled"), h.Get("headers")
+		right := h.Kind == fhir.KindObject && (enabled == nil || enabled.Kind == fhir.KindBool) &&
+			(headers == nil || headers.Kind == fhir.KindObject || headers.Kind == fhir.KindArray)
+		f.check(right, "hydration", "Please provide a valid hydration")
 	}
 	return q, f.refusal()
 }
@@ -88,16 +95,6 @@ const (
 )
 
 func isPayload(s string) bool { return s == payloadEvent || s == payloadBundle }
-
-func checkHydration(f *faults, h *fhir.Value) {
-	if h == nil {
-		return
-	}
-	enabled, headers := h.Get("enabled"), h.Get("headers")
-	right := h.Kind == fhir.KindObject && (enabled == nil || enabled.Kind == fhir.KindBool) &&
-		(headers == nil || headers.Kind == fhir.KindObject || headers.Kind == fhir.KindArray)
-	f.check(right, "hydration", "Please provide a valid hydration")
-}
 
 func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString }
 
@@ -136,7 +133,7 @@ func (q SignalRequest) takeQueue(r record.Reader, id string, m *record.Mutation)
 	case err != nil:
 		return err
 	case found && string(rec.Body) != id:
-		return queueTaken(string(rec.Body))
+		return NewRefusal(409, "A matching SQS subscription already exists with id: "+string(rec.Body))
 	}
 	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
 	m.Writes = append(m.Writes, record.Write{Key: key, Version: rec.Version + 1, Body: []byte(id)})
@@ -254,7 +251,7 @@ func changed(m record.Mutation, request record.RequestID) fhir.Decision {
 // CheckSignalsID refuses what is no id, before anything is read.
 func CheckSignalsID(id string) error {
 	if !isUUID4(id) {
-		return badID()
+		return NewRefusal(400, "Please provide a valid subscription ID in UUID4 format")
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -32,9 +31,15 @@ type Request struct {
 
 // ParseRequest reads the body of POST /Subscription (contract 3.1).
 func ParseRequest(body []byte, caller access.Caller) (Request, error) {
-	v, err := parseObject(body)
+	if len(body) > MaxSubscriptionBytes {
+		return Request{}, TooLarge("64 KiB")
+	}
+	v, err := readForm(body)
 	if err != nil {
 		return Request{}, err
+	}
+	if v.Kind != fhir.KindObject {
+		return Request{}, invalid("The body is not a JSON object")
 	}
 	if err := checkRequest(v); err != nil {
 		return Request{}, err
@@ -45,20 +50,6 @@ func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 	}
 	criteria, err := ParseCriteria(v.Get("criteria").Str())
 	return Request{Criteria: criteria, resource: v, owner: caller.Organisation, end: end}, err
-}
-
-func parseObject(body []byte) (*fhir.Value, error) {
-	if len(body) > MaxSubscriptionBytes {
-		return nil, TooLarge("64 KiB")
-	}
-	v, err := readForm(body)
-	if err != nil {
-		return nil, err
-	}
-	if v.Kind != fhir.KindObject {
-		return nil, invalid("The body is not a JSON object")
-	}
-	return v, nil
 }
 
 // checkRequest looks at everything but the criteria.
@@ -78,7 +69,14 @@ func checkRequest(v *fhir.Value) error {
 	if err := checkContact(v.Get("contact")); err != nil {
 		return err
 	}
-	return checkChannel(v.Get("channel"))
+	c := v.Get("channel")
+	switch {
+	case c.Get("type").Str() != "message":
+		return invalid("channel.type must be message")
+	case !isCode(c.Get("endpoint").Str()):
+		return invalid("channel.endpoint must be a MESH mailbox")
+	}
+	return nil
 }
 
 func checkContact(contacts *fhir.Value) error {
@@ -108,16 +106,6 @@ func endOf(end *fhir.Value) (int64, error) {
 		return 0, invalid("end must be a date and time with a zone")
 	}
 	return cmp.Or(microseconds(at), 1), nil
-}
-
-func checkChannel(c *fhir.Value) error {
-	switch {
-	case c.Get("type").Str() != "message":
-		return invalid("channel.type must be message")
-	case !isCode(c.Get("endpoint").Str()):
-		return invalid("channel.endpoint must be a MESH mailbox")
-	}
-	return nil
 }
 
 // Mailbox is where the messages go.
@@ -198,9 +186,13 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 	for _, event := range q.Criteria.Events {
 		switch stages.Of(event) {
 		case NoLongerSupported, Withdrawn:
-			return nil, notSupported(event)
+			issue := words().Coded(400, "not-supported", "INVALID_VALUE", "Invalid value", "The event "+event+" is no longer supported")
+			issue.Severity = "fatal"
+			return nil, issue
 		case Deprecated:
-			warnings = append(warnings, deprecated(event))
+			issue := words().Coded(201, "informational", "DEPRECATED", "Deprecated", "The event "+event+" is deprecated")
+			issue.Severity = "information"
+			warnings = append(warnings, issue)
 		}
 	}
 	if warnings == nil {
@@ -345,6 +337,3 @@ func (i Interaction) is(id string) bool {
 
 // IsASID reports whether s can be a system's number: twelve digits.
 func IsASID(s string) bool { return len(s) == 12 && digits(s) }
-
-// versionText is a version as FHIR has it.
-func versionText(n uint64) string { return strconv.FormatUint(n, 10) }

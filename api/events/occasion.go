@@ -110,12 +110,6 @@ func (o *occasion) describe() bool {
 	if _, ok := messageType(o.fact.Kind + "-1"); ok {
 		o.family = o.fact.Kind
 	}
-	o.ownSignals()
-	return true
-}
-
-// ownSignals are the signals that tell of a fact of our own.
-func (o *occasion) ownSignals() {
 	for _, name := range signalTypes(o.fact.Kind) {
 		e := CloudEvent{ID: uuidOf(o.event.ID, name), Source: sourceName, Type: name, Time: o.at}
 		if o.fact.Kind != fact.TestSignal {
@@ -128,6 +122,7 @@ func (o *occasion) ownSignals() {
 		}
 		o.signals = append(o.signals, e)
 	}
+	return true
 }
 
 // patientPath is where a person is read.
@@ -136,7 +131,7 @@ const patientPath = "/personal-demographics/FHIR/R4/Patient/"
 // silent reports whether nothing may be told: nothing of people who were S-flagged or I-flagged
 // then (contract 3.1), or are by now, since an event may be told days later. That flags changed
 // is told as a signal all the same, or else nobody would learn that what they keep must not be
-// shown any more: the signal says no more than the number, and so does who gets it (ownSignals).
+// shown any more: the signal says no more than the number, and so does who gets it (describe).
 func (o *occasion) silent() bool {
 	return o.about(person.withdrawn) || o.about(person.sensitive) && o.fact.Kind != fact.FlagsChange
 }

@@ -78,9 +78,16 @@ func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 	if header.Get("resourceType").Str() != "MessageHeader" {
 		return Publication{}, invalid("The first entry must be the MessageHeader")
 	}
-	t, event, err := publishedType(header)
-	if err != nil {
-		return Publication{}, err
+	// Events that are made here may not be published.
+	event := header.Get("event").Get("code").Str()
+	t, ok := messageType(event)
+	switch {
+	case event == "":
+		return Publication{}, invalid("MessageHeader.event must be given")
+	case !ok:
+		return Publication{}, invalid("MessageHeader.event is not a known event: " + unknownEvent(event, messageNames()))
+	case t.Own:
+		return Publication{}, words().Forbidden("The event " + event + " cannot be published by third parties")
 	}
 	number, err := checkHeader(header)
 	if err != nil {
@@ -93,17 +100,13 @@ func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 	if FormOf(body) == FormXML {
 		json = v.JSON()
 	}
-	return newPublication(number, event, v, json)
-}
-
-// newPublication packs a message. It must have a form in XML, which most subscribers get.
-func newPublication(person fhir.Number, event string, v *fhir.Value, json []byte) (Publication, error) {
+	// It must have a form in XML, which most subscribers get.
 	asXML, err := xml.STU3.Write(v)
 	if err != nil {
 		return Publication{}, invalid("The message is not a resource of FHIR STU3: " + err.Error())
 	}
 	packed, err := pack(json)
-	return Publication{person, event, packed, max(len(json), len(asXML))}, err
+	return Publication{number, event, packed, max(len(json), len(asXML))}, err
 }
 
 // CheckInteraction holds the InteractionID of a publish against its message: it names the
@@ -121,21 +124,6 @@ func (p Publication) CheckInteraction(id string) error {
 }
 
 func plainName(s string) string { return strings.ToLower(strings.ReplaceAll(s, "-", "")) }
-
-// publishedType is the event's type. Those that are made here nobody may publish.
-func publishedType(header *fhir.Value) (MessageType, string, error) {
-	event := header.Get("event").Get("code").Str()
-	t, ok := messageType(event)
-	switch {
-	case event == "":
-		return t, "", invalid("MessageHeader.event must be given")
-	case !ok:
-		return t, "", invalid("MessageHeader.event is not a known event: " + unknownEvent(event, messageNames()))
-	case t.Own:
-		return t, "", words().Forbidden("The event " + event + " cannot be published by third parties")
-	}
-	return t, event, nil
-}
 
 // The extensions of a MessageHeader.
 const (

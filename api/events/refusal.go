@@ -49,13 +49,6 @@ func InvalidToken() *Refusal {
 // The refusals that contract 3.2 quotes.
 func notOwner() error { return NewRefusal(403, "Unauthorised") }
 func notFound() error { return NewRefusal(404, "Not found") }
-func badID() error    { return NewRefusal(400, "Please provide a valid subscription ID in UUID4 format") }
-func mayNotTell() error {
-	return NewRefusal(403, "User is not authorized to handle the requested event type")
-}
-func queueTaken(id string) error {
-	return NewRefusal(409, "A matching SQS subscription already exists with id: "+id)
-}
 
 // BadHeader refuses a call whose header of that name is missing or no UUID.
 func BadHeader(name string) error {

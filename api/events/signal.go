@@ -99,16 +99,15 @@ const PublishPermission = "events:create:"
 
 // MayPublish reports, as an error, that a caller may not publish events of the type.
 func MayPublish(caller access.Caller, eventType string) error {
-	if table.Line("PublishSignal").Admits(caller) && slices.ContainsFunc(caller.Scopes, func(scope string) bool { return permits(scope, eventType) }) {
+	permits := func(scope string) bool {
+		permitted, ok := strings.CutPrefix(scope, PublishPermission)
+		start, wild := strings.CutSuffix(permitted, "*")
+		return ok && (permitted == eventType || wild && strings.HasPrefix(eventType, start))
+	}
+	if table.Line("PublishSignal").Admits(caller) && slices.ContainsFunc(caller.Scopes, permits) {
 		return nil
 	}
-	return mayNotTell()
-}
-
-func permits(scope, eventType string) bool {
-	permitted, ok := strings.CutPrefix(scope, PublishPermission)
-	start, wild := strings.CutSuffix(permitted, "*")
-	return ok && (permitted == eventType || wild && strings.HasPrefix(eventType, start))
+	return NewRefusal(403, "User is not authorized to handle the requested event type")
 }
 
 // value is what the event has of an attribute that subscriptions choose by.

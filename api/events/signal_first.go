@@ -44,18 +44,15 @@ func ParseFirstSignal(body []byte) (CloudEvent, error) {
 	var f faults
 	f.check(isWord(e.ID), "id", "Please provide a valid id")
 	f.check(slices.Contains(firstSignals(), e.Type), "type", "Please provide a valid type")
-	f.check(isFirstSubject(v.Get("subject")), "subject", "Please provide a valid subject")
+	subject := v.Get("subject")
+	_, valid := fhir.ParseNumber(subject.Get("nhsNumber").Str())
+	birth, dated := fhir.ParseDate(subject.Get("dob").Str())
+	f.check(valid && isWord(subject.Get("familyName").Str()) && dated && birth.Precision <= fhir.ToDay, "subject", "Please provide a valid subject")
 	f.check(isFirstSource(v.Get("source")) && v.Get("source").Get("name").Str() != "", "source", "Please provide a valid source")
 	e.Time, err = time.Parse(time.RFC3339, v.Get("time").Str())
 	f.check(err == nil, "time", "Please provide a valid time")
 	f.check(v.Get("data") == nil || isFirstData(v.Get("data")), "data", "Please provide valid data")
 	return e, f.refusal()
-}
-
-func isFirstSubject(s *fhir.Value) bool {
-	_, valid := fhir.ParseNumber(s.Get("nhsNumber").Str())
-	birth, dated := fhir.ParseDate(s.Get("dob").Str())
-	return valid && isWord(s.Get("familyName").Str()) && dated && birth.Precision <= fhir.ToDay
 }
 
 // isFirstSource reports whether somebody is named by the number of a system; the name may be empty.

@@ -50,20 +50,17 @@ func (s Searchset) JSON() []byte {
 		b = append(b, `,"entry":`...)
 		for i := range s.Entries {
 			b = append(b, "[,"[min(i, 1)])
-			b = s.Entries[i].appendJSON(b)
+			e := &s.Entries[i]
+			b = appendText(append(b, '{'), "fullUrl", e.FullURL)
+			if e.Score > 0 {
+				b = append(appendName(b, "search"), `{"score":`...)
+				b = append(appendScore(b, e.Score), '}')
+			}
+			b = append(appendName(b, "resource"), e.Resource...)
+			b = append(b, '}')
 		}
 		b = append(b, ']')
 	}
-	return append(b, '}')
-}
-
-func (e *Entry) appendJSON(b []byte) []byte {
-	b = appendText(append(b, '{'), "fullUrl", e.FullURL)
-	if e.Score > 0 {
-		b = append(appendName(b, "search"), `{"score":`...)
-		b = append(appendScore(b, e.Score), '}')
-	}
-	b = append(appendName(b, "resource"), e.Resource...)
 	return append(b, '}')
 }
 

@@ -14,9 +14,25 @@ func (v *Value) AppendJSON(dst []byte) []byte {
 	case KindString:
 		return AppendString(dst, v.Text)
 	case KindArray:
-		return v.appendArray(dst)
+		dst = append(dst, '[')
+		for i, item := range v.Items {
+			if i > 0 {
+				dst = append(dst, ',')
+			}
+			dst = item.AppendJSON(dst)
+		}
+		return append(dst, ']')
 	case KindObject:
-		return v.appendObject(dst)
+		dst = append(dst, '{')
+		for i, p := range v.Properties {
+			if i > 0 {
+				dst = append(dst, ',')
+			}
+			dst = AppendString(dst, p.Name)
+			dst = append(dst, ':')
+			dst = p.Value.AppendJSON(dst)
+		}
+		return append(dst, '}')
 	}
 	return append(dst, v.Text...)
 }
@@ -34,30 +50,6 @@ func (v *Value) jsonSize() int {
 		size += len(p.Name) + p.Value.jsonSize() + 4
 	}
 	return size
-}
-
-func (v *Value) appendArray(dst []byte) []byte {
-	dst = append(dst, '[')
-	for i, item := range v.Items {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = item.AppendJSON(dst)
-	}
-	return append(dst, ']')
-}
-
-func (v *Value) appendObject(dst []byte) []byte {
-	dst = append(dst, '{')
-	for i, p := range v.Properties {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = AppendString(dst, p.Name)
-		dst = append(dst, ':')
-		dst = p.Value.AppendJSON(dst)
-	}
-	return append(dst, '}')
 }
 
 // AppendString appends s as a JSON string. Bytes that are not UTF-8 become U+FFFD.

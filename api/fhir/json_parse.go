@@ -383,28 +383,24 @@ func (p *parser) escape() (rune, *SyntaxError) {
 	case 't':
 		return '\t', nil
 	case 'u':
-		return p.unicode()
+		// Four digits, and the second half of a surrogate pair. Half a pair is refused: it has no UTF-8 form, so it could not be
+		// sent again.
+		r, ok := p.hex4()
+		if ok && utf16.IsSurrogate(r) {
+			var low rune
+			if ok = p.at+2 <= len(p.body) && p.body[p.at] == '\\' && p.body[p.at+1] == 'u'; ok {
+				p.at += 2
+				low, ok = p.hex4()
+			}
+			r = utf16.DecodeRune(r, low)
+			ok = ok && r != utf8.RuneError
+		}
+		if !ok {
+			return 0, p.fail("bad \\u escape")
+		}
+		return r, nil
 	}
 	return 0, p.fail("bad escape")
-}
-
-// unicode reads the four digits of \u, and the second half of a surrogate pair.
-// Half a pair is refused: it has no UTF-8 form, so it could not be sent again.
-func (p *parser) unicode() (rune, *SyntaxError) {
-	r, ok := p.hex4()
-	if ok && utf16.IsSurrogate(r) {
-		var low rune
-		if ok = p.at+2 <= len(p.body) && p.body[p.at] == '\\' && p.body[p.at+1] == 'u'; ok {
-			p.at += 2
-			low, ok = p.hex4()
-		}
-		r = utf16.DecodeRune(r, low)
-		ok = ok && r != utf8.RuneError
-	}
-	if !ok {
-		return 0, p.fail("bad \\u escape")
-	}
-	return r, nil
 }
 
 func (p *parser) hex4() (rune, bool) {

@@ -13,26 +13,22 @@ func OutcomesJSON(issues ...*Issue) []byte {
 		if n > 0 {
 			b = append(b, ',')
 		}
-		b = i.appendJSON(b)
+		b = append(b, '{')
+		b = appendText(b, "severity", i.Severity)
+		b = appendText(b, "code", i.Type)
+		b = i.appendDetails(b)
+		b = appendText(b, "diagnostics", i.Diagnostics)
+		if len(i.Expression) > 0 {
+			b = appendName(b, "expression")
+			for n, e := range i.Expression {
+				b = append(b, "[,"[min(n, 1)])
+				b = AppendString(b, e)
+			}
+			b = append(b, ']')
+		}
+		b = append(b, '}')
 	}
 	return append(b, ']', '}')
-}
-
-func (i *Issue) appendJSON(b []byte) []byte {
-	b = append(b, '{')
-	b = appendText(b, "severity", i.Severity)
-	b = appendText(b, "code", i.Type)
-	b = i.appendDetails(b)
-	b = appendText(b, "diagnostics", i.Diagnostics)
-	if len(i.Expression) > 0 {
-		b = appendName(b, "expression")
-		for n, e := range i.Expression {
-			b = append(b, "[,"[min(n, 1)])
-			b = AppendString(b, e)
-		}
-		b = append(b, ']')
-	}
-	return append(b, '}')
 }
 
 func (i *Issue) appendDetails(b []byte) []byte {

@@ -96,9 +96,22 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 			return "", nil, err
 		}
 	}
-	if kinds, err = prepared(ctx, c, kinds); err != nil {
-		return "", nil, err
+	// Begin the reading of each kind that has one, and leave out kinds that are refused unless they were asked for.
+	ready := kinds[:0]
+	for _, k := range kinds {
+		if k.Read != nil {
+			var err error
+			k.Reading, err = k.Read(ctx, c)
+			if err != nil && k.optional && errors.As(err, new(*fhir.Issue)) {
+				continue
+			}
+			if err != nil {
+				return "", nil, err
+			}
+		}
+		ready = append(ready, k)
 	}
+	kinds = ready
 	_, err = c.ReadPerson(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
@@ -116,25 +129,6 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 		return fhir.Answer{}, nil
 	})
 	return by, records, err
-}
-
-// prepared has the reading of each kind begun that takes it, and leaves out those that are refused unless they were asked for.
-func prepared(ctx context.Context, c service.Call, kinds []reading) ([]reading, error) {
-	ready := kinds[:0]
-	for _, k := range kinds {
-		if k.Read != nil {
-			var err error
-			k.Reading, err = k.Read(ctx, c)
-			if err != nil && k.optional && errors.As(err, new(*fhir.Issue)) {
-				continue
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
-		ready = append(ready, k)
-	}
-	return ready, nil
 }
 
 // answer is what is held of one kind. What the person conceals from the caller is taken from the records of other services here;

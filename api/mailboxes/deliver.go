@@ -45,13 +45,3 @@ func Deliver(v record.Reader, now time.Time, drafts ...Draft) (record.Mutation, 
 	}
 	return change, nil
 }
-
-// reportOf tells the sender that a message was not fetched: an empty message about it
-// which still names the intended receiver (contract 4.3).
-func reportOf(m Message) Message {
-	return Message{
-		ID: MessageID(m.From, "report:"+m.ID), From: m.From, To: m.To, Workflow: m.Workflow, Type: Report,
-		LocalID: m.LocalID, Subject: m.Subject, FileName: m.FileName, PartnerID: m.PartnerID,
-		Linked: m.ID, StatusCode: "14", StatusText: "Message not collected by recipient after 5 days",
-	}
-}

@@ -37,7 +37,13 @@ func FindErrand(v record.Reader, key record.Key) (e Errand, err error) {
 		return Errand{}, err
 	}
 	if e.Message.State == Undeliverable {
-		e.Report = &Draft{Message: reportOf(e.Message)}
+		// The sender is told by an empty message, which still names the intended receiver (contract 4.3).
+		m := e.Message
+		e.Report = &Draft{Message: Message{
+			ID: MessageID(m.From, "report:"+m.ID), From: m.From, To: m.To, Workflow: m.Workflow, Type: Report,
+			LocalID: m.LocalID, Subject: m.Subject, FileName: m.FileName, PartnerID: m.PartnerID,
+			Linked: m.ID, StatusCode: "14", StatusText: "Message not collected by recipient after 5 days",
+		}}
 	}
 	return e, nil
 }

@@ -57,26 +57,19 @@ func (h *held) clean(v record.Reader, m *record.Mutation, now time.Time) error {
 			h.write(m, nil, now.Add(atOnce))
 			return nil
 		}
-		if err := h.cleanChunk(m, found); err != nil {
+		c := heldChunk{Record: found}
+		if err := decode(found.Body, &c.chunk); err != nil {
 			return err
 		}
+		n := chunkNumber(found.Key)
+		for _, attempt := range c.Open {
+			Upload{h.Message, n, attempt}.deletePieces(m, maxPieces)
+		}
+		Upload{h.Message, n, c.Attempt}.deletePieces(m, c.Pieces)
+		remove(m, found)
 	}
 	h.Content = ""
 	h.write(m, nil, latest(h.until(), now.Add(atOnce)))
-	return nil
-}
-
-func (h *held) cleanChunk(m *record.Mutation, found record.Record) error {
-	c := heldChunk{Record: found}
-	if err := decode(found.Body, &c.chunk); err != nil {
-		return err
-	}
-	n := chunkNumber(found.Key)
-	for _, attempt := range c.Open {
-		Upload{h.Message, n, attempt}.deletePieces(m, maxPieces)
-	}
-	Upload{h.Message, n, c.Attempt}.deletePieces(m, c.Pieces)
-	remove(m, found)
 	return nil
 }
 

@@ -75,7 +75,14 @@ func (d *details) noteTexts(v *fhir.Value) {
 			case "text", "postalCode", "district", "city":
 				d.add(p.Value.Str())
 			case "value":
-				d.addContact(p.Value.Str())
+				// An e-mail address, or a phone number as it is written at home and abroad.
+				value := p.Value.Str()
+				d.add(value)
+				if number, ok := strings.CutPrefix(value, "+44"); ok {
+					d.add("0" + number)
+				} else if number, ok := strings.CutPrefix(value, "0"); ok {
+					d.add("44" + number)
+				}
 			case "line":
 				for _, line := range p.Value.List() {
 					d.add(line.Str())
@@ -83,16 +90,6 @@ func (d *details) noteTexts(v *fhir.Value) {
 			}
 		}
 	})
-}
-
-// addContact adds a phone number as it is written at home and abroad, or an address of e-mail.
-func (d *details) addContact(value string) {
-	d.add(value)
-	if number, ok := strings.CutPrefix(value, "+44"); ok {
-		d.add("0" + number)
-	} else if number, ok := strings.CutPrefix(value, "0"); ok {
-		d.add("44" + number)
-	}
 }
 
 func (d *details) add(text string) {

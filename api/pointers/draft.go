@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/api/alias"
 	"vertebra/api/fhir"
 	"vertebra/storage/record"
 )
@@ -177,13 +176,4 @@ func (d Draft) stamped(id ID, now time.Time, keepDate bool) *fhir.Value {
 		document.Set("date", moment)
 	}
 	return &document
-}
-
-// write is the pointer's first version.
-func (d Draft) write(id ID, attempt alias.Attempt, now time.Time, keepDate bool) record.Write {
-	a := attributes{attempt: attempt, created: now, organisation: d.custodian, category: d.category, kind: d.kind}
-	return record.Write{
-		Key: pointerKey(d.Person, id), Version: attempt.Version(),
-		Attributes: a.encode(), Body: d.stamped(id, now, keepDate).JSON(),
-	}
 }

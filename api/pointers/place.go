@@ -112,7 +112,12 @@ func (p *Placement) place(r record.Reader, n alias.Name, attempt alias.Attempt) 
 			return m, err
 		}
 	}
-	m.Writes = append(m.Writes, p.draft.write(id, attempt, p.begun, p.requester.KeepDates))
+	d := p.draft
+	a := attributes{attempt: attempt, created: p.begun, organisation: d.custodian, category: d.category, kind: d.kind}
+	m.Writes = append(m.Writes, record.Write{
+		Key: pointerKey(d.Person, id), Version: attempt.Version(),
+		Attributes: a.encode(), Body: d.stamped(id, p.begun, p.requester.KeepDates).JSON(),
+	})
 	return m, nil
 }
 

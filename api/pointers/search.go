@@ -98,7 +98,16 @@ func (s Search) bundle(found []stored, links string) []byte {
 	}
 	if s.audience == Consumer {
 		b = append(b, `,"link":[{"relation":"self","url":`...)
-		b = append(fhir.AppendString(b, s.self(links)), `}]`...)
+		// The link is the same for GET and POST.
+		url := links + "/record-locator/consumer/FHIR/R4/DocumentReference?" +
+			paramSubject + "=" + numberSystem + "|" + string(s.Person)
+		if s.custodian != "" {
+			url += "&" + paramCustodian + "=" + odsSystem + "|" + s.custodian
+		}
+		if s.filter != "" {
+			url += "&" + paramType + "=" + s.filter
+		}
+		b = append(fhir.AppendString(b, url), `}]`...)
 	}
 	b = append(b, `,"entry":[`...)
 	for i := range found {
@@ -109,17 +118,4 @@ func (s Search) bundle(found []stored, links string) []byte {
 		b = append(append(b, found[i].record.Body...), '}')
 	}
 	return append(b, ']', '}')
-}
-
-// self is the link of a consumer's bundle, the same for GET and POST.
-func (s Search) self(links string) string {
-	url := links + "/record-locator/consumer/FHIR/R4/DocumentReference?" +
-		paramSubject + "=" + numberSystem + "|" + string(s.Person)
-	if s.custodian != "" {
-		url += "&" + paramCustodian + "=" + odsSystem + "|" + s.custodian
-	}
-	if s.filter != "" {
-		url += "&" + paramType + "=" + s.filter
-	}
-	return url
 }

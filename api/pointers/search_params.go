@@ -131,7 +131,16 @@ func (p *params) search(q Requester) (Search, error) {
 	}
 	s := Search{Person: record.Subject(number), audience: p.audience, custodian: custodian, requester: q}
 	if _, ok := fhir.ParseNumber(number); !ok {
-		return Search{}, p.badNumber(hasSubject)
+		code, text := CodeInvalidNHSNumber, "A valid NHS number is required to search for document references"
+		switch {
+		case p.audience == Count:
+			code, text = CodeInvalidIdentifier, "Invalid NHS number provided in the query parameters"
+		case p.audience == Producer && !p.inBody && hasSubject:
+			text = "Invalid NHS number provided in the search parameters"
+		case p.audience == Producer && !p.inBody:
+			text = "NHS number is missing from the search parameters"
+		}
+		return Search{}, refuse(400, "invalid", code, text, paramSubject)
 	}
 	if kind, asked := p.values[paramType]; asked && p.audience != Count {
 		if !q.may(kind) {
@@ -184,20 +193,6 @@ func (p *params) fault(name, reason string) {
 		issue = unparsed(name, reason).Issues[0]
 	}
 	p.issues = append(p.issues, issue)
-}
-
-// badNumber: no number, or one without the right check digit.
-func (p *params) badNumber(sent bool) error {
-	code, text := CodeInvalidNHSNumber, "A valid NHS number is required to search for document references"
-	switch {
-	case p.audience == Count:
-		code, text = CodeInvalidIdentifier, "Invalid NHS number provided in the query parameters"
-	case p.audience == Producer && !p.inBody && sent:
-		text = "Invalid NHS number provided in the search parameters"
-	case p.audience == Producer && !p.inBody:
-		text = "NHS number is missing from the search parameters"
-	}
-	return refuse(400, "invalid", code, text, paramSubject)
 }
 
 // badType: a type that is not permitted is answered like a system that is not. The

@@ -64,9 +64,15 @@ func parseForm(body []byte, isNew bool) (form, error) {
 	if f.id == "" && resource.Get("id") != nil {
 		return form{}, Invalid("The id is not a text", "Consent.id")
 	}
-	if f.person, err = parsePerson(resource.Get("patient").Get("reference"), "Consent.patient.reference"); err != nil {
-		return form{}, err
+	digits, absolute := strings.CutPrefix(resource.Get("patient").Get("reference").Str(), patientBase)
+	if !absolute {
+		return form{}, Invalid("The patient must be referred to by an absolute reference, "+patientBase+"{NHS number}", "Consent.patient.reference")
 	}
+	n, ok := fhir.ParseNumber(digits)
+	if !ok {
+		return form{}, Invalid("The patient's reference must end in a valid NHS number of ten digits", "Consent.patient.reference")
+	}
+	f.person = n
 	for _, check := range [...]func() error{f.checkDecision, f.checkPolicy, f.checkSource, f.checkParty} {
 		if err := check(); err != nil {
 			return form{}, err
@@ -83,19 +89,6 @@ func malformed(err error) error {
 	}
 	return words.Coded(400, "structure", "MESSAGE_NOT_WELL_FORMED", "Message not well formed",
 		"Failed to parse JSON encoded FHIR content: "+fhir.Shortened(syntax.Error()))
-}
-
-// parsePerson reads an absolute reference to a person.
-func parsePerson(reference *fhir.Value, expression string) (fhir.Number, error) {
-	digits, absolute := strings.CutPrefix(reference.Str(), patientBase)
-	if !absolute {
-		return "", Invalid("The patient must be referred to by an absolute reference, "+patientBase+"{NHS number}", expression)
-	}
-	n, ok := fhir.ParseNumber(digits)
-	if !ok {
-		return "", Invalid("The patient's reference must end in a valid NHS number of ten digits", expression)
-	}
-	return n, nil
 }
 
 // The statuses: who has opted out and who, having done so or not, lets data be shared.

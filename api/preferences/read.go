@@ -63,18 +63,6 @@ func ParseSearch(parameters map[string][]string) (Search, error) {
 	return s, nil
 }
 
-// self is the link to the search.
-func (s Search) self() string {
-	var by []string
-	if s.person != "" {
-		by = append(by, "patient="+patientBase+string(s.person))
-	}
-	if s.id != "" {
-		by = append(by, "_id="+string(s.id))
-	}
-	return prefix + "/Consent?" + strings.Join(by, "&")
-}
-
 // Find answers a search: a searchset of none or one, never more. bundleID is the id of
 // the answer.
 func Find(r record.Reader, s Search, bundleID string) (fhir.Answer, error) {
@@ -86,7 +74,14 @@ func Find(r record.Reader, s Search, bundleID string) (fhir.Answer, error) {
 	if found {
 		records = append(records, rec)
 	}
-	body, err := bundle("searchset", bundleID, s.self(), records)
+	var by []string
+	if s.person != "" {
+		by = append(by, "patient="+patientBase+string(s.person))
+	}
+	if s.id != "" {
+		by = append(by, "_id="+string(s.id))
+	}
+	body, err := bundle("searchset", bundleID, prefix+"/Consent?"+strings.Join(by, "&"), records)
 	return fhir.Answer{Status: 200, Body: body}, err
 }
 

@@ -154,7 +154,24 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 			return Change(r, update, request, s.edge.Now())
 		})
 		if err == nil && update.Shares() {
-			err = s.liftElsewhere(ctx, c, update, answer.Version)
+			// Opt-outs under the person's other numbers would count whatever the person says now, so they are ended. If this is cut
+			// off they still count, and a retry goes on.
+			var others []fhir.Number
+			var made int64
+			err = s.edge.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
+				if of.Number == update.person {
+					made, err = update.Made(r, answer.Version)
+					return err
+				}
+				others = append(others, of.Number)
+				return nil
+			})
+			for i := 0; i < len(others) && err == nil; i++ {
+				_, err = c.Decide(ctx, record.Subject(others[i]), record.RequestID{}, func(r record.Reader) (fhir.Decision, error) {
+					m, err := Lift(r, update, others[i], made, s.edge.Now())
+					return fhir.Decision{Mutation: m}, err
+				}, nil)
+			}
 		}
 		return answer, err
 	})
@@ -168,26 +185,4 @@ func (s *server) change(ctx context.Context, c service.Call, f form, subject rec
 		return fhir.Answer{}, err
 	}
 	return c.Decide(ctx, subject, request, rule, Replay)
-}
-
-// liftElsewhere ends the opt-outs under the person's other numbers, which would count whatever the person
-// says now. Where it is cut off they still do, and a retry goes on.
-func (s *server) liftElsewhere(ctx context.Context, c service.Call, update Update, version uint64) error {
-	var others []fhir.Number
-	var made int64
-	err := s.edge.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
-		if of.Number == update.person {
-			made, err = update.Made(r, version)
-			return err
-		}
-		others = append(others, of.Number)
-		return nil
-	})
-	for i := 0; i < len(others) && err == nil; i++ {
-		_, err = c.Decide(ctx, record.Subject(others[i]), record.RequestID{}, func(r record.Reader) (fhir.Decision, error) {
-			m, err := Lift(r, update, others[i], made, s.edge.Now())
-			return fhir.Decision{Mutation: m}, err
-		}, nil)
-	}
-	return err
 }

@@ -25,9 +25,45 @@ func (v Violation) String() string { return fmt.Sprintf("change %d: %s", v.Seque
 func Audit(p *Prescription) []Violation {
 	a := auditor{p: p, issues: make([]audited, len(p.Issues)), said: map[said]bool{}}
 	for i := range p.Changes {
-		a.change(i, &p.Changes[i])
+		c := &p.Changes[i]
+		a.at = c.Sequence
+		if c.Sequence != i+1 {
+			a.violation("stands in place %d", i+1)
+		}
+		if i > 0 && c.At.Before(a.p.Changes[i-1].At) {
+			a.violation("is earlier than the one before")
+		}
+		if key := (said{c.Message, c.Event}); c.Message != "" {
+			if a.said[key] {
+				a.violation("the message has been seen before")
+			}
+			a.said[key] = true
+		}
+		for k := range c.Steps {
+			a.step(&c.Steps[k])
+		}
 	}
-	a.end()
+	// The record has to be where the log has led.
+	a.at = 0
+	for i := range a.p.Issues {
+		issue := &a.p.Issues[i]
+		is := audited{status: issue.Status, items: make([]ItemStatus, len(issue.Items))}
+		for k := range issue.Items {
+			is.items[k] = issue.Items[k].Status
+		}
+		if !is.equal(&a.issues[i]) {
+			a.violation("issue %d is %s, which is not where its log leads: %s", i+1, is.status, a.issues[i].status)
+		}
+		if len(issue.Notifications) != len(a.issues[i].before) {
+			a.violation("issue %d has %d notifications, not %d", i+1, len(issue.Notifications), len(a.issues[i].before))
+		}
+	}
+	current := a.p.Current
+	for i := current + 1; i < len(a.p.Issues); i++ {
+		if s := a.p.Issues[i].Status; s != FutureIssue && !s.Completed() {
+			a.violation("issue %d is %s behind the current one, %d", i+1, s, current+1)
+		}
+	}
 	return a.violations
 }
 
@@ -68,25 +104,6 @@ type said struct {
 
 func (a *auditor) violation(format string, args ...any) {
 	a.violations = append(a.violations, Violation{a.at, fmt.Sprintf(format, args...)})
-}
-
-func (a *auditor) change(i int, c *Change) {
-	a.at = c.Sequence
-	if c.Sequence != i+1 {
-		a.violation("stands in place %d", i+1)
-	}
-	if i > 0 && c.At.Before(a.p.Changes[i-1].At) {
-		a.violation("is earlier than the one before")
-	}
-	if key := (said{c.Message, c.Event}); c.Message != "" {
-		if a.said[key] {
-			a.violation("the message has been seen before")
-		}
-		a.said[key] = true
-	}
-	for k := range c.Steps {
-		a.step(&c.Steps[k])
-	}
 }
 
 func (a *auditor) step(s *Step) {
@@ -164,28 +181,4 @@ func (a *audited) equal(b *audited) bool {
 		}
 	}
 	return true
-}
-
-// end holds the record against where the log has led.
-func (a *auditor) end() {
-	a.at = 0
-	for i := range a.p.Issues {
-		issue := &a.p.Issues[i]
-		is := audited{status: issue.Status, items: make([]ItemStatus, len(issue.Items))}
-		for k := range issue.Items {
-			is.items[k] = issue.Items[k].Status
-		}
-		if !is.equal(&a.issues[i]) {
-			a.violation("issue %d is %s, which is not where its log leads: %s", i+1, is.status, a.issues[i].status)
-		}
-		if len(issue.Notifications) != len(a.issues[i].before) {
-			a.violation("issue %d has %d notifications, not %d", i+1, len(issue.Notifications), len(a.issues[i].before))
-		}
-	}
-	current := a.p.Current
-	for i := current + 1; i < len(a.p.Issues); i++ {
-		if s := a.p.Issues[i].Status; s != FutureIssue && !s.Completed() {
-			a.violation("issue %d is %s behind the current one, %d", i+1, s, current+1)
-		}
-	}
 }

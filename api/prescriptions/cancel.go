@@ -44,7 +44,15 @@ func cancel(r record.Reader, p *Prescription, c *Cancel, now time.Time) (Decisio
 	d.change.Item, d.change.Answer, d.change.Reason = place, answer, c.Reason
 	result := Result{Prescription: p, Issue: p.IssueNumber(), Item: place, Answer: answer}
 	asked := c.asked(now)
-	marked := p.mark(place, asked)
+	// The item is marked in each issue in which a dispenser has it, unless another prescriber has asked for that.
+	var marked bool
+	for i := range p.Issues {
+		item := &p.Issues[i].Items[place]
+		if !atDispenser.has(item.Status) || item.Pending() && !item.Cancellation.By.same(asked.By) {
+			continue
+		}
+		item.Cancellation, marked = asked, true
+	}
 	if answer == AnswerMarked {
 		var err error
 		if result.Holder, err = p.HolderOf(r, result.Issue); err != nil {
@@ -67,19 +75,6 @@ func cancel(r record.Reader, p *Prescription, c *Cancel, now time.Time) (Decisio
 
 func (c *Cancel) asked(now time.Time) Cancellation {
 	return Cancellation{Message: c.Message, Reason: c.Reason, ReasonDisplay: c.ReasonDisplay, By: c.By, At: now}
-}
-
-// mark marks an item for cancellation in each issue in which a dispenser has it, unless
-// another prescriber has asked for that.
-func (p *Prescription) mark(place int, asked Cancellation) (marked bool) {
-	for i := range p.Issues {
-		item := &p.Issues[i].Items[place]
-		if !atDispenser.has(item.Status) || item.Pending() && !item.Cancellation.By.same(asked.By) {
-			continue
-		}
-		item.Cancellation, marked = asked, true
-	}
-	return marked
 }
 
 // cancelIn cancels an item in one issue, if there is anything to cancel.

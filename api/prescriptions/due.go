@@ -71,7 +71,16 @@ func (p *Prescription) next() (at time.Time, due []turn) {
 		return at, nil
 	}
 	for place := range p.Issues {
-		for _, t := range p.turns(place) {
+		both := [2]turn{{p.expiry(place), EventExpire, place}}
+		switch issue := &p.Issues[place]; issue.Status {
+		case PostDated:
+			both[1] = turn{p.prescribed(), EventStart, place}
+		case AwaitingRelease:
+			both[1] = turn{p.download(place), EventStart, place}
+		case Dispensed:
+			both[1] = turn{issue.Completed.Add(noClaimAfter), EventNoClaim, place}
+		}
+		for _, t := range both {
 			switch {
 			case t.at.IsZero() || !at.IsZero() && t.at.After(at):
 			case t.at.Equal(at):
@@ -86,20 +95,6 @@ func (p *Prescription) next() (at time.Time, due []turn) {
 		due = []turn{{at, EventDelete, -1}}
 	}
 	return at, due
-}
-
-// turns are what may become due of one issue.
-func (p *Prescription) turns(place int) [2]turn {
-	both := [2]turn{{p.expiry(place), EventExpire, place}}
-	switch issue := &p.Issues[place]; issue.Status {
-	case PostDated:
-		both[1] = turn{p.prescribed(), EventStart, place}
-	case AwaitingRelease:
-		both[1] = turn{p.download(place), EventStart, place}
-	case Dispensed:
-		both[1] = turn{issue.Completed.Add(noClaimAfter), EventNoClaim, place}
-	}
-	return both
 }
 
 // deletion is when a prescription, all of which is complete, is not shown any more.
@@ -152,24 +147,20 @@ func Due(r record.Reader, key record.Key, now time.Time) (record.Mutation, error
 	d := p.begin(due[0].event, "", Actor{}, max(due[0].place, 0), at)
 	d.change.At = now
 	for _, t := range due {
-		d.turn(t)
+		// Another turn of the same time may have left nothing of it.
+		switch {
+		case t.event == EventDelete:
+			d.Deleted = t.at
+		case !starts(t.event, d.Issues[t.place].Status):
+		case t.event == EventStart:
+			d.take(t.place, EventStart, ToBeDispensed, nil)
+		case t.event == EventNoClaim:
+			d.take(t.place, EventNoClaim, NoClaimed, nil)
+		case t.event == EventExpire:
+			d.expire(t.place)
+		}
 	}
 	return d.finish()
-}
-
-// turn takes one turn, unless another of that time has left nothing of it.
-func (d *draft) turn(t turn) {
-	switch {
-	case t.event == EventDelete:
-		d.Deleted = t.at
-	case !starts(t.event, d.Issues[t.place].Status):
-	case t.event == EventStart:
-		d.take(t.place, EventStart, ToBeDispensed, nil)
-	case t.event == EventNoClaim:
-		d.take(t.place, EventNoClaim, NoClaimed, nil)
-	case t.event == EventExpire:
-		d.expire(t.place)
-	}
 }
 
 // expire takes the step of the expiry timer. When the current issue expires, so do all

@@ -40,11 +40,9 @@ var events = [endOfEvents]string{
 	EventCurrent: "becomes current", EventRevert: "is not current yet", EventDeath: "death", EventDelete: "deletion", EventUpdate: "pharmacy's update",
 }
 
-func (e Event) known() bool { return e > 0 && e < endOfEvents }
-
 // String names the event as the contract does.
 func (e Event) String() string {
-	if !e.known() {
+	if e <= 0 || e >= endOfEvents {
 		return "-"
 	}
 	return events[e]

@@ -16,9 +16,17 @@ func notify(r record.Reader, p *Prescription, n *Notification, now time.Time) (D
 		}
 		return p.replayIf(r, said, same && p.sameIssue(said, n.Issue) && !p.releasedSince(said, n.Release))
 	}
-	sent, err := p.match(n.Items)
-	if err != nil {
-		return Decision{}, err
+	// The notification holds every item of the prescription and no other; they are put in the prescription's order.
+	sent := make([]NotifiedItem, len(p.Items))
+	for _, item := range n.Items {
+		place := p.itemPlace(item.ID)
+		if place < 0 || sent[place].ID != "" {
+			return Decision{}, ItemsDiffer
+		}
+		sent[place] = item
+	}
+	if len(n.Items) != len(p.Items) {
+		return Decision{}, ItemsDiffer
 	}
 	place, err := p.notified(n)
 	if err != nil {
@@ -48,23 +56,6 @@ func notify(r record.Reader, p *Prescription, n *Notification, now time.Time) (D
 	d.attach(documentNotification+string(n.Message), n.Body)
 	m, err := d.finish()
 	return Decision{m, Result{At: now, Prescription: p, Issue: number(place), Item: -1}}, err
-}
-
-// match puts a notification's items in the order of the prescription's: it holds every
-// one of them and no other.
-func (p *Prescription) match(items []NotifiedItem) ([]NotifiedItem, error) {
-	matched := make([]NotifiedItem, len(p.Items))
-	for _, item := range items {
-		place := p.itemPlace(item.ID)
-		if place < 0 || matched[place].ID != "" {
-			return nil, ItemsDiffer
-		}
-		matched[place] = item
-	}
-	if len(items) != len(p.Items) {
-		return nil, ItemsDiffer
-	}
-	return matched, nil
 }
 
 // notified is the place of the issue that a notification is about: the one that it

@@ -186,7 +186,12 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 		if !errors.As(err, &taken) {
 			return result, err
 		}
-		standing, err := s.standing(ctx, c.ID, taken.Person)
+		// What is kept under the id, shown or not.
+		var standing *Prescription
+		err = s.Shards.View(ctx, taken.Person, func(r record.Reader) error {
+			standing, _, err = load(r, c.ID.key(taken.Person))
+			return err
+		})
 		switch {
 		case err != nil:
 			return Result{}, err
@@ -198,15 +203,6 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 		}
 	}
 	return Result{}, alias.ErrContended
-}
-
-// standing is what is kept under an id, shown or not; nil when there is nothing.
-func (s Service) standing(ctx context.Context, id ID, person record.Subject) (p *Prescription, err error) {
-	err = s.Shards.View(ctx, person, func(r record.Reader) error {
-		p, _, err = load(r, id.key(person))
-		return err
-	})
-	return p, err
 }
 
 // Release gives one prescription to a pharmacy.

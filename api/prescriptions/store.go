@@ -134,11 +134,6 @@ func (p *Prescription) NotificationBodies(r record.Reader, number int) (map[Mess
 	return bodies, nil
 }
 
-// ClaimBody is a claim as it was sent.
-func (p *Prescription) ClaimBody(r record.Reader, m MessageID) ([]byte, error) {
-	return p.document(r, documentClaim+string(m))
-}
-
 // CancellationBody is a cancellation as it was sent.
 func (p *Prescription) CancellationBody(r record.Reader, m MessageID) ([]byte, error) {
 	return p.document(r, documentCancellation+string(m))

@@ -86,7 +86,9 @@ func (c *counter) takeSpike(perSecond int, now time.Time) (wait time.Duration, o
 
 // takeQuota takes a request out of the interval's, or says how long the interval lasts.
 func (c *counter) takeQuota(rate Rate, now time.Time) (remaining, bool) {
-	window, reset := windowOf(rate, now)
+	at := now.UnixNano()
+	window := at / int64(rate.Interval)
+	reset := time.Duration((window+1)*int64(rate.Interval) - at)
 	if window != c.window {
 		c.window, c.used, c.interval = window, 0, rate.Interval
 	}
@@ -101,17 +103,5 @@ func (c *counter) takeQuota(rate Rate, now time.Time) (remaining, bool) {
 	return remaining{rate, left - 1, reset}, true
 }
 
-// windowOf is the interval that a time is in, and how long it still lasts.
-func windowOf(rate Rate, now time.Time) (window int64, reset time.Duration) {
-	at := now.UnixNano()
-	window = at / int64(rate.Interval)
-	return window, time.Duration((window+1)*int64(rate.Interval) - at)
-}
-
 // spentAfter is how many seconds after its last request a bucket is as full as a new one.
 const spentAfter = 10
-
-// idle reports whether the counter can be forgotten: a new one would say the same.
-func (c *counter) idle(now time.Time) bool {
-	return now.Unix()-c.second > spentAfter && now.UnixNano() >= (c.window+1)*int64(c.interval)
-}

@@ -75,7 +75,14 @@ type Ask struct {
 // has been counted by the ones before: spike arrest comes before quotas, so that what a
 // spike brings is not paid for out of a quota.
 func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
-	application := a.Own.or(limits.Application)
+	// What the application's own limit leaves open is taken from the default.
+	application := a.Own
+	if application.Quota == (Rate{}) {
+		application.Quota = limits.Application.Quota
+	}
+	if application.Spike == 0 {
+		application.Spike = limits.Application.Spike
+	}
 	service := limits.Services[a.Service]
 	operation := limits.Operations[a.Operation]
 	if limits.All.IsZero() && operation.IsZero() && application.IsZero() && service.IsZero() {

@@ -110,17 +110,6 @@ func (l Limit) check() error {
 	return nil
 }
 
-// or is the limit with what it leaves open taken from another.
-func (l Limit) or(other Limit) Limit {
-	if l.Quota == (Rate{}) {
-		l.Quota = other.Quota
-	}
-	if l.Spike == 0 {
-		l.Spike = other.Spike
-	}
-	return l
-}
-
 // Limits are those of a cluster. The zero Limits limit nothing.
 type Limits struct {
 	// All is for everything together.

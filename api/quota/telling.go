@@ -63,7 +63,8 @@ func (l *Ledger) Told() []byte {
 	for n, c := range l.counters {
 		c.mu.Lock()
 		e := entry{Application: n.application, Part: n.part, Window: c.window, Used: c.used, Interval: c.interval, Demand: c.demand(now)}
-		idle := c.idle(now)
+		// An idle counter can be forgotten: a new one would say the same.
+		idle := now.Unix()-c.second > spentAfter && now.UnixNano() >= (c.window+1)*int64(c.interval)
 		c.mu.Unlock()
 		switch {
 		case idle:

@@ -105,7 +105,15 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 	if err := service.DecodeOperation(body, &change); err != nil {
 		return nil, err
 	}
-	service.LineOf(ctx).Concerns(changed(change)...)
+	// The access log says what the application may do from now on, so that auditors see it.
+	says := []string{change.APIKey}
+	if change.Scopes != nil {
+		says = append(says, "may", cmp.Or(strings.Join(*change.Scopes, " "), "nothing"))
+	}
+	if change.Privileged != nil {
+		says = append(says, "privileged", strconv.FormatBool(*change.Privileged))
+	}
+	service.LineOf(ctx).Concerns(says...)
 	if change.APIKey == "" || len(change.APIKey) > access.MaxAPIKeyBytes {
 		return nil, refused(access.ErrBadClient)
 	}
@@ -128,16 +136,4 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 		return record.Write{Key: key, Version: old.Version + 1, KeepHistory: true, Body: body}, err
 	})
 	return client, refused(err)
-}
-
-// changed says for the access log what an application may do from now on, so that auditors see it.
-func changed(c access.ClientChange) []string {
-	says := []string{c.APIKey}
-	if c.Scopes != nil {
-		says = append(says, "may", cmp.Or(strings.Join(*c.Scopes, " "), "nothing"))
-	}
-	if c.Privileged != nil {
-		says = append(says, "privileged", strconv.FormatBool(*c.Privileged))
-	}
-	return says
 }

@@ -58,8 +58,6 @@ func snomedCode(planType string) string {
 	return ""
 }
 
-func isPlanType(s string) bool { return slices.Contains([]string{"LAC", "CPP", "UNBORN"}, s) }
-
 // Subject is whose plan it is.
 func (p Plan) Subject() record.Subject { return record.Subject(p.NHSNumber) }
 
@@ -76,7 +74,7 @@ func ParsePlan(number, planType string, body []byte, caller access.Caller) (Plan
 	switch {
 	case !ok:
 		return Plan{}, words.InvalidNumber()
-	case !isPlanType(planType):
+	case !slices.Contains([]string{"LAC", "CPP", "UNBORN"}, planType):
 		return Plan{}, words.BadValue("The type of a plan must be LAC, CPP or UNBORN")
 	case len(body) > maxBodyBytes:
 		return Plan{}, words.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The plan is too large")
@@ -97,8 +95,25 @@ func ParsePlan(number, planType string, body []byte, caller access.Caller) (Plan
 	case texts["planType"] != planType:
 		return Plan{}, words.BadValue("The plan's planType must be the one in the URL")
 	}
-	if err := p.check(); err != nil {
-		return Plan{}, err
+	// Everything but the end is required, and an end is not before the start.
+	for _, text := range [...]struct{ name, value string }{
+		{"localAuthority.code", p.Authority.Code}, {"localAuthority.name", p.Authority.Name},
+		{"localAuthority.officeHoursPhone", p.Authority.OfficeHoursPhone},
+		{"localAuthority.emergencyDutyTeamPhone", p.Authority.EmergencyDutyTeamPhone},
+	} {
+		if strings.TrimSpace(text.value) == "" {
+			return Plan{}, words.BadValue("Missing value - '" + text.name + "'")
+		}
+	}
+	if !isCode(p.Authority.Code) {
+		return Plan{}, words.InvalidValue(p.Authority.Code, "localAuthority.code")
+	}
+	start, ok := fhir.ParseDay(p.StartDate)
+	if !ok {
+		return Plan{}, words.InvalidValue(p.StartDate, "startDate")
+	}
+	if end, ok := fhir.ParseDay(p.EndDate); p.EndDate != "" && (!ok || end.Before(start)) {
+		return Plan{}, words.InvalidValue(p.EndDate, "endDate")
 	}
 	if p.Authority.Code != caller.Organisation {
 		return Plan{}, words.Forbidden("A local authority may upload its own plans only")
@@ -129,30 +144,6 @@ func textsOf(sent *fhir.Value) map[string]string {
 		}
 	}
 	return texts
-}
-
-// check: everything but the end is required, and an end is not before the start.
-func (p Plan) check() error {
-	for _, text := range [...]struct{ name, value string }{
-		{"localAuthority.code", p.Authority.Code}, {"localAuthority.name", p.Authority.Name},
-		{"localAuthority.officeHoursPhone", p.Authority.OfficeHoursPhone},
-		{"localAuthority.emergencyDutyTeamPhone", p.Authority.EmergencyDutyTeamPhone},
-	} {
-		if strings.TrimSpace(text.value) == "" {
-			return words.BadValue("Missing value - '" + text.name + "'")
-		}
-	}
-	if !isCode(p.Authority.Code) {
-		return words.InvalidValue(p.Authority.Code, "localAuthority.code")
-	}
-	start, ok := fhir.ParseDay(p.StartDate)
-	if !ok {
-		return words.InvalidValue(p.StartDate, "startDate")
-	}
-	if end, ok := fhir.ParseDay(p.EndDate); p.EndDate != "" && (!ok || end.Before(start)) {
-		return words.InvalidValue(p.EndDate, "endDate")
-	}
-	return nil
 }
 
 // isCode reports whether s is a code of an organisation or a place of care.

@@ -49,9 +49,23 @@ func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	// total counts what matched; the Patient is there to be referred to.
 	b := appendSearchset(make([]byte, 0, 2048), answerID, 1)
 	b = append(b, `,"entry":[`...)
-	b = appendDocumentReference(b, n, f.state, links+basePath)
+	// The entry of the current summary. Its address has its : / and | as they are, since clients compare it.
+	s := f.state
+	base := links + basePath
+	id := strings.ToLower(s.Current) // of another resource than the summary, and as lasting
+	b = append(b, `{"fullUrl":"`+base+`/DocumentReference/`+id+`","resource":{"resourceType":"DocumentReference","id":"`+id+`"`...)
+	b = fhir.AppendString(append(b, `,"masterIdentifier":{"system":"`+masterSystem+`","value":`...), s.Current)
+	b = append(b, `},"status":"current","type":`+documentType+`,"subject":{"reference":`...)
+	b = fhir.AppendString(b, "Patient/"+s.Patient)
+	b = append(b, `},"securityLabel":[{"coding":[{"system":"`+permissionSystem+`","code":"`+string(s.shown())+`"}]}]`...)
+	b = append(b, `,"content":[{"attachment":{"url":`...)
+	b = fhir.AppendString(b, base+"/Bundle?composition.identifier="+s.Current+
+		"&composition.subject:Patient.identifier="+numberSystem+"|"+string(n))
+	b = append(b, `}}],"context":{"event":[`+documentType+`]}},"search":{"mode":"match"}}`...)
 	b = append(b, ',')
-	b = appendPatient(b, n, f.Patient)
+	b = fhir.AppendString(append(b, `{"fullUrl":`...), f.Patient)
+	b = fhir.AppendString(append(b, `,"resource":{"resourceType":"Patient","id":`...), f.Patient)
+	b = append(b, `,"identifier":[{"system":"`+numberSystem+`","value":"`+string(n)+`"}]}}`...)
 	return fhir.Answer{Status: 200, Body: append(b, ']', '}')}
 }
 
@@ -71,24 +85,3 @@ func appendSearchset(b []byte, id string, total byte) []byte {
 
 // documentType is the type as the public service answers it, with the blank in front.
 const documentType = `{"coding":[{"system":"` + snomed + `","code":"` + summaryCode + `","display":" ` + summaryDisplay + `"}]}`
-
-// appendDocumentReference appends the entry of the current summary. Its address has
-// its : / and | as they are, since clients compare it.
-func appendDocumentReference(b []byte, n fhir.Number, s state, base string) []byte {
-	id := strings.ToLower(s.Current) // of another resource than the summary, and as lasting
-	b = append(b, `{"fullUrl":"`+base+`/DocumentReference/`+id+`","resource":{"resourceType":"DocumentReference","id":"`+id+`"`...)
-	b = fhir.AppendString(append(b, `,"masterIdentifier":{"system":"`+masterSystem+`","value":`...), s.Current)
-	b = append(b, `},"status":"current","type":`+documentType+`,"subject":{"reference":`...)
-	b = fhir.AppendString(b, "Patient/"+s.Patient)
-	b = append(b, `},"securityLabel":[{"coding":[{"system":"`+permissionSystem+`","code":"`+string(s.shown())+`"}]}]`...)
-	b = append(b, `,"content":[{"attachment":{"url":`...)
-	b = fhir.AppendString(b, base+"/Bundle?composition.identifier="+s.Current+
-		"&composition.subject:Patient.identifier="+numberSystem+"|"+string(n))
-	return append(b, `}}],"context":{"event":[`+documentType+`]}},"search":{"mode":"match"}}`...)
-}
-
-func appendPatient(b []byte, n fhir.Number, id string) []byte {
-	b = fhir.AppendString(append(b, `{"fullUrl":`...), id)
-	b = fhir.AppendString(append(b, `,"resource":{"resourceType":"Patient","id":`...), id)
-	return append(b, `,"identifier":[{"system":"`+numberSystem+`","value":"`+string(n)+`"}]}}`...)
-}

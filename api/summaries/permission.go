@@ -40,9 +40,20 @@ func ParsePermission(body []byte) (PermissionChange, error) {
 	if err != nil {
 		return PermissionChange{}, err
 	}
-	number, err := permissionNumber(parts)
-	if err != nil {
-		return PermissionChange{}, err
+	// Exactly one number: with two it cannot be told whose permission was meant.
+	var number string
+	const name = "Parameter.Part 'nhsNumber'"
+	named := 0
+	for _, part := range parts {
+		if part.Get("name").Str() == "nhsNumber" {
+			number, named = part.Get("valueString").Str(), named+1
+		}
+	}
+	switch {
+	case named > 1:
+		return PermissionChange{}, badValue("Exactly 1 " + name + " expected")
+	case number == "":
+		return PermissionChange{}, badValue("Missing value for " + name)
 	}
 	to, err := permissionCode(parts)
 	if err != nil {
@@ -83,25 +94,6 @@ func permissionParts(form *fhir.Value) ([]*fhir.Value, error) {
 		return found[0].Get("part").List(), nil
 	}
 	return nil, badValue("Exactly 1 Parameter named '" + name + "' expected")
-}
-
-// permissionNumber returns the one number among the parts: of two people nobody can tell whose
-// permission was meant.
-func permissionNumber(parts []*fhir.Value) (number string, err error) {
-	const name = "Parameter.Part 'nhsNumber'"
-	named := 0
-	for _, part := range parts {
-		if part.Get("name").Str() == "nhsNumber" {
-			number, named = part.Get("valueString").Str(), named+1
-		}
-	}
-	switch {
-	case named > 1:
-		return "", badValue("Exactly 1 " + name + " expected")
-	case number == "":
-		return "", badValue("Missing value for " + name)
-	}
-	return number, nil
 }
 
 // permissionCode returns the one code of the right system among the parts.

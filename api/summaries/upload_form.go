@@ -49,7 +49,13 @@ func ParseUpload(body []byte) (Upload, error) {
 	if err != nil {
 		return Upload{}, err
 	}
-	if err := checkBundle(bundle); err != nil {
+	id := bundle.Get("identifier")
+	if err := first(
+		is(bundle.Get("resourceType"), "Bundle", "resourceType"),
+		is(bundle.Get("type"), "document", "Bundle.type"),
+		fits(id.Get("value"), fhir.IsUUID, "Bundle.identifier.value"),
+		fits(bundle.Get("timestamp"), isMoment, "Bundle.timestamp"),
+	); err != nil {
 		return Upload{}, err
 	}
 	composition, err := only(bundle, "Composition")
@@ -149,16 +155,6 @@ func isID(s string) bool {
 		}
 	}
 	return s != "" && len(s) <= 64
-}
-
-func checkBundle(b *fhir.Value) error {
-	id := b.Get("identifier")
-	return first(
-		is(b.Get("resourceType"), "Bundle", "resourceType"),
-		is(b.Get("type"), "document", "Bundle.type"),
-		fits(id.Get("value"), fhir.IsUUID, "Bundle.identifier.value"),
-		fits(b.Get("timestamp"), isMoment, "Bundle.timestamp"),
-	)
 }
 
 // only returns the index of the one entry whose resource is of a type.

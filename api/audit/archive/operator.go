@@ -32,14 +32,31 @@ func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
 			unread := service.DecodeOperation(body, &asked)
 			question, wrong := asked.question(a.Cluster.Now())
 			service.LineOf(ctx).About(question.Person) // also where the question is refused
-			if err := mayAudit(ctx); err != nil {
+			caller, err := service.LineOf(ctx).Identify(ctx)
+			if err != nil {
 				return nil, err
+			}
+			if !slices.Contains(caller.Scopes, access.AuditScope) {
+				return nil, fhir.Refused(403, "forbidden", "The token has not the scope "+access.AuditScope)
 			}
 			if unread != nil {
 				return nil, unread
 			}
 			return service.Stream{ContentType: ContentType, Write: func(ctx context.Context, out io.Writer) error {
-				return a.export(ctx, out, question, log)
+				// A stream: the names of one search's blocks are in memory at a time, and the entries of a few.
+				if log == nil {
+					return errNoLog
+				}
+				numbers, err := a.Numbers(ctx, question.Person)
+				if err != nil {
+					return err
+				}
+				buffer := bufio.NewWriterSize(out, 64<<10)
+				export := audit.NewExportWriter(buffer)
+				if err := a.each(ctx, question, numbers, export.Write); err != nil {
+					return err
+				}
+				return errors.Join(export.Close(log, a.Cluster.Now().UTC().Format(time.RFC3339)), buffer.Flush())
 			}}, wrong
 		}},
 		{Pattern: "POST /admin/v1/accesses/log", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
@@ -56,18 +73,6 @@ func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
 			return anchor, err
 		}},
 	}
-}
-
-// mayAudit returns an error where the caller may not ask about accesses.
-func mayAudit(ctx context.Context) error {
-	caller, err := service.LineOf(ctx).Identify(ctx)
-	if err != nil {
-		return err
-	}
-	if !slices.Contains(caller.Scopes, access.AuditScope) {
-		return fhir.Refused(403, "forbidden", "The token has not the scope "+access.AuditScope)
-	}
-	return nil
 }
 
 // request is an auditor's question: one about a person, a user, or neither for all.
@@ -105,24 +110,6 @@ func (r request) question(now time.Time) (q audit.Question, err error) {
 
 // errNoLog: there is nothing to sign an export with. Only tests have such edges.
 var errNoLog = errors.New("archive: there is no audit log")
-
-// export writes the answer as a stream: the names of one search's blocks are in memory at a
-// time, and the entries of a few.
-func (a *Archive) export(ctx context.Context, out io.Writer, q audit.Question, log *audit.Log) error {
-	if log == nil {
-		return errNoLog
-	}
-	numbers, err := a.Numbers(ctx, q.Person)
-	if err != nil {
-		return err
-	}
-	buffer := bufio.NewWriterSize(out, 64<<10)
-	export := audit.NewExportWriter(buffer)
-	if err := a.each(ctx, q, numbers, export.Write); err != nil {
-		return err
-	}
-	return errors.Join(export.Close(log, a.Cluster.Now().UTC().Format(time.RFC3339)), buffer.Flush())
-}
 
 // Timers are the timers of the archive by table: blocks whose time is over are forgotten.
 func Timers() map[record.Table]cluster.TimerRule {

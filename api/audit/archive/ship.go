@@ -138,7 +138,25 @@ func (s *Shipper) Round(ctx context.Context) (more bool, err error) {
 		}
 	}
 	s.blocksShipped += len(s.pending.blocks)
-	if err := s.write(ctx); err != nil {
+	done := make([]bool, len(s.pending.blocks))
+	var writing errgroup.Group
+	writing.SetLimit(shipAtOnce)
+	for i, b := range s.pending.blocks {
+		writing.Go(func() error {
+			err := s.writeBlock(ctx, b)
+			done[i] = err == nil
+			return err
+		})
+	}
+	err = writing.Wait()
+	left := s.pending.blocks[:0]
+	for i, b := range s.pending.blocks {
+		if !done[i] {
+			left = append(left, b)
+		}
+	}
+	s.pending.blocks = left
+	if err != nil {
 		return false, err
 	}
 	if err := s.Log.Shipped(s.pending.through); err != nil {
@@ -221,69 +239,34 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 			shard := s.Cluster.Shard(people[0])
 			by[shard] = append(by[shard], line)
 		default:
-			if err := s.divide(by, line, people); err != nil {
-				return nil, err
+			// Each shard gets the access with those of its people that the shard holds.
+			parts := map[cluster.ShardID][]record.Subject{}
+			for _, subject := range people {
+				shard := s.Cluster.Shard(subject)
+				parts[shard] = append(parts[shard], subject)
+			}
+			for shard, held := range parts {
+				part, err := line.About(held)
+				if err != nil {
+					return nil, err
+				}
+				by[shard] = append(by[shard], part)
 			}
 		}
 	}
 	for shard, lines := range by {
-		home := s.home(shard)
+		if s.homes == nil {
+			s.homes = map[cluster.ShardID]record.Subject{}
+		}
+		if s.homes[shard] == "" {
+			s.homes[shard] = homeOf(s.Cluster, shard)
+		}
+		home := s.homes[shard]
 		for _, block := range audit.Blocks(s.Log.Name(), after, through, lines) {
 			all = append(all, homed{block, home})
 		}
 	}
 	return all, nil
-}
-
-// divide gives each shard an access to several people with those of the shard.
-func (s *Shipper) divide(by map[cluster.ShardID][]audit.Line, line audit.Line, people []record.Subject) error {
-	parts := map[cluster.ShardID][]record.Subject{}
-	for _, subject := range people {
-		shard := s.Cluster.Shard(subject)
-		parts[shard] = append(parts[shard], subject)
-	}
-	for shard, people := range parts {
-		part, err := line.About(people)
-		if err != nil {
-			return err
-		}
-		by[shard] = append(by[shard], part)
-	}
-	return nil
-}
-
-// home is homeOf, remembered.
-func (s *Shipper) home(shard cluster.ShardID) record.Subject {
-	if s.homes == nil {
-		s.homes = map[cluster.ShardID]record.Subject{}
-	}
-	if s.homes[shard] == "" {
-		s.homes[shard] = homeOf(s.Cluster, shard)
-	}
-	return s.homes[shard]
-}
-
-// write writes the blocks that are left.
-func (s *Shipper) write(ctx context.Context) error {
-	done := make([]bool, len(s.pending.blocks))
-	var writing errgroup.Group
-	writing.SetLimit(shipAtOnce)
-	for i, b := range s.pending.blocks {
-		writing.Go(func() error {
-			err := s.writeBlock(ctx, b)
-			done[i] = err == nil
-			return err
-		})
-	}
-	err := writing.Wait()
-	left := s.pending.blocks[:0]
-	for i, b := range s.pending.blocks {
-		if !done[i] {
-			left = append(left, b)
-		}
-	}
-	s.pending.blocks = left
-	return err
 }
 
 // writeBlock writes a block unless it is there: it may have been written by a round whose

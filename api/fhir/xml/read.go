@@ -32,7 +32,14 @@ func (v Version) Parse(body []byte) (*fhir.Value, error) {
 	if start == nil {
 		return nil, r.fail("no element")
 	}
-	start.Attr = withoutSchema(start.Attr)
+	// Only the root may say where a schema is.
+	var rest []xml.Attr
+	for _, a := range start.Attr {
+		if a.Name != (xml.Name{Space: schemaSpace, Local: "schemaLocation"}) {
+			rest = append(rest, a)
+		}
+	}
+	start.Attr = rest
 	found, e := r.resource(*start, 0)
 	if e != nil {
 		return nil, e
@@ -41,16 +48,6 @@ func (v Version) Parse(body []byte) (*fhir.Value, error) {
 		return nil, r.fail("something follows the resource")
 	}
 	return found, nil
-}
-
-// withoutSchema drops where a schema is, which only the root may say.
-func withoutSchema(attributes []xml.Attr) (rest []xml.Attr) {
-	for _, a := range attributes {
-		if a.Name != (xml.Name{Space: schemaSpace, Local: "schemaLocation"}) {
-			rest = append(rest, a)
-		}
-	}
-	return rest
 }
 
 // reader reads one document.

@@ -2,7 +2,6 @@ package operations
 
 import (
 	"context"
-	"errors"
 	"io"
 	"time"
 
@@ -13,24 +12,6 @@ import (
 
 // registryAge is how old what a node knows of registered mailboxes may be.
 const registryAge = time.Second
-
-// authorise identifies the caller. A mailbox that does not exist is refused as a wrong password is.
-func (c *call) authorise(ctx context.Context, open bool) error {
-	a, ok := mailboxes.ParseAuthorization(c.Header("Authorization"))
-	if !ok && open {
-		return nil
-	}
-	if !ok || !open && a.Mailbox != c.Arguments()[0] {
-		return mailboxes.Forbidden()
-	}
-	mailbox, err := c.on.signer(ctx, a)
-	var refused *mailboxes.Issue
-	if open && errors.As(err, &refused) {
-		return nil
-	}
-	c.mailbox = mailbox
-	return err
-}
 
 // signer returns the mailbox whose owner signed an Authorization, and uses up its nonce.
 func (s *Server) signer(ctx context.Context, a mailboxes.Authorization) (mailboxes.Mailbox, error) {

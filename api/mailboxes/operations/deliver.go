@@ -118,20 +118,16 @@ func (u *unpacked) Read(b []byte) (int, error) {
 		if u.chunks == u.message.Chunks {
 			return 0, io.EOF
 		}
-		if err := u.open(); err != nil {
+		u.chunks++
+		d, err := u.on.open(u.ctx, u.message.To, u.message.ID, u.chunks)
+		if err != nil {
+			return 0, err
+		}
+		if u.chunk = d; u.message.Gzip {
+			u.chunk, err = gzip.NewReader(d)
+		}
+		if err != nil {
 			return 0, err
 		}
 	}
-}
-
-func (u *unpacked) open() error {
-	u.chunks++
-	d, err := u.on.open(u.ctx, u.message.To, u.message.ID, u.chunks)
-	if err != nil {
-		return err
-	}
-	if u.chunk = d; u.message.Gzip {
-		u.chunk, err = gzip.NewReader(d)
-	}
-	return err
 }

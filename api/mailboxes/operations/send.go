@@ -46,7 +46,9 @@ func (c *call) send(ctx context.Context) error {
 	if m, err = c.on.take(ctx, m, body, name); err != nil {
 		return err
 	}
-	if err := c.on.note(ctx, m); err != nil {
+	// The sender keeps a record of the message.
+	now := c.on.edge.Now()
+	if err := c.on.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) { return mailboxes.Note(r, m, now) }); err != nil {
 		return err
 	}
 	c.write(202, c.format.Sent(m.ID))
@@ -67,12 +69,6 @@ func (c *call) naming(m mailboxes.Message) (naming, error) {
 		}
 	}
 	return func(sum mailboxes.Sum) string { return mailboxes.MessageID(m.To, m.Seed(request, sum)) }, nil
-}
-
-// note keeps the sender's record of a message.
-func (s *Server) note(ctx context.Context, m mailboxes.Message) error {
-	now := s.edge.Now()
-	return s.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) { return mailboxes.Note(r, m, now) })
 }
 
 // sendChunk takes a further chunk of a message.

@@ -17,8 +17,17 @@ import (
 
 // Service declares message exchange. It is plain HTTP: bodies are as large as clients like and pass through piece by piece.
 func Service() service.Service {
+	// A mailbox is opened by its own password, and look-ups by nothing.
+	var table access.Table
+	for _, r := range routes() {
+		without := "the mailbox's own password and key"
+		if r.open {
+			without = "addresses of mailboxes are public"
+		}
+		table = append(table, access.Line{Operation: r.Name, Without: without})
+	}
 	return service.Service{
-		Name: "mailboxes", Prefix: "/messageexchange", Access: table(),
+		Name: "mailboxes", Prefix: "/messageexchange", Access: table,
 		Seed: seedMailboxes,
 		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 			if allowed == nil {
@@ -134,19 +143,6 @@ func routes() []route {
 	}
 }
 
-// table: a mailbox is opened by its own password, and look-ups by nothing.
-func table() access.Table {
-	var table access.Table
-	for _, r := range routes() {
-		without := "the mailbox's own password and key"
-		if r.open {
-			without = "addresses of mailboxes are public"
-		}
-		table = append(table, access.Line{Operation: r.Name, Without: without})
-	}
-	return table
-}
-
 // Routes implements service.HTTPServer.
 func (s *Server) Routes() []service.Route {
 	var all []service.Route
@@ -196,7 +192,21 @@ func (c *call) admit(ctx context.Context, open bool) error {
 			return mailboxes.BadHeader(strings.ToLower(name))
 		}
 	}
-	return c.authorise(ctx, open)
+	// A mailbox that does not exist is refused as a wrong password is.
+	a, ok := mailboxes.ParseAuthorization(c.Header("Authorization"))
+	if !ok && open {
+		return nil
+	}
+	if !ok || !open && a.Mailbox != c.Arguments()[0] {
+		return mailboxes.Forbidden()
+	}
+	mailbox, err := c.on.signer(ctx, a)
+	var refused *mailboxes.Issue
+	if open && errors.As(err, &refused) {
+		return nil
+	}
+	c.mailbox = mailbox
+	return err
 }
 
 // write answers with JSON, or with nothing.

@@ -167,7 +167,19 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 	}
 	dispenses, dispensed := v.dispensed()
 	entries = append(entries, dispenses...)
-	group := v.group(items, dispensed)
+	// The issue itself: what it is, its items, its history.
+	group := requestGroup(v.Shown, v.number, v.patient)
+	group.Set("id", fhir.NewString(v.groupID()))
+	if author := identifiedBy(organisationCode, v.Prescriber.Organisation, ""); author != nil {
+		group.Set("author", author)
+	}
+	group.Set("extension", fhir.NewArray(groupExtensions(v.Shown, v.number, false)...))
+	supply := object(field("repeat", object(count("frequency", 1), count("period", v.SupplyDays), str("periodUnit", "d"))))
+	actions := []*fhir.Value{
+		v.action(items, str("title", "Prescription Line Items(Medications)"), field("timingTiming", supply)),
+		v.action(v.history(dispensed), str("title", "Prescription status transitions")),
+	}
+	group.Set("action", fhir.NewArray(actions...))
 	entries = append(entries, matched(group.Get("id").Str(), group))
 	return object(str("resourceType", "Bundle"), str("type", "searchset"), count("total", 1), list("entry", entries...)).JSON(), true
 }
@@ -205,6 +217,10 @@ func (v *clinicalView) item(place int) *fhir.Value {
 	if state.Update.Status != "" {
 		parts = append(parts, extend("statusUpdate", str("valueString", state.Update.Status)), extend("statusUpdateTime", when("valueDateTime", state.Update.At)))
 	}
+	dispense := object(field("quantity", at(sent, "dispenseRequest", "quantity")), field("performer", identifiedBy(organisationCode, v.Nominated, "")))
+	if v.SiteType != "" {
+		dispense.Set("extension", fhir.NewArray(extend(extSiteType, field("valueCoding", coding(codeSystems+"dispensing-site-preference", v.SiteType, "")))))
+	}
 	request := object(str("resourceType", "MedicationRequest"), str("id", v.itemID(place)),
 		list("identifier", identified(itemNumberSystem, item.ID)),
 		field("subject", reference(v.patient)), str("status", state.Status.RequestStatus()), str("intent", groupIntents[v.Course]),
@@ -212,7 +228,7 @@ func (v *clinicalView) item(place int) *fhir.Value {
 		field("groupIdentifier", identified(orderNumberSystem, v.ID.String())),
 		field("medicationCodeableConcept", medication(item.Medication)),
 		field("courseOfTherapyType", object(list("coding", courseOf(v.Course)))),
-		field("dispenseRequest", v.dispenseRequest(sent)),
+		field("dispenseRequest", dispense),
 		field("dosageInstruction", sent.Get("dosageInstruction")), field("substitution", sent.Get("substitution")),
 		list("extension", extend(extDispensing, list("extension", parts...)),
 			extend(extPending, list("extension", extend("lineItemPendingCancellation", truth("valueBoolean", state.Pending()))))))
@@ -233,14 +249,6 @@ func itemStatus(s prescriptions.ItemStatus) *fhir.Value {
 		return coding(dispenseTypeSystem, s.Code(), "Item Cancelled")
 	}
 	return coding(dispenseTypeSystem, s.Code(), s.Display())
-}
-
-func (v *clinicalView) dispenseRequest(sent *fhir.Value) *fhir.Value {
-	request := object(field("quantity", at(sent, "dispenseRequest", "quantity")), field("performer", identifiedBy(organisationCode, v.Nominated, "")))
-	if v.SiteType != "" {
-		request.Set("extension", fhir.NewArray(extend(extSiteType, field("valueCoding", coding(codeSystems+"dispensing-site-preference", v.SiteType, "")))))
-	}
-	return request
 }
 
 // dispensed are what was said of each item by each notification that stands, behind
@@ -289,23 +297,6 @@ func (v *clinicalView) dispense(id string, place int, status prescriptions.ItemS
 		d.Set("statusReasonCodeableConcept", concept(dispenseReasonSystem, state.Reason, nonDispensingReasons[state.Reason]))
 	}
 	return d
-}
-
-// group is the issue itself: what it is, its items, its history.
-func (v *clinicalView) group(items []*fhir.Value, dispensed map[prescriptions.MessageID][]*fhir.Value) *fhir.Value {
-	group := requestGroup(v.Shown, v.number, v.patient)
-	group.Set("id", fhir.NewString(v.groupID()))
-	if author := identifiedBy(organisationCode, v.Prescriber.Organisation, ""); author != nil {
-		group.Set("author", author)
-	}
-	group.Set("extension", fhir.NewArray(groupExtensions(v.Shown, v.number, false)...))
-	supply := object(field("repeat", object(count("frequency", 1), count("period", v.SupplyDays), str("periodUnit", "d"))))
-	actions := []*fhir.Value{
-		v.action(items, str("title", "Prescription Line Items(Medications)"), field("timingTiming", supply)),
-		v.action(v.history(dispensed), str("title", "Prescription status transitions")),
-	}
-	group.Set("action", fhir.NewArray(actions...))
-	return group
 }
 
 func (v *clinicalView) groupID() string {

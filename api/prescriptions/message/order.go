@@ -104,8 +104,20 @@ func checkOrder(b *Bundle, requests []*fhir.Value) error {
 		seen[id] = true
 	}
 	for _, r := range requests {
-		if err := checkItem(b, r); err != nil {
-			return err
+		reference, concept := r.Get("medicationReference"), r.Get("medicationCodeableConcept")
+		switch {
+		case reference != nil && concept != nil:
+			return badValue("Expected a single value from MedicationRequest.medicationReference, MedicationRequest.medicationCodeableConcept.")
+		case reference == nil && concept == nil:
+			return missingField("MedicationRequest", "medicationCodeableConcept")
+		case reference != nil && kind(b.resolve(reference, r)) != "Medication":
+			return badValue("MedicationRequest.medicationReference must refer to a Medication of the Bundle.")
+		}
+		dosage := r.Get("dosageInstruction").List()
+		for _, d := range dosage {
+			if len(dosage) > 1 && d.Get("sequence") == nil {
+				return badValue("Expected MedicationRequest.dosageInstruction to have a value for sequence where there are several.")
+			}
 		}
 	}
 	return checkPractitioner(b, requests[0])
@@ -170,25 +182,6 @@ func agreeAll(requests []*fhir.Value, paths []path) error {
 	return nil
 }
 
-func checkItem(b *Bundle, r *fhir.Value) error {
-	reference, concept := r.Get("medicationReference"), r.Get("medicationCodeableConcept")
-	switch {
-	case reference != nil && concept != nil:
-		return badValue("Expected a single value from MedicationRequest.medicationReference, MedicationRequest.medicationCodeableConcept.")
-	case reference == nil && concept == nil:
-		return missingField("MedicationRequest", "medicationCodeableConcept")
-	case reference != nil && kind(b.resolve(reference, r)) != "Medication":
-		return badValue("MedicationRequest.medicationReference must refer to a Medication of the Bundle.")
-	}
-	dosage := r.Get("dosageInstruction").List()
-	for _, d := range dosage {
-		if len(dosage) > 1 && d.Get("sequence") == nil {
-			return badValue("Expected MedicationRequest.dosageInstruction to have a value for sequence where there are several.")
-		}
-	}
-	return nil
-}
-
 // checkPractitioner looks at who prescribes and for whom.
 func checkPractitioner(b *Bundle, r *fhir.Value) error {
 	role := b.resolve(r.Get("requester"), r)
@@ -228,11 +221,7 @@ func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err e
 	if err = checkLengths(keptText{`MedicationRequest.extension("` + extPrescriptionType + `")`, o.Type}); err != nil {
 		return err
 	}
-	return b.readNomination(o, r)
-}
-
-// readNomination reads which site is to dispense. Of a kind of site one is named.
-func (b *Bundle) readNomination(o *prescriptions.Order, r *fhir.Value) error {
+	// Which site is to dispense. Of a kind of site one is named.
 	o.SiteType = text(extension(r.Get("dispenseRequest"), extSiteType), "valueCoding", "code")
 	switch o.SiteType {
 	case noNomination:
@@ -300,9 +289,24 @@ func unprocessable(why string) error {
 
 // readCourse reads the course of therapy, and of repeat dispensing what belongs to it.
 func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err error) {
-	if o.Course, err = course(requests); err != nil {
-		return err
+	// All items are of one course, or of acute and continuous, which counts as acute.
+	var course prescriptions.Course
+	for _, r := range requests {
+		c := itemCourse(r)
+		switch {
+		case c == 0:
+			return invalidValue("MedicationRequest.courseOfTherapyType")
+		case course == 0 || course == c:
+			course = c
+		case course == prescriptions.RepeatDispensing || c == prescriptions.RepeatDispensing:
+			issue := coded("invalid", spineSystem, "INVALID_VALUE", "Course of therapy type fields do not match.")
+			issue.Severity = "fatal"
+			return issue
+		default:
+			course = prescriptions.Acute
+		}
 	}
+	o.Course = course
 	if o.Course == prescriptions.RepeatDispensing {
 		r := requests[0]
 		for _, p := range commonOfRepeats {
@@ -331,27 +335,6 @@ func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err 
 		}
 	}
 	return nil
-}
-
-// course: all items are of one course, or of acute and continuous, which counts as acute.
-func course(requests []*fhir.Value) (prescriptions.Course, error) {
-	var found prescriptions.Course
-	for _, r := range requests {
-		c := itemCourse(r)
-		switch {
-		case c == 0:
-			return 0, invalidValue("MedicationRequest.courseOfTherapyType")
-		case found == 0 || found == c:
-			found = c
-		case found == prescriptions.RepeatDispensing || c == prescriptions.RepeatDispensing:
-			issue := coded("invalid", spineSystem, "INVALID_VALUE", "Course of therapy type fields do not match.")
-			issue.Severity = "fatal"
-			return 0, issue
-		default:
-			found = prescriptions.Acute
-		}
-	}
-	return found, nil
 }
 
 // itemCourse is the course of one item; zero for what is none.

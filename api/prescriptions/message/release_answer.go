@@ -68,7 +68,19 @@ func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 	}
 	b := &Bundle{root: order}
 	for _, request := range b.resources("MedicationRequest") {
-		releaseItem(request, r, items[upper(identifier(request, itemNumberSystem))])
+		status := items[upper(identifier(request, itemNumberSystem))]
+		if status != prescriptions.NoItemStatus {
+			request.Set("status", fhir.NewString(status.RequestStatus()))
+			addExtension(request, extend(extDispensing, list("extension",
+				extend("dispenseStatus", field("valueCoding", coding(dispenseTypeSystem, status.Code(), status.Display()))))))
+		}
+		if r.Prescription.Course != prescriptions.RepeatDispensing {
+			continue
+		}
+		request.Set("intent", fhir.NewString("reflex-order"))
+		request.Set("basedOn", fhir.NewArray(object(
+			list("extension", repeatInformation(r.Prescription.Total()-1, r.Issue-1)),
+			field("identifier", identified(itemNumberSystem, identifier(request, itemNumberSystem))))))
 	}
 	if header := b.resource("MessageHeader"); header != nil {
 		header.Set("destination", fhir.NewArray(object(
@@ -76,21 +88,6 @@ func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 			field("receiver", identifiedBy(organisationCode, r.Holder.Organisation, r.Holder.OrganisationName)))))
 	}
 	return order
-}
-
-func releaseItem(request *fhir.Value, r *prescriptions.Result, status prescriptions.ItemStatus) {
-	if status != prescriptions.NoItemStatus {
-		request.Set("status", fhir.NewString(status.RequestStatus()))
-		addExtension(request, extend(extDispensing, list("extension",
-			extend("dispenseStatus", field("valueCoding", coding(dispenseTypeSystem, status.Code(), status.Display()))))))
-	}
-	if r.Prescription.Course != prescriptions.RepeatDispensing {
-		return
-	}
-	request.Set("intent", fhir.NewString("reflex-order"))
-	request.Set("basedOn", fhir.NewArray(object(
-		list("extension", repeatInformation(r.Prescription.Total()-1, r.Issue-1)),
-		field("identifier", identified(itemNumberSystem, identifier(request, itemNumberSystem))))))
 }
 
 // addExtension gives a resource an extension in place of one of the same URL.

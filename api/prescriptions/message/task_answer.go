@@ -62,28 +62,24 @@ func taskOf(p *prescriptions.Prescription) *fhir.Value {
 		field("requester", identifiedBy(organisationCode, p.Prescriber.Organisation, p.Prescriber.OrganisationName)),
 		field("owner", owner))
 	if len(issue.Items) > 0 {
-		task.Set("input", fhir.NewArray(inputs(p, issue)...))
+		items := make([]*fhir.Value, len(p.Items))
+		for i, item := range p.Items {
+			state := issue.Items[i]
+			parts := []*fhir.Value{extend("dispenseStatus", field("valueCoding", coding(dispenseTypeSystem, state.Status.Code(), state.Status.Display())))}
+			if !state.Dispensed.IsZero() {
+				parts = append(parts, extend("dateLastDispensed", when("valueDateTime", state.Dispensed)))
+			}
+			items[i] = object(
+				list("extension", extend(extDispensing, list("extension", parts...))),
+				field("type", concept("http://snomed.info/sct", "16076005", "Prescription")),
+				field("valueReference", identifiedBy(itemNumberSystem, strings.ToLower(item.ID), item.Medication)))
+		}
+		task.Set("input", fhir.NewArray(items...))
 	}
 	if out := output(p, issue); out != nil {
 		task.Set("output", fhir.NewArray(out))
 	}
 	return task
-}
-
-func inputs(p *prescriptions.Prescription, issue *prescriptions.Issue) []*fhir.Value {
-	items := make([]*fhir.Value, len(p.Items))
-	for i, item := range p.Items {
-		state := issue.Items[i]
-		parts := []*fhir.Value{extend("dispenseStatus", field("valueCoding", coding(dispenseTypeSystem, state.Status.Code(), state.Status.Display())))}
-		if !state.Dispensed.IsZero() {
-			parts = append(parts, extend("dateLastDispensed", when("valueDateTime", state.Dispensed)))
-		}
-		items[i] = object(
-			list("extension", extend(extDispensing, list("extension", parts...))),
-			field("type", concept("http://snomed.info/sct", "16076005", "Prescription")),
-			field("valueReference", identifiedBy(itemNumberSystem, strings.ToLower(item.ID), item.Medication)))
-	}
-	return items
 }
 
 // output is the release and when something of it was last handed over.

@@ -77,14 +77,6 @@ func descriptorIn(name string) (*descriptorpb.FileDescriptorProto, error) {
 	return file, nil
 }
 
-func (d *definitions) message(name string) (protoreflect.MessageDescriptor, error) {
-	found, err := d.files.FindDescriptorByName(protoreflect.FullName(name))
-	if err != nil {
-		return nil, err
-	}
-	return found.(protoreflect.MessageDescriptor), nil
-}
-
 // says returns a number that an annotation of google.fhir.proto gives a message; 0 where it has none.
 func (d *definitions) says(m protoreflect.MessageDescriptor, annotation protoreflect.FullName) uint64 {
 	found, err := d.files.FindDescriptorByName("google.fhir.proto." + annotation)

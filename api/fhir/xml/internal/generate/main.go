@@ -39,11 +39,15 @@ func run(args []string, out io.Writer) error {
 		return err
 	}
 	t.definitions = definitions
-	contained, err := definitions.message(t.space + "ContainedResource")
+	found, err := definitions.files.FindDescriptorByName(protoreflect.FullName(t.space + "ContainedResource"))
 	if err != nil {
 		return err
 	}
-	t.addResources(contained)
+	contained := found.(protoreflect.MessageDescriptor)
+	for i := range contained.Fields().Len() {
+		m := contained.Fields().Get(i).Message()
+		t.resources[t.add(m)] = true
+	}
 	code, err := t.code(args[0], release)
 	if err != nil {
 		return err
@@ -65,14 +69,6 @@ type table struct {
 	space     string
 	types     map[string][]element
 	resources map[string]bool
-}
-
-// addResources adds the types of which a contained resource can be.
-func (t *table) addResources(contained protoreflect.MessageDescriptor) {
-	for i := range contained.Fields().Len() {
-		m := contained.Fields().Get(i).Message()
-		t.resources[t.add(m)] = true
-	}
 }
 
 // add adds a type and those of its elements, and returns its name.
