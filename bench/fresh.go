@@ -77,7 +77,16 @@ func Fresh(ctx context.Context, t Target, s Settings, count int) (results []Resu
 				choice: randomOf(s.Seed, freshWrite, i), names: randomOf(s.Nonce, freshWrite, i),
 			}
 			defer w.session.close()
-			return w.renameAll(ctx, (count-i+clients-1)/clients)
+			for range (count - i + clients - 1) / clients {
+				person, err := w.people.any(w.choice)
+				if err != nil {
+					return err
+				}
+				if err := w.renameOne(ctx, person); err != nil {
+					return err
+				}
+			}
+			return ctx.Err()
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -102,19 +111,6 @@ type writer struct {
 	choice, names *rand.Rand
 	// counters are of the writes, then of each way.
 	counters []*outcome.Counter
-}
-
-func (w *writer) renameAll(ctx context.Context, count int) error {
-	for range count {
-		person, err := w.people.any(w.choice)
-		if err != nil {
-			return err
-		}
-		if err := w.renameOne(ctx, person); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
 }
 
 // renameOne gives a person a new name for each way, traces, and gives the old one back.

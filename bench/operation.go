@@ -14,7 +14,6 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
-	"vertebra/bench/people"
 	"vertebra/bench/prescribing"
 )
 
@@ -56,9 +55,30 @@ func operations() map[string]drawing {
 func (w Workload) draw(m *member, ctx context.Context) (operation, error) {
 	switch {
 	case w.trace != nil:
-		return m.drawTrace(w)
+		for range maxDraws {
+			place, p, err := m.anyone()
+			if err != nil {
+				return operation{}, err
+			}
+			if m.crowd.changes && place%changedOf == 0 {
+				continue
+			}
+			if query, ok := w.trace(p, m.dice); ok {
+				return asking(m.httpClient(), question{numbers: []string{string(p.Number)}, query: query}), nil
+			}
+		}
+		return operation{}, errNobody
 	case w.record != 0:
-		return m.drawRecord(w)
+		q, err := m.crowd.people.drawRecord(w.record, m.dice)
+		if err != nil {
+			return operation{}, err
+		}
+		over := HTTP
+		if w.record == askAll {
+			over = Unary
+		}
+		s, err := m.sessionFor(over)
+		return asking(s, q), err
 	}
 	return m.drawRead(ctx)
 }
@@ -121,39 +141,10 @@ func (m *member) drawEverything(context.Context) (operation, error) {
 	return o, err
 }
 
-func (m *member) drawTrace(w Workload) (operation, error) {
-	for range maxDraws {
-		place, p, err := m.anyone()
-		if err != nil {
-			return operation{}, err
-		}
-		if m.crowd.changes && place%changedOf == 0 {
-			continue
-		}
-		if query, ok := w.trace(p, m.dice); ok {
-			return asking(m.httpClient(), question{numbers: []string{string(p.Number)}, query: query}), nil
-		}
-	}
-	return operation{}, errNobody
-}
-
-func (m *member) drawRecord(w Workload) (operation, error) {
-	q, err := m.crowd.people.drawRecord(w.record, m.dice)
-	if err != nil {
-		return operation{}, err
-	}
-	over := HTTP
-	if w.record == askAll {
-		over = Unary
-	}
-	s, err := m.sessionFor(over)
-	return asking(s, q), err
-}
-
 // drawUpdate changes a gender, for the version that the client knows: it is the only one
 // who changes this person. What it does not know it reads first, which is not timed.
 func (m *member) drawUpdate(ctx context.Context) (operation, error) {
-	place, p, err := m.somebodyOfMine()
+	place, p, err := m.crowd.people.draw(func() int { return m.mine(m.place()) })
 	if err != nil {
 		return operation{}, err
 	}
@@ -186,10 +177,6 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	}
 	o.send, err = m.patch(number, known.version, body)
 	return o, err
-}
-
-func (m *member) somebodyOfMine() (place int, p people.Person, err error) {
-	return m.crowd.people.draw(func() int { return m.mine(m.place()) })
 }
 
 // lookUp reads what is to be changed.

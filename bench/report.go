@@ -47,8 +47,21 @@ func WriteHead(w io.Writer) error {
 // WriteRow writes a result as one row.
 func WriteRow(w io.Writer, r Result) error {
 	l := r.Latency
+	// Answers of too many matches stand beside the faults, since they are none.
+	words := fmt.Sprint(r.Wrong())
+	var kinds []string
+	for kind, n := range r.Faults {
+		kinds = append(kinds, fmt.Sprintf("%d %s", n, kind))
+	}
+	slices.Sort(kinds)
+	if len(kinds) > 0 {
+		words += " (" + strings.Join(kinds, ", ") + ")"
+	}
+	if r.TooMany > 0 {
+		words += fmt.Sprintf("; too many matches %d", r.TooMany)
+	}
 	_, err := fmt.Fprintf(w, rowFormat, r.Workload, fmt.Sprintf("%.0f", r.OpsPerSecond),
-		milliseconds(l.P50), milliseconds(l.P90), milliseconds(l.P99), milliseconds(l.P999), milliseconds(l.Max), cpuWords(r), errorWords(r))
+		milliseconds(l.P50), milliseconds(l.P90), milliseconds(l.P99), milliseconds(l.P999), milliseconds(l.Max), cpuWords(r), words)
 	return err
 }
 
@@ -64,22 +77,4 @@ func cpuWords(r Result) string {
 		return "-"
 	}
 	return fmt.Sprintf("%.1f", r.CPUPerOperation)
-}
-
-// errorWords is the number of faults with their kinds; answers that were too many
-// stand beside it, since they are none.
-func errorWords(r Result) string {
-	words := fmt.Sprint(r.Wrong())
-	var kinds []string
-	for kind, n := range r.Faults {
-		kinds = append(kinds, fmt.Sprintf("%d %s", n, kind))
-	}
-	slices.Sort(kinds)
-	if len(kinds) > 0 {
-		words += " (" + strings.Join(kinds, ", ") + ")"
-	}
-	if r.TooMany > 0 {
-		words += fmt.Sprintf("; too many matches %d", r.TooMany)
-	}
-	return words
 }

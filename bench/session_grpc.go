@@ -107,7 +107,15 @@ func (s *streamSession) leave() {
 }
 
 func (s *streamSession) ask(ctx context.Context, q question) ([]answer, error) {
-	return s.exchange(ctx, readsOf(q))
+	operations := make([]*vertebrav1.Operation, len(q.numbers))
+	for i, number := range q.numbers {
+		selection := patientOf(number)
+		if q.record != nil {
+			selection.Kinds = nil // everything
+		}
+		operations[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_Get{Get: selection}}
+	}
+	return s.exchange(ctx, operations)
 }
 
 // exchange sends one batch and waits for its results. It opens a stream when there is
@@ -145,18 +153,6 @@ func (s *streamSession) open(ctx context.Context) error {
 	}
 	s.stream = stream
 	return nil
-}
-
-func readsOf(q question) []*vertebrav1.Operation {
-	operations := make([]*vertebrav1.Operation, len(q.numbers))
-	for i, number := range q.numbers {
-		selection := patientOf(number)
-		if q.record != nil {
-			selection.Kinds = nil // everything
-		}
-		operations[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_Get{Get: selection}}
-	}
-	return operations
 }
 
 // answersOf takes a batch apart. A result too few is no answer.

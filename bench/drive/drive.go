@@ -107,30 +107,23 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Driven, error) {
 				if !ok {
 					return nil
 				}
-				if err := sendAt(ctx, c, due, a); err != nil {
-					return err
+				if early := time.Until(due); early > 0 {
+					if err := wait(ctx, early); err != nil {
+						return err
+					}
+					a.late(time.Since(due))
 				}
+				err := c.Send(ctx)
+				answered := time.Now()
+				if ctx.Err() != nil {
+					return ctx.Err()
+				}
+				c.Settle(answered, answered.Sub(due), err)
 			}
 		})
 	}
 	err := group.Wait()
 	return Driven{Lateness: a.lateness, Unsent: a.unsent}, err
-}
-
-func sendAt(ctx context.Context, c Client, due time.Time, a *arrivals) error {
-	if early := time.Until(due); early > 0 {
-		if err := wait(ctx, early); err != nil {
-			return err
-		}
-		a.late(time.Since(due))
-	}
-	err := c.Send(ctx)
-	answered := time.Now()
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	c.Settle(answered, answered.Sub(due), err)
-	return nil
 }
 
 func wait(ctx context.Context, d time.Duration) error {

@@ -60,13 +60,6 @@ func boundedRequest(s *subject, seconds int) call.Request {
 	return r
 }
 
-// positionedRequest reads at a position or later, whatever the age.
-func positionedRequest(s *subject, position string) call.Request {
-	r := readRequest(s)
-	r.Header.Set("Vertebra-Position", position)
-	return r
-}
-
 func traceRequest(query url.Values) call.Request {
 	return call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode())
 }

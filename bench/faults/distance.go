@@ -157,7 +157,19 @@ func MeasureDistance(ctx context.Context, c Config, d Distance) (seen Wide, err 
 	m := &distant{config: c, distance: d, coiner: newCoiner(c.Seed), subjects: map[place][]*subject{}}
 	err = inLab(ctx, c, "wan", func(l *lab) error {
 		m.lab = l
-		if err := m.prepare(ctx, beside); err != nil {
+		for i := range beside {
+			n, err := m.lab.joining(dataCentres[i%len(dataCentres)])
+			if err != nil {
+				return err
+			}
+			if err := m.lab.add(ctx, n); err != nil {
+				return err
+			}
+		}
+		if err := m.lab.waitWell(ctx, m.distance.Patience); err != nil {
+			return err
+		}
+		if err := m.populate(ctx); err != nil {
 			return err
 		}
 		for _, writes := range []bool{false, true} {
@@ -188,23 +200,6 @@ type distant struct {
 type place struct {
 	node  string
 	shard uint32
-}
-
-// prepare joins the other nodes and makes people.
-func (m *distant) prepare(ctx context.Context, beside int) error {
-	for i := range beside {
-		n, err := m.lab.joining(dataCentres[i%len(dataCentres)])
-		if err != nil {
-			return err
-		}
-		if err := m.lab.add(ctx, n); err != nil {
-			return err
-		}
-	}
-	if err := m.lab.waitWell(ctx, m.distance.Patience); err != nil {
-		return err
-	}
-	return m.populate(ctx)
 }
 
 // stretch puts the distances in place, or takes them away.
@@ -405,7 +400,18 @@ func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader stri
 	var calling sync.WaitGroup
 	limited, cancel := context.WithTimeout(ctx, m.distance.Each)
 	defer cancel()
-	for i, through := range m.clientsIn(from, k.alone) {
+	// The nodes that each client goes through in turn: one client through all of the data centre, or one through each.
+	var routes [][]*node
+	for _, n := range m.lab.nodes {
+		switch {
+		case n.dataCentre != from:
+		case k.alone && len(routes) > 0:
+			routes[0] = append(routes[0], n)
+		default:
+			routes = append(routes, []*node{n})
+		}
+	}
+	for i, through := range routes {
 		calling.Go(func() { m.call(limited, through, k, shards, p, rand.New(rand.NewPCG(m.config.Seed, uint64(i)))) })
 	}
 	calling.Wait()
@@ -414,21 +420,6 @@ func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader stri
 	d.Latency, d.Failed = p.seen().Reads, p.seen().Failed
 	d.Near, d.Far, d.Proofs = after.near-before.near, after.far-before.far, after.proofs-before.proofs
 	return d, err
-}
-
-// clientsIn lists through which nodes each client of a data centre goes in turn: one
-// through all, or one through each.
-func (m *distant) clientsIn(dataCentre string, alone bool) (through [][]*node) {
-	for _, n := range m.lab.nodes {
-		switch {
-		case n.dataCentre != dataCentre:
-		case alone && len(through) > 0:
-			through[0] = append(through[0], n)
-		default:
-			through = append(through, []*node{n})
-		}
-	}
-	return through
 }
 
 // farFigures are a data centre's counters of what it asked others.

@@ -290,7 +290,22 @@ func (b *eventBench) judge(ctx context.Context) {
 		return
 	}
 	began := time.Now()
-	wanted := b.wanted()
+	// Which people each mailbox is told of, with the version that each has now.
+	wanted := map[string]map[string]uint64{}
+	add := func(mailbox string, p changed) {
+		if wanted[mailbox] == nil {
+			wanted[mailbox] = map[string]uint64{}
+		}
+		wanted[mailbox][p.number] = p.version
+	}
+	for i, p := range b.people {
+		for k := i % eventPractices; k < b.run.Organisations; k += eventPractices {
+			add(organisationBox(k), p)
+		}
+		if i < b.run.Personal {
+			add(personalMailbox(i), p)
+		}
+	}
 	for mailbox, numbers := range wanted {
 		expected := 0
 		for _, version := range numbers {
@@ -310,26 +325,6 @@ func (b *eventBench) judge(ctx context.Context) {
 	for _, crash := range b.lab.crashes() {
 		b.find("%v", crash)
 	}
-}
-
-// wanted is which people each mailbox is told of, with the version that each has now.
-func (b *eventBench) wanted() map[string]map[string]uint64 {
-	all := map[string]map[string]uint64{}
-	add := func(mailbox string, p changed) {
-		if all[mailbox] == nil {
-			all[mailbox] = map[string]uint64{}
-		}
-		all[mailbox][p.number] = p.version
-	}
-	for i, p := range b.people {
-		for k := i % eventPractices; k < b.run.Organisations; k += eventPractices {
-			add(organisationBox(k), p)
-		}
-		if i < b.run.Personal {
-			add(personalMailbox(i), p)
-		}
-	}
-	return all
 }
 
 // await reads a mailbox when it holds as many messages as it should, or when time is up.

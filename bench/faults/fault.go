@@ -199,7 +199,7 @@ func cut(b befall, how wan.Cut, way string) fault {
 		if way == speaks {
 			line.From, line.To = wan.Any, n.now()
 		}
-		whole, err = l.cut(line)
+		whole, err = l.cutAll([]wan.CutLine{line})
 		return err
 	}, func(*node) error { return whole() }}
 }

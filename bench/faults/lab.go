@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -98,7 +99,8 @@ func newLab(ctx context.Context, c Config, dir string) (_ *lab, err error) {
 	}
 	for k, n := range l.nodes {
 		n.binary, n.dataCentre = c.Binary, fmt.Sprintf("dc%d", k%c.centres()+1)
-		if c.breaksLogs() {
+		mix, err := mixOf(c.Mix)
+		if err == nil && slices.Contains(mix, "log") {
 			if n.words, err = listen(filepath.Join(n.dir, "log.pipe"), n.logPath()); err != nil {
 				return nil, err
 			}
@@ -217,18 +219,21 @@ func (l *lab) close() error {
 	return errors.Join(healed, errors.Join(stopping...))
 }
 
-// cut breaks a direction and returns what makes it whole.
-func (l *lab) cut(line wan.CutLine) (heal func() error, err error) {
-	return l.cutAll([]wan.CutLine{line})
-}
-
 // replaced makes another node stand at a place, one unknown to the others: at other
 // addresses for nodes, or, like one whose disk was replaced, at the same.
 func (l *lab) replaced(n *node, elsewhere bool) (member string, err error) {
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
 	if elsewhere {
-		if err := n.move(); err != nil {
+		row, err := freeport.Reserve(2)
+		if err != nil {
+			return "", err
+		}
+		if n.moved != nil {
+			err = n.moved.Close()
+		}
+		n.moved, n.peer, n.gossip = row, row.Addresses()[0], row.Addresses()[1]
+		if err != nil {
 			return "", err
 		}
 	}

@@ -99,16 +99,6 @@ func (l *load) newWorker(number int) *worker {
 // anywhere draws a node.
 func (w *worker) anywhere() *node { return w.load.lab.nodes[w.dice.IntN(len(w.load.lab.nodes))] }
 
-// run carries out operations until the context ends. The last one is finished.
-func (w *worker) run(ctx context.Context) {
-	defer w.Close()
-	for wait(ctx, w.load.config.Think) == nil {
-		if s := w.load.subjects.pick(w.dice); s != nil {
-			w.operate(context.WithoutCancel(ctx), s)
-		}
-	}
-}
-
 // operate does one operation. A hundred is dealt out among the kinds.
 func (w *worker) operate(ctx context.Context, s *subject) {
 	switch roll := w.dice.IntN(100); {
@@ -122,7 +112,16 @@ func (w *worker) operate(ctx context.Context, s *subject) {
 			w.finishWrite(ctx, s, kindCompare, before)
 		}
 	case roll < 79:
-		w.search(ctx, s)
+		// The newest name, or the first one, which is mostly gone: as it is, or with a wildcard in the middle. Postings answer
+		// both.
+		family := s.newest().value
+		if w.dice.IntN(4) == 0 {
+			family = s.first
+		}
+		if w.dice.IntN(2) == 0 {
+			family = withWildcard(family)
+		}
+		w.searchFor(ctx, s, family)
 	case roll < 91:
 		seconds := 1 + w.dice.IntN(5)
 		o := w.begin(kindBounded)
@@ -159,7 +158,9 @@ func (w *worker) readPositioned(ctx context.Context, s *subject) (call.Answer, b
 	known := s.newest()
 	o := w.begin(kindPositioned)
 	o.AtLeast = known.version
-	return w.finishRead(ctx, s, o, positionedRequest(s, known.position))
+	r := readRequest(s)
+	r.Header.Set("Vertebra-Position", known.position)
+	return w.finishRead(ctx, s, o, r)
 }
 
 // finishRead carries out a read and enters what it saw. A person who is not there is
@@ -193,19 +194,6 @@ func (w *worker) checkAge(s *subject, o *operation, age time.Duration) {
 		w.load.find(boundExceeded, s, "%s answered with Age %v to a max-age of %v", o.Node, age, o.MaxAge)
 	}
 	o.MaxAge = min(o.MaxAge, age)
-}
-
-// search looks for the newest name, or for the first one, which is mostly gone: as it
-// is, or with a wildcard in the middle. Postings answer both.
-func (w *worker) search(ctx context.Context, s *subject) {
-	family := s.newest().value
-	if w.dice.IntN(4) == 0 {
-		family = s.first
-	}
-	if w.dice.IntN(2) == 0 {
-		family = withWildcard(family)
-	}
-	w.searchFor(ctx, s, family)
 }
 
 // withWildcard leaves four letters out of a name. It may have a wildcard from the third
@@ -250,7 +238,17 @@ func (w *worker) finishWrite(ctx context.Context, s *subject, k kind, expect uin
 	}
 	w.end(s, o)
 	if o.Outcome == succeeded && w.dice.IntN(retriedOneIn) == 0 {
-		w.retry(ctx, s, r, a)
+		// An acknowledged write is sent again, to any node: the answer is the first one.
+		at := w.anywhere()
+		again, _ := w.send(ctx, at, r)
+		outcome := refused
+		if again.Settled() {
+			outcome = succeeded
+			if again.Status != a.Status || again.Version() != a.Version() || !bytes.Equal(again.Body, a.Body) {
+				w.load.find(answeredAnew, s, "at %s: status %d version %d, first %d version %d", at.id, again.Status, again.Version(), a.Status, a.Version())
+			}
+		}
+		w.load.counts[kindRetry][outcome].Add(1)
 	}
 }
 
@@ -271,20 +269,6 @@ func (w *worker) settle(ctx context.Context, r call.Request) call.Answer {
 		return call.Answer{}
 	}
 	return a
-}
-
-// retry sends an acknowledged write again, to any node: the answer is the first one.
-func (w *worker) retry(ctx context.Context, s *subject, r call.Request, first call.Answer) {
-	at := w.anywhere()
-	a, _ := w.send(ctx, at, r)
-	o := refused
-	if a.Settled() {
-		o = succeeded
-		if a.Status != first.Status || a.Version() != first.Version() || !bytes.Equal(a.Body, first.Body) {
-			w.load.find(answeredAnew, s, "at %s: status %d version %d, first %d version %d", at.id, a.Status, a.Version(), first.Status, first.Version())
-		}
-	}
-	w.load.counts[kindRetry][o].Add(1)
 }
 
 // create makes a subject. One whose creation is never answered is left out: its number

@@ -20,7 +20,16 @@ func (c *Cluster) Spread(links []measured.Link) error {
 	for i, l := range links {
 		lines[i] = wan.LinkLine{From: l.From, To: l.To, Delay: wan.Duration(spanOf(l.Delay)), Jitter: wan.Duration(spanOf(l.Jitter)), Loss: l.Loss}
 	}
-	return c.lab.spread(lines)
+	l := c.lab
+	l.cutting.Lock()
+	defer l.cutting.Unlock()
+	before := l.links
+	l.links = lines
+	if err := l.writeCuts(); err != nil {
+		l.links = before
+		return err
+	}
+	return nil
 }
 
 // ErrLink: no such link can be.
@@ -67,19 +76,6 @@ func ThreeCentres() (links []measured.Link) {
 		}
 	}
 	return links
-}
-
-// spread puts links in place.
-func (l *lab) spread(links []wan.LinkLine) error {
-	l.cutting.Lock()
-	defer l.cutting.Unlock()
-	before := l.links
-	l.links = links
-	if err := l.writeCuts(); err != nil {
-		l.links = before
-		return err
-	}
-	return nil
 }
 
 // centres lists the data centres in which nodes stand.

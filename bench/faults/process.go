@@ -89,19 +89,6 @@ func (n *node) become(member string, arguments []string) error {
 	return os.RemoveAll(n.dataPath())
 }
 
-// move changes where other nodes find this one. No process may be running.
-func (n *node) move() error {
-	row, err := freeport.Reserve(2)
-	if err != nil {
-		return err
-	}
-	if n.moved != nil {
-		err = n.moved.Close()
-	}
-	n.moved, n.peer, n.gossip = row, row.Addresses()[0], row.Addresses()[1]
-	return err
-}
-
 // release lets others have the ports, once the last process has ended.
 func (n *node) release() error {
 	err := n.ports.Close()

@@ -2,7 +2,6 @@ package faults
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"sort"
 	"strings"
@@ -118,13 +117,6 @@ func until(answered []operation, last int) (known []operation) {
 		known = append(known, o)
 	}
 	return known
-}
-
-// draw writes porcupine's picture of a subject's history.
-func (s *subject) draw(w io.Writer) error {
-	m := model(register{1, s.first})
-	_, info := porcupine.CheckOperationsVerbose(m, s.porcupine(), judgePatience)
-	return porcupine.Visualize(m, info, w)
 }
 
 func (s *subject) porcupine() []porcupine.Operation { return porcupineOf(s.history()) }

@@ -240,26 +240,20 @@ func (h *highStreet) check(ctx context.Context) (records int64) {
 		h.find("replicas differ: %s", d)
 	}
 	for _, n := range h.lab.nodes {
-		count, wrong, err := n.audit(ctx)
-		if err != nil || count == 0 {
+		var answer struct {
+			Records  int64    `json:"records"`
+			Findings []string `json:"findings"`
+		}
+		err := n.operate(ctx, checkPatience, http.MethodPost, "/admin/v1/audit", struct{}{}, func(d *json.Decoder) error { return d.Decode(&answer) })
+		if err != nil || answer.Records == 0 {
 			h.find("%s audits nothing: %v", n.id, err)
 		}
-		for _, w := range wrong {
+		for _, w := range answer.Findings {
 			h.find("%s: %s", n.id, w)
 		}
-		records += count
+		records += answer.Records
 	}
 	return records
-}
-
-// audit has a node look at all that it has.
-func (n *node) audit(ctx context.Context) (records int64, findings []string, err error) {
-	var answer struct {
-		Records  int64    `json:"records"`
-		Findings []string `json:"findings"`
-	}
-	err = n.operate(ctx, checkPatience, http.MethodPost, "/admin/v1/audit", struct{}{}, func(d *json.Decoder) error { return d.Decode(&answer) })
-	return answer.Records, answer.Findings, err
 }
 
 func (h *highStreet) result() ReleaseResult {

@@ -72,36 +72,22 @@ func (results Results) WriteText(w io.Writer) error {
 	for k := range kinds {
 		fmt.Fprintf(&text, "%-16s", k)
 		for o := range outcomes {
-			fmt.Fprintf(&text, " %11d", total(results, k, o))
+			var sum int64
+			for _, r := range results {
+				sum += r.Operations[k.String()][o.String()]
+			}
+			fmt.Fprintf(&text, " %11d", sum)
 		}
 		text.WriteByte('\n')
 	}
-	writeFaults(&text, results)
-	verdicts := map[Verdict]int{}
-	for _, r := range results {
-		verdicts[r.Verdict]++
-	}
-	fmt.Fprintf(&text, "\n%d runs: %d passed, %d void, %d failed\n", len(results), verdicts[Passed], verdicts[Void], verdicts[Failed])
-	_, err := io.WriteString(w, text.String())
-	return err
-}
-
-func total(results []Result, k kind, o outcome) (sum int64) {
-	for _, r := range results {
-		sum += r.Operations[k.String()][o.String()]
-	}
-	return sum
-}
-
-// writeFaults writes the faults by sort: how many, and the median and longest gap.
-func writeFaults(text *strings.Builder, results []Result) {
+	// The faults by sort: how many, and the median and longest gap.
 	gaps := map[string][]time.Duration{}
 	for _, r := range results {
 		for _, f := range r.Faults {
 			gaps[f.Sort] = append(gaps[f.Sort], f.LongestGap)
 		}
 	}
-	fmt.Fprintf(text, "\n%-32s %6s %12s %12s\n", "faults", "", "median gap", "longest gap")
+	fmt.Fprintf(&text, "\n%-32s %6s %12s %12s\n", "faults", "", "median gap", "longest gap")
 	sorts := make([]string, 0, len(gaps))
 	for sort := range gaps {
 		sorts = append(sorts, sort)
@@ -110,6 +96,13 @@ func writeFaults(text *strings.Builder, results []Result) {
 	for _, sort := range sorts {
 		all := gaps[sort]
 		slices.Sort(all)
-		fmt.Fprintf(text, "%-32s %6d %12v %12v\n", sort, len(all), all[len(all)/2].Round(time.Millisecond), all[len(all)-1].Round(time.Millisecond))
+		fmt.Fprintf(&text, "%-32s %6d %12v %12v\n", sort, len(all), all[len(all)/2].Round(time.Millisecond), all[len(all)-1].Round(time.Millisecond))
 	}
+	verdicts := map[Verdict]int{}
+	for _, r := range results {
+		verdicts[r.Verdict]++
+	}
+	fmt.Fprintf(&text, "\n%d runs: %d passed, %d void, %d failed\n", len(results), verdicts[Passed], verdicts[Void], verdicts[Failed])
+	_, err := io.WriteString(w, text.String())
+	return err
 }

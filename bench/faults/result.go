@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/anishathalye/porcupine"
 )
 
 // Verdict is what a run is worth.
@@ -99,17 +101,6 @@ func (r *Result) count(o outcome) (total int64) {
 	return total
 }
 
-// subjects are those that something was found about.
-func (r *Result) subjects() map[int]bool {
-	named := map[int]bool{}
-	for _, f := range r.Findings {
-		if f.Subject >= 0 {
-			named[f.Subject] = true
-		}
-	}
-	return named
-}
-
 // recovery is how long after its end a fault is held answerable for a gap.
 const recovery = 3 * time.Second
 
@@ -185,5 +176,7 @@ func (s *subject) keep(dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.draw(picture), picture.Close())
+	m := model(register{1, s.first})
+	_, info := porcupine.CheckOperationsVerbose(m, s.porcupine(), judgePatience)
+	return errors.Join(porcupine.Visualize(m, info, picture), picture.Close())
 }

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -64,12 +63,6 @@ func (c Config) centres() int {
 		return c.Nodes
 	}
 	return min(c.Centres, c.Nodes)
-}
-
-// breaksLogs reports whether the mix has faults of the nodes' logs.
-func (c Config) breaksLogs() bool {
-	mix, err := mixOf(c.Mix)
-	return err == nil && slices.Contains(mix, "log")
 }
 
 // say tells how the run goes.
@@ -166,7 +159,15 @@ func (l *load) work(ctx context.Context) {
 	var working sync.WaitGroup
 	count := l.config.Clients * len(l.lab.nodes)
 	for number := range count {
-		working.Go(func() { l.newWorker(number).run(ctx) })
+		working.Go(func() {
+			w := l.newWorker(number)
+			defer w.Close()
+			for wait(ctx, w.load.config.Think) == nil {
+				if s := w.load.subjects.pick(w.dice); s != nil {
+					w.operate(context.WithoutCancel(ctx), s)
+				}
+			}
+		})
 	}
 	working.Go(func() { l.newWorker(count).renew(ctx) })
 	for before := int64(0); wait(ctx, reportEvery) == nil; {
@@ -235,7 +236,13 @@ func (l *load) keep(dir string, r *Result) error {
 		kept = append(kept, err, os.WriteFile(filepath.Join(out, n.id+".log"), text, 0o600))
 	}
 	everybody := l.subjects.everybody()
-	for ordinal := range r.subjects() {
+	named := map[int]bool{}
+	for _, f := range r.Findings {
+		if f.Subject >= 0 {
+			named[f.Subject] = true
+		}
+	}
+	for ordinal := range named {
 		kept = append(kept, everybody[ordinal].keep(out))
 	}
 	return errors.Join(kept...)

@@ -34,7 +34,18 @@ func Scale(ctx context.Context, c Config, g Growth) (phases Phases, err error) {
 	s := &scaling{config: c, growth: g, binary: binary, traffic: newTraffic(c.Seed, g.Think)}
 	err = inLab(ctx, c, "scale", func(l *lab) error {
 		s.lab = l
-		if err := s.prepare(ctx); err != nil {
+		// Every second node gets the newer binary.
+		if s.growth.Old != "" {
+			for i, n := range s.lab.nodes {
+				if i%2 == 0 {
+					if err := s.restart(ctx, n); err != nil {
+						return err
+					}
+				}
+			}
+		}
+		s.config.say("%d people are created", s.growth.People)
+		if err := s.traffic.makePeople(ctx, s.lab, s.growth.People); err != nil {
 			return err
 		}
 		calling, end := context.WithCancel(ctx)
@@ -57,21 +68,6 @@ type scaling struct {
 	traffic *traffic
 	// calling is the clients' context.
 	calling context.Context
-}
-
-// prepare puts the newer binary on every second node, and people into the cluster.
-func (s *scaling) prepare(ctx context.Context) error {
-	if s.growth.Old != "" {
-		for i, n := range s.lab.nodes {
-			if i%2 == 0 {
-				if err := s.restart(ctx, n); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	s.config.say("%d people are created", s.growth.People)
-	return s.traffic.makePeople(ctx, s.lab, s.growth.People)
 }
 
 // grow goes through the phases, the first of which has begun.

@@ -195,12 +195,8 @@ func (l *lab) beside(ctx context.Context, lanes [2][]planned, began time.Time, w
 		work()
 	})
 	defer working.Wait()
-	return l.carryOut(ctx, lanes, began)
-}
-
-// carryOut carries out the lanes beside each other until the context ends, and heals
-// what was broken. Faults that found no free node are left out.
-func (l *lab) carryOut(ctx context.Context, lanes [2][]planned, began time.Time) (faults []Fault, err error) {
+	// The lanes run beside each other until the context ends. Faults that found no free node are left out.
+	var faults []Fault
 	var mu sync.Mutex
 	var running errgroup.Group
 	for _, lane := range lanes {
@@ -220,7 +216,7 @@ func (l *lab) carryOut(ctx context.Context, lanes [2][]planned, began time.Time)
 			return nil
 		})
 	}
-	err = running.Wait()
+	err := running.Wait()
 	slices.SortFunc(faults, func(a, b Fault) int { return cmp.Compare(a.From, b.From) })
 	return faults, err
 }

@@ -93,7 +93,12 @@ func (t *traffic) begin(ctx context.Context, first string, nodes []*node) {
 		for own := range clients {
 			c := &caller{client: newClient(callPatience), traffic: t, own: own, unsure: map[*subject]bool{}, dice: rand.New(rand.NewPCG(t.seed, 200+uint64(count)))}
 			count++
-			t.working.Go(func() { c.run(ctx, operate) })
+			t.working.Go(func() {
+				defer c.Close()
+				for wait(ctx, c.traffic.think) == nil {
+					operate(c, context.WithoutCancel(ctx))
+				}
+			})
 		}
 	}
 	start(steadyReaders, (*caller).read)
@@ -166,14 +171,6 @@ type caller struct {
 	dice *rand.Rand
 	// unsure are people whose last write has no answer: their version has to be read.
 	unsure map[*subject]bool
-}
-
-// run carries out operations until the context ends. The last one is finished.
-func (c *caller) run(ctx context.Context, operate func(*caller, context.Context)) {
-	defer c.Close()
-	for wait(ctx, c.traffic.think) == nil {
-		operate(c, context.WithoutCancel(ctx))
-	}
 }
 
 func (c *caller) read(ctx context.Context) {

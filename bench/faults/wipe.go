@@ -60,7 +60,12 @@ func WipeNode(ctx context.Context, c Config, w Wipe) (seen Wiped, err error) {
 		if err := m.load(ctx); err != nil {
 			return err
 		}
-		return m.measure(ctx)
+		calling, end := context.WithCancel(ctx)
+		m.traffic.begin(calling, "before", slices.DeleteFunc(slices.Clone(m.lab.nodes), func(n *node) bool { return n == m.lost }))
+		err := m.comeBack(ctx)
+		end()
+		m.seen.Phases = m.traffic.end()
+		return err
 	})
 	return m.seen, err
 }
@@ -121,16 +126,6 @@ func (m *wiping) waitFigures(ctx context.Context, n *node, are func(meter.Figure
 			return err
 		}
 	}
-}
-
-// measure wipes the node, with clients at the others.
-func (m *wiping) measure(ctx context.Context) error {
-	calling, end := context.WithCancel(ctx)
-	m.traffic.begin(calling, "before", slices.DeleteFunc(slices.Clone(m.lab.nodes), func(n *node) bool { return n == m.lost }))
-	err := m.comeBack(ctx)
-	end()
-	m.seen.Phases = m.traffic.end()
-	return err
 }
 
 func (m *wiping) comeBack(ctx context.Context) error {

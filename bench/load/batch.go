@@ -6,8 +6,6 @@ import (
 	"io"
 	"slices"
 	"time"
-
-	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
 // batch is a run of lines of the input. It goes to the server as one message, and
@@ -31,27 +29,6 @@ type batch struct {
 
 // size counts the lines, open and faulty: both bound a batch.
 func (b *batch) size() int { return len(b.open) + len(b.bad) }
-
-func (b *batch) add(l line) {
-	b.end, b.endLine = l.end, l.number
-	if l.fault != "" {
-		b.bad = append(b.bad, BadLine{l.number, l.entry, l.fault})
-		return
-	}
-	b.open = append(b.open, l)
-	b.bytes += len(l.text)
-}
-
-// request is the message that carries what is open.
-func (b *batch) request() *vertebrav1.StreamRequest {
-	operations := make([]*vertebrav1.Operation, len(b.open))
-	for i := range b.open {
-		operations[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{
-			PutPerson: &vertebrav1.PutPerson{Json: b.open[i].text},
-		}}
-	}
-	return &vertebrav1.StreamRequest{Id: b.id, Operations: operations}
-}
 
 // fits reports whether the line may join the batch.
 func (b *batch) fits(l line, o Options) bool {
@@ -97,7 +74,13 @@ func cutBatches(ctx context.Context, lines <-chan line, o Options, out chan<- *b
 		if !more {
 			return
 		}
-		b.add(l)
+		b.end, b.endLine = l.end, l.number
+		if l.fault != "" {
+			b.bad = append(b.bad, BadLine{l.number, l.entry, l.fault})
+			continue
+		}
+		b.open = append(b.open, l)
+		b.bytes += len(l.text)
 	}
 }
 

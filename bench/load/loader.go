@@ -210,7 +210,13 @@ func (l *loader) dispatch(ctx context.Context) {
 			}
 		default:
 			b.due = time.Time{}
-			l.session.outbox <- b.request() // has room for the whole window
+			operations := make([]*vertebrav1.Operation, len(b.open))
+			for i := range b.open {
+				operations[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{
+					PutPerson: &vertebrav1.PutPerson{Json: b.open[i].text},
+				}}
+			}
+			l.session.outbox <- &vertebrav1.StreamRequest{Id: b.id, Operations: operations} // has room for the whole window
 		}
 	}
 	l.wake.Reset(next.Sub(now))
@@ -259,7 +265,8 @@ func (l *loader) drain() {
 
 func (l *loader) closeSession() {
 	if l.session != nil {
-		l.session.close()
+		l.session.cancel()
+		<-l.session.ended
 		l.session = nil
 	}
 }

@@ -63,7 +63,16 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 	defer func() { cancel(); <-sent }()
 	go func() {
 		defer close(sent)
-		s.send(ctx, stream)
+		for {
+			select {
+			case request := <-s.outbox:
+				if stream.Send(request) != nil {
+					return // Recv says why
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
 	}()
 	for {
 		answer, err := stream.Recv()
@@ -79,25 +88,6 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 			return ctx.Err()
 		}
 	}
-}
-
-func (s *session) send(ctx context.Context, stream vertebrav1.Locator_StreamClient) {
-	for {
-		select {
-		case request := <-s.outbox:
-			if stream.Send(request) != nil {
-				return // Recv says why
-			}
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// close ends the stream and waits for its goroutines.
-func (s *session) close() {
-	s.cancel()
-	<-s.ended
 }
 
 // RefusedError is returned when the server refuses the load itself and not a line:

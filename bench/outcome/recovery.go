@@ -44,25 +44,21 @@ type Recovery struct {
 // Recoveries are of every mark, kind and data centre of a run.
 func (r Run) Recoveries() (all []Recovery) {
 	for _, m := range r.Marks {
-		for _, s := range r.Timeline.byKind() {
+		// The series of a kind are added up: a second's p99 is the longest of the operations that had enough answers in it.
+		var sums []Series
+		for _, s := range r.Timeline.Operations {
+			at := slices.IndexFunc(sums, func(o Series) bool { return o.Kind == s.Kind && o.DataCentre == s.DataCentre })
+			if at < 0 {
+				at = len(sums)
+				sums = append(sums, Series{Kind: s.Kind, DataCentre: s.DataCentre})
+			}
+			sums[at].add(s)
+		}
+		for _, s := range sums {
 			all = append(all, s.recovery(m))
 		}
 	}
 	return all
-}
-
-// byKind adds the series up: a second's p99 is the longest of the operations that had
-// enough answers in it.
-func (t Timeline) byKind() (sums []Series) {
-	for _, s := range t.Operations {
-		at := slices.IndexFunc(sums, func(o Series) bool { return o.Kind == s.Kind && o.DataCentre == s.DataCentre })
-		if at < 0 {
-			at = len(sums)
-			sums = append(sums, Series{Kind: s.Kind, DataCentre: s.DataCentre})
-		}
-		sums[at].add(s)
-	}
-	return sums
 }
 
 func (s *Series) add(o Series) {

@@ -75,11 +75,36 @@ func (p plot) svg() template.HTML {
 		fmt.Fprintf(&b, `<rect class="band" x="%.1f" y="%d" width="%.1f" height="%d"><title>%s</title></rect><text class="mark" x="%.1f" y="%d">%s</text>`,
 			from, marginY, max(to-from, 1.5), p.height, escape(band.text), from+3, marginY+11, escape(band.text))
 	}
-	p.drawAxes(&b)
+	bottom := marginY + p.height
+	fmt.Fprintf(&b, `<path class="axis" d="M%d %dV%dH%d"/>`, marginX, marginY, bottom, marginX+plotWidth)
+	for _, t := range p.x.ticks {
+		x, _ := p.place(point{t.at, p.y.low})
+		fmt.Fprintf(&b, `<path class="grid" d="M%.1f %dV%d"/><text class="x" x="%.1f" y="%d">%s</text>`, x, marginY, bottom, x, bottom+15, escape(t.text))
+	}
+	for _, t := range p.y.ticks {
+		_, y := p.place(point{p.x.low, t.at})
+		fmt.Fprintf(&b, `<path class="grid" d="M%d %.1fH%d"/><text class="y" x="%d" y="%.1f">%s</text>`, marginX, y, marginX+plotWidth, marginX-6, y+4, escape(t.text))
+	}
+	fmt.Fprintf(&b, `<text class="x" x="%d" y="%d">%s</text><text class="y" x="%d" y="%d">%s</text>`,
+		marginX+plotWidth/2, bottom+31, escape(p.x.label), marginX-6, marginY-8, escape(p.y.label))
 	for i, l := range p.lines {
-		p.drawLine(&b, l, colours[i%len(colours)])
+		colour := colours[i%len(colours)]
+		pen, path := "M", strings.Builder{}
+		for _, q := range l.points {
+			if math.IsNaN(q.y) || p.y.logarithmic && q.y <= 0 || p.x.logarithmic && q.x <= 0 {
+				pen = "M"
+				continue
+			}
+			x, y := p.place(q)
+			fmt.Fprintf(&path, "%s%.1f %.1f", pen, x, y)
+			pen = "L"
+			if l.dots {
+				fmt.Fprintf(&b, `<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, x, y, colour)
+			}
+		}
+		fmt.Fprintf(&b, `<path class="line" stroke="%s" d="%s"/>`, colour, path.String())
 		x, y := marginX+(i%3)*290, p.height+marginY+gapBelow+18*(i/3)
-		fmt.Fprintf(&b, `<rect x="%d" y="%d" width="14" height="4" fill="%s"/><text x="%d" y="%d">%s</text>`, x, y-5, colours[i%len(colours)], x+20, y, escape(l.name))
+		fmt.Fprintf(&b, `<rect x="%d" y="%d" width="14" height="4" fill="%s"/><text x="%d" y="%d">%s</text>`, x, y-5, colour, x+20, y, escape(l.name))
 	}
 	b.WriteString(`</svg>`)
 	return template.HTML(b.String()) // every text in it was escaped
@@ -169,36 +194,4 @@ func (a axis) share(v float64) float64 {
 
 func (p plot) place(q point) (x, y float64) {
 	return marginX + plotWidth*p.x.share(q.x), marginY + float64(p.height)*(1-p.y.share(q.y))
-}
-
-func (p plot) drawAxes(b *strings.Builder) {
-	bottom := marginY + p.height
-	fmt.Fprintf(b, `<path class="axis" d="M%d %dV%dH%d"/>`, marginX, marginY, bottom, marginX+plotWidth)
-	for _, t := range p.x.ticks {
-		x, _ := p.place(point{t.at, p.y.low})
-		fmt.Fprintf(b, `<path class="grid" d="M%.1f %dV%d"/><text class="x" x="%.1f" y="%d">%s</text>`, x, marginY, bottom, x, bottom+15, escape(t.text))
-	}
-	for _, t := range p.y.ticks {
-		_, y := p.place(point{p.x.low, t.at})
-		fmt.Fprintf(b, `<path class="grid" d="M%d %.1fH%d"/><text class="y" x="%d" y="%.1f">%s</text>`, marginX, y, marginX+plotWidth, marginX-6, y+4, escape(t.text))
-	}
-	fmt.Fprintf(b, `<text class="x" x="%d" y="%d">%s</text><text class="y" x="%d" y="%d">%s</text>`,
-		marginX+plotWidth/2, bottom+31, escape(p.x.label), marginX-6, marginY-8, escape(p.y.label))
-}
-
-func (p plot) drawLine(b *strings.Builder, l line, colour string) {
-	pen, path := "M", strings.Builder{}
-	for _, q := range l.points {
-		if math.IsNaN(q.y) || p.y.logarithmic && q.y <= 0 || p.x.logarithmic && q.x <= 0 {
-			pen = "M"
-			continue
-		}
-		x, y := p.place(q)
-		fmt.Fprintf(&path, "%s%.1f %.1f", pen, x, y)
-		pen = "L"
-		if l.dots {
-			fmt.Fprintf(b, `<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, x, y, colour)
-		}
-	}
-	fmt.Fprintf(b, `<path class="line" stroke="%s" d="%s"/>`, colour, path.String())
 }

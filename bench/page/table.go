@@ -57,28 +57,25 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 	}
 	slices.SortStableFunc(order, func(a, b key) int { return cmp.Compare(a.operation, b.operation) })
 	for _, k := range order {
-		all = append(all, rowOf(*sums[k], seconds))
+		o := *sums[k]
+		r := row{Operation: o.Name, DataCentre: o.DataCentre, Count: o.Count, Wrong: o.Wrong(), PerSecond: float64(o.Count) / max(seconds, 1e-9),
+			P50: milliseconds(o.Latency.At(50)), P90: milliseconds(o.Latency.At(90)), P99: milliseconds(o.Latency.At(99)),
+			P999: milliseconds(o.Latency.At(99.9)), Max: milliseconds(o.Latency.Max()), Stale: o.Stale}
+		if o.Age != nil {
+			r.Age = milliseconds(o.Age.At(99))
+		}
+		var kinds []string
+		for kind, n := range o.Errors {
+			kinds = append(kinds, fmt.Sprintf("%s: %d", kind, n))
+		}
+		slices.Sort(kinds)
+		if o.TooMany > 0 { // no error, but quicker than the people would be
+			kinds = append(kinds, fmt.Sprintf("right, but too many match: %d", o.TooMany))
+		}
+		r.Errors = strings.Join(kinds, ", ")
+		all = append(all, r)
 	}
 	return all
-}
-
-func rowOf(o outcome.Operation, seconds float64) row {
-	r := row{Operation: o.Name, DataCentre: o.DataCentre, Count: o.Count, Wrong: o.Wrong(), PerSecond: float64(o.Count) / max(seconds, 1e-9),
-		P50: milliseconds(o.Latency.At(50)), P90: milliseconds(o.Latency.At(90)), P99: milliseconds(o.Latency.At(99)),
-		P999: milliseconds(o.Latency.At(99.9)), Max: milliseconds(o.Latency.Max()), Stale: o.Stale}
-	if o.Age != nil {
-		r.Age = milliseconds(o.Age.At(99))
-	}
-	var kinds []string
-	for kind, n := range o.Errors {
-		kinds = append(kinds, fmt.Sprintf("%s: %d", kind, n))
-	}
-	slices.Sort(kinds)
-	if o.TooMany > 0 { // no error, but quicker than the people would be
-		kinds = append(kinds, fmt.Sprintf("right, but too many match: %d", o.TooMany))
-	}
-	r.Errors = strings.Join(kinds, ", ")
-	return r
 }
 
 // milliseconds has three figures.

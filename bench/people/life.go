@@ -58,13 +58,6 @@ func (g *Generator) life(h *household, r role, d dice) life {
 	default:
 		l.born = someDay(&d, h.headYear+d.between(-2, 4))
 	}
-	l.name(&d)
-	l.drawLife(g, &d)
-	l.ids = d
-	return l
-}
-
-func (l *life) name(d *dice) {
 	c := l.household.culture
 	generation := 2
 	switch {
@@ -83,6 +76,9 @@ func (l *life) name(d *dice) {
 	if c.feminine && l.gender == female {
 		l.family, l.formerName = inFeminine(l.family), inFeminine(l.formerName)
 	}
+	l.drawLife(g, &d)
+	l.ids = d
+	return l
 }
 
 func inFeminine(surname string) string {

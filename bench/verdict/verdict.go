@@ -65,7 +65,22 @@ const maxTurns = 60
 
 // Compare compares the turns of two runs.
 func Compare(old, new outcome.Run, r Rule) Comparison {
-	c := Comparison{Verdict: CannotTell, Doubts: doubts(old.Settings, new.Settings)}
+	// Settings in which the two runs differ and should not.
+	a, b := old.Settings, new.Settings
+	var doubts []string
+	for _, s := range []struct {
+		what     string
+		old, new any
+	}{
+		{"workload", a.Workload, b.Workload}, {"client", a.Client, b.Client}, {"clients", a.Clients, b.Clients}, {"rate", a.Rate, b.Rate},
+		{"people", a.People, b.People}, {"nodes", a.Nodes, b.Nodes}, {"shards", a.Shards, b.Shards}, {"freshness", a.Freshness, b.Freshness},
+		{"replicas", a.Replicas, b.Replicas}, {"links", fmt.Sprint(a.Links), fmt.Sprint(b.Links)}, {"faults", a.Faults, b.Faults},
+	} {
+		if s.old != s.new {
+			doubts = append(doubts, fmt.Sprintf("the runs were not made alike: %s %v and %v", s.what, s.old, s.new))
+		}
+	}
+	c := Comparison{Verdict: CannotTell, Doubts: doubts}
 	if r.Pairs && len(old.Phases) != len(new.Phases) {
 		r.Pairs, r.Least = false, max(r.Least, Sensible(false).Least)
 		c.Doubts = append(c.Doubts, fmt.Sprintf("%d and %d turns were not made in pairs", len(old.Phases), len(new.Phases)))
@@ -172,23 +187,6 @@ func (r Rule) judge(ratio Interval) Verdict {
 func medianOf(values []float64) float64 {
 	sorted := append([]float64(nil), values...)
 	return Unpaired([]float64{0}, sorted, 0).Estimate
-}
-
-// doubts are the settings in which two runs differ that should not.
-func doubts(a, b outcome.Settings) (said []string) {
-	for _, s := range []struct {
-		what     string
-		old, new any
-	}{
-		{"workload", a.Workload, b.Workload}, {"client", a.Client, b.Client}, {"clients", a.Clients, b.Clients}, {"rate", a.Rate, b.Rate},
-		{"people", a.People, b.People}, {"nodes", a.Nodes, b.Nodes}, {"shards", a.Shards, b.Shards}, {"freshness", a.Freshness, b.Freshness},
-		{"replicas", a.Replicas, b.Replicas}, {"links", fmt.Sprint(a.Links), fmt.Sprint(b.Links)}, {"faults", a.Faults, b.Faults},
-	} {
-		if s.old != s.new {
-			said = append(said, fmt.Sprintf("the runs were not made alike: %s %v and %v", s.what, s.old, s.new))
-		}
-	}
-	return said
 }
 
 // WriteText writes the comparison as a table and a sentence.

@@ -169,23 +169,18 @@ func (d *direction) push(p []byte, limit *deadline) error {
 			continue
 		}
 		if err == nil && !d.lost {
-			d.add(p)
+			due := d.link.arrival(len(p))
+			if due.Before(d.last) {
+				due = d.last
+			}
+			d.last = due
+			d.chunks = append(d.chunks, chunk{append([]byte(nil), p...), due})
+			d.bytes += len(p)
+			d.wake()
 		}
 		d.mu.Unlock()
 		return err
 	}
-}
-
-// add puts a chunk on its way. The lock is held.
-func (d *direction) add(p []byte) {
-	due := d.link.arrival(len(p))
-	if due.Before(d.last) {
-		due = d.last
-	}
-	d.last = due
-	d.chunks = append(d.chunks, chunk{append([]byte(nil), p...), due})
-	d.bytes += len(p)
-	d.wake()
 }
 
 // over returns why nothing goes through any more. The lock is held.
@@ -221,7 +216,14 @@ func (d *direction) pop(p []byte, limit *deadline) (int, error) {
 		if len(d.chunks) > 0 && conditions.Cut == Whole {
 			wait := time.Until(d.chunks[0].due)
 			if wait <= 0 {
-				n := d.remove(p)
+				n := copy(p, d.chunks[0].data)
+				d.chunks[0].data = d.chunks[0].data[n:]
+				d.bytes -= n
+				if len(d.chunks[0].data) == 0 {
+					d.chunks[0].data = nil
+					d.chunks = d.chunks[1:]
+				}
+				d.wake()
 				d.mu.Unlock()
 				return n, nil
 			}
@@ -233,19 +235,6 @@ func (d *direction) pop(p []byte, limit *deadline) (int, error) {
 			return 0, err
 		}
 	}
-}
-
-// remove copies from the first chunk. The lock is held.
-func (d *direction) remove(p []byte) int {
-	n := copy(p, d.chunks[0].data)
-	d.chunks[0].data = d.chunks[0].data[n:]
-	d.bytes -= n
-	if len(d.chunks[0].data) == 0 {
-		d.chunks[0].data = nil
-		d.chunks = d.chunks[1:]
-	}
-	d.wake()
-	return n
 }
 
 // pause waits until one of the channels says something; over means too late.

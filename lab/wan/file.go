@@ -154,12 +154,7 @@ func (f File) Check() error {
 			return fmt.Errorf("%w: cuts[%d]: from and to are required", ErrFile, i)
 		}
 	}
-	return f.checkEnds()
-}
-
-// checkEnds refuses lines whose ends match no node. A file without nodes is one for nodes that
-// are known otherwise.
-func (f File) checkEnds() error {
+	// The ends of each line have to match a node. A file without nodes is one for nodes that are known otherwise.
 	if len(f.Nodes) == 0 {
 		return nil
 	}
@@ -167,22 +162,19 @@ func (f File) checkEnds() error {
 	for id, place := range f.Nodes {
 		known[id], known[place.DataCentre] = true, true
 	}
-	for _, end := range f.ends() {
-		if !known[end] {
-			return fmt.Errorf("%w: %.60q is neither a node nor a data centre of the file", ErrFile, end)
-		}
-	}
-	return nil
-}
-
-func (f File) ends() (ends []string) {
+	var ends []string
 	for _, l := range f.Links {
 		ends = append(ends, l.From, l.To)
 	}
 	for _, c := range f.Cuts {
 		ends = append(ends, c.From, c.To)
 	}
-	return ends
+	for _, end := range ends {
+		if !known[end] {
+			return fmt.Errorf("%w: %.60q is neither a node nor a data centre of the file", ErrFile, end)
+		}
+	}
+	return nil
 }
 
 // Write puts the file in place as a whole: readers see the old one or the new one.
