@@ -65,8 +65,24 @@ func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
 }
 
 func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
-	if err := f.collect(logs); err != nil {
-		return err
+	// Only new commands are taken: after a restart raft feeds everything behind the last snapshot again.
+	clear(f.entries)
+	clear(f.payloads)
+	f.entries, f.places, f.payloads = f.entries[:0], f.places[:0], f.payloads[:0]
+	for i, l := range logs {
+		if l.Type != raft.LogCommand || l.Index <= f.applied.load() {
+			continue
+		}
+		from := len(f.payloads)
+		payloads, err := EntryPayloads(f.payloads, l.Data)
+		if err != nil {
+			return fmt.Errorf("entry %d: %w", l.Index, err)
+		}
+		f.payloads = payloads
+		// Growing may move the slice: what was cut from it before keeps the old array.
+		mine := payloads[from:len(payloads):len(payloads)]
+		f.entries = append(f.entries, Entry{l.Index, l.Term, mine})
+		f.places = append(f.places, i)
 	}
 	if len(f.entries) == 0 {
 		return nil
@@ -91,30 +107,6 @@ func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
 	}
 	last := f.entries[len(f.entries)-1]
 	f.applied.raise(last.Index, last.Term)
-	return nil
-}
-
-// collect takes the commands that are new out of a batch. After a restart raft
-// feeds everything behind the last snapshot again.
-func (f *machineFeed) collect(logs []*raft.Log) error {
-	clear(f.entries)
-	clear(f.payloads)
-	f.entries, f.places, f.payloads = f.entries[:0], f.places[:0], f.payloads[:0]
-	for i, l := range logs {
-		if l.Type != raft.LogCommand || l.Index <= f.applied.load() {
-			continue
-		}
-		from := len(f.payloads)
-		payloads, err := EntryPayloads(f.payloads, l.Data)
-		if err != nil {
-			return fmt.Errorf("entry %d: %w", l.Index, err)
-		}
-		f.payloads = payloads
-		// Growing may move the slice: what was cut from it before keeps the old array.
-		mine := payloads[from:len(payloads):len(payloads)]
-		f.entries = append(f.entries, Entry{l.Index, l.Term, mine})
-		f.places = append(f.places, i)
-	}
 	return nil
 }
 

@@ -44,14 +44,7 @@ func Refound(c Config, first uint64) error {
 	if end := max(g.logs.last, g.feed.applied.load()); end >= first {
 		return fmt.Errorf("consensus: the log ends at %d: no history can begin at %d", end, first)
 	}
-	if err := g.applyAll(); err != nil {
-		return err
-	}
-	return g.beginAt(first)
-}
-
-// applyAll applies what the log has behind the state, and makes that durable.
-func (g *Group) applyAll() error {
+	// Apply what the log has behind the state, and make that durable.
 	for index := max(g.logs.first, g.feed.applied.load()+1); index <= g.logs.last; index++ {
 		var entry raft.Log
 		if found, err := g.logs.read(index, &entry); err != nil {
@@ -63,7 +56,10 @@ func (g *Group) applyAll() error {
 			return fmt.Errorf("consensus: applying: %w", err)
 		}
 	}
-	return g.config.Machine.Flush()
+	if err := g.config.Machine.Flush(); err != nil {
+		return err
+	}
+	return g.beginAt(first)
 }
 
 // beginAt writes the snapshot with which the history begins, in a term that nobody has led in. Open makes the log fit it. What

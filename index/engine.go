@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	bleve "github.com/blevesearch/bleve_index_api"
+	"github.com/cespare/xxhash/v2"
 )
 
 // The errors of an Engine.
@@ -340,7 +343,10 @@ func (e *Engine) Append(updates []Update) error {
 			}
 			n++
 		}
-		e.shard(updates[0].Shard).append(append([]Update(nil), updates[:n]...))
+		q := e.shard(updates[0].Shard)
+		node := &queueNode{updates: append([]Update(nil), updates[:n]...), since: time.Now()}
+		q.tail.next.Store(node)
+		q.tail = node
 		updates = updates[n:]
 		// The loop is woken when a wait for a batch begins or ends, and sleeps in between.
 		first := e.queued == 0
@@ -442,7 +448,16 @@ func (e *Engine) Close() error {
 	if err != nil {
 		return err
 	}
-	return leaveSum(e.options.Dir)
+	// The sum says that the engine was closed in order.
+	content, err := os.ReadFile(filepath.Join(e.options.Dir, rootFile))
+	if err != nil {
+		return fmt.Errorf("index: close: %w", err)
+	}
+	sum := fmt.Appendf(nil, "%016x", xxhash.Sum64(content))
+	if err := os.WriteFile(filepath.Join(e.options.Dir, rootSum), sum, 0o600); err != nil {
+		return fmt.Errorf("index: close: %w", err)
+	}
+	return nil
 }
 
 // unseal forgets who encrypts the engine's files.

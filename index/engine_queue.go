@@ -34,13 +34,6 @@ func newShardQueue(position uint64) *shardQueue {
 	return &shardQueue{tail: empty, next: cursor{node: empty}, advanced: position, position: position}
 }
 
-// append links updates, which are kept, to the end.
-func (q *shardQueue) append(updates []Update) {
-	node := &queueNode{updates: updates, since: time.Now()}
-	q.tail.next.Store(node)
-	q.tail = node
-}
-
 // cursor is a place in a shard's queue. A copy is another place; moving it does
 // not change the queue. The queue may grow meanwhile.
 type cursor struct {

@@ -68,19 +68,6 @@ const (
 	rootSum  = "root.sum"
 )
 
-// leaveSum is for an engine that was closed in order.
-func leaveSum(dir string) error {
-	content, err := os.ReadFile(filepath.Join(dir, rootFile))
-	if err != nil {
-		return fmt.Errorf("index: close: %w", err)
-	}
-	sum := fmt.Appendf(nil, "%016x", xxhash.Sum64(content))
-	if err := os.WriteFile(filepath.Join(dir, rootSum), sum, 0o600); err != nil {
-		return fmt.Errorf("index: close: %w", err)
-	}
-	return nil
-}
-
 // takeSum holds the file against it, and removes the sum before anything is changed. The file is
 // read in any case: what bleve would map may have a page that cannot be.
 func takeSum(dir string) error {

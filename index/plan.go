@@ -174,7 +174,19 @@ func (c *Composite) cover(all []Criterion) plan {
 		last := i == len(c.Parts)-1
 		asked := part.asked(all)
 		if values, ok := part.equalTo(asked); ok {
-			heads = extend(heads, values, last)
+			// Each head is extended by each value, and by the separator unless this is the last part.
+			longer := make([][]byte, 0, len(heads)*len(values))
+			for _, head := range heads {
+				for _, value := range values {
+					key := make([]byte, 0, len(head)+len(value)+len("\x00"))
+					key = append(append(key, head...), value...)
+					if !last {
+						key = append(key, separator)
+					}
+					longer = append(longer, key)
+				}
+			}
+			heads = longer
 			if narrowed += 2; len(heads) > maxScans {
 				return plan{}
 			}
@@ -194,22 +206,6 @@ func (c *Composite) cover(all []Criterion) plan {
 		scans = append(scans, Scan{Field: c.Number, Low: key, High: slices.Concat(key, []byte{0})})
 	}
 	return plan{scans: scans, narrowed: narrowed}
-}
-
-// extend appends each value, and the separator unless it is the last part's, to each head.
-func extend(heads [][]byte, values []string, last bool) [][]byte {
-	longer := make([][]byte, 0, len(heads)*len(values))
-	for _, head := range heads {
-		for _, value := range values {
-			key := make([]byte, 0, len(head)+len(value)+len("\x00"))
-			key = append(append(key, head...), value...)
-			if !last {
-				key = append(key, separator)
-			}
-			longer = append(longer, key)
-		}
-	}
-	return longer
 }
 
 // span is a run of values of one part.

@@ -140,7 +140,23 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 		a := asking{p.Number, p.Terms[at].field(), p.Terms[at].First}
 		if c.Op == Near || c.Op == Start {
 			if kind == TermWords {
-				return a.near(c)
+				var r requirement
+				for _, v := range c.Values {
+					switch {
+					case c.Op == Start:
+						r.lookups = append(r.lookups, lookup{head: a.term(kindWord, v)})
+					case c.Edits == 0:
+						r.terms = append(r.terms, a.term(kindWord, v))
+					default:
+						dfa, err := automata()[min(c.Edits, tooManyEdits-1)-1].BuildDfa(v, uint8(c.Edits))
+						if err != nil {
+							return requirement{}, false
+						}
+						head := a.term(kindWord, "")
+						r.lookups = append(r.lookups, lookup{head: head, word: v, edits: c.Edits, automaton: behind{head, dfa}})
+					}
+				}
+				return r, true
 			}
 			continue
 		}

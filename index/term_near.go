@@ -20,27 +20,6 @@ type lookup struct {
 	automaton segments.Automaton // nil: every term of the head
 }
 
-// near returns how the terms for Near and Start are found, and those that need not be looked for;
-// false when one of the values is too long for it.
-func (a asking) near(c *Criterion) (r requirement, ok bool) {
-	for _, v := range c.Values {
-		switch {
-		case c.Op == Start:
-			r.lookups = append(r.lookups, lookup{head: a.term(kindWord, v)})
-		case c.Edits == 0:
-			r.terms = append(r.terms, a.term(kindWord, v))
-		default:
-			dfa, err := automata()[min(c.Edits, tooManyEdits-1)-1].BuildDfa(v, uint8(c.Edits))
-			if err != nil {
-				return requirement{}, false
-			}
-			head := a.term(kindWord, "")
-			r.lookups = append(r.lookups, lookup{head: head, word: v, edits: c.Edits, automaton: behind{head, dfa}})
-		}
-	}
-	return r, true
-}
-
 // automata are the makers of automata that accept what Edits counts up to one and up to two for, and a
 // little more: they count characters and not bytes.
 var automata = sync.OnceValue(func() []*levenshtein.LevenshteinAutomatonBuilder {

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"encoding/binary"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -218,5 +219,16 @@ func decodeRefusal(data []byte) error {
 	if len(data) == 0 {
 		return ErrCorrupt
 	}
-	return refusal(data[0]).err(string(data[1:]))
+	switch refusal(data[0]) {
+	case refusedUnknownGroup:
+		return ErrUnknownGroup
+	case refusedBusy:
+		return fmt.Errorf("%w: refused there", ErrPeerBusy)
+	case refusedClosed:
+		return fmt.Errorf("%w there", ErrClosed)
+	case refusedUnsupported:
+		return ErrUnsupported
+	default:
+		return &RemoteError{string(data[1:])}
+	}
 }

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -141,24 +140,4 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
-}
-
-func (c Config) validate() error {
-	switch {
-	case !c.Self.valid():
-		return errors.New("transport: config without a valid Self")
-	case !validName(c.Cluster):
-		return errors.New("transport: config without a valid Cluster")
-	case c.Address == "" || len(c.Address) > maxName:
-		return errors.New("transport: config without a valid Address")
-	case c.Dial == nil:
-		return errors.New("transport: config without Dial")
-	case c.TLS == nil && !c.Insecure:
-		return errors.New("transport: config neither with TLS nor Insecure")
-	case c.TLS != nil && (c.TLS.Certificate == nil || c.TLS.Trust == nil):
-		return errors.New("transport: TLS without Certificate or Trust")
-	case c.Limits.Inbox < c.Limits.WindowFrames:
-		return errors.New("transport: Inbox must hold a window's frames")
-	}
-	return nil
 }

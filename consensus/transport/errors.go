@@ -83,19 +83,3 @@ func (r refusal) String() string {
 	}
 	return names[r]
 }
-
-// err is what the caller gets.
-func (r refusal) err(text string) error {
-	switch r {
-	case refusedUnknownGroup:
-		return ErrUnknownGroup
-	case refusedBusy:
-		return fmt.Errorf("%w: refused there", ErrPeerBusy)
-	case refusedClosed:
-		return fmt.Errorf("%w there", ErrClosed)
-	case refusedUnsupported:
-		return ErrUnsupported
-	default:
-		return &RemoteError{text}
-	}
-}

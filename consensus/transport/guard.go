@@ -2,9 +2,7 @@ package transport
 
 import (
 	"crypto/x509"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 )
@@ -47,18 +45,4 @@ func (g *guards) keep(c *guarded, shown []*x509.Certificate, usage x509.ExtKeyUs
 	}
 	c.shown, c.usage, c.at = shown, usage, at
 	g.all[c] = struct{}{}
-}
-
-// recheck cuts the connections that would not be made now.
-func (n *Node) recheck() {
-	n.guards.mu.Lock()
-	all := slices.Collect(maps.Keys(n.guards.all))
-	n.guards.mu.Unlock()
-	for _, c := range all {
-		if err := n.config.TLS.believe(c.shown, c.usage, c.at); err != nil {
-			n.count.distrusted.Add(1)
-			n.config.Logger.Warn("connection cut: its certificate is believed no longer", "from", c.RemoteAddr(), "error", err)
-			_ = c.Close()
-		}
-	}
 }

@@ -2,7 +2,10 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,8 +43,21 @@ type Node struct {
 // to be sent.
 func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
-	if err := c.validate(); err != nil {
-		return nil, err
+	switch {
+	case !c.Self.valid():
+		return nil, errors.New("transport: config without a valid Self")
+	case !validName(c.Cluster):
+		return nil, errors.New("transport: config without a valid Cluster")
+	case c.Address == "" || len(c.Address) > maxName:
+		return nil, errors.New("transport: config without a valid Address")
+	case c.Dial == nil:
+		return nil, errors.New("transport: config without Dial")
+	case c.TLS == nil && !c.Insecure:
+		return nil, errors.New("transport: config neither with TLS nor Insecure")
+	case c.TLS != nil && (c.TLS.Certificate == nil || c.TLS.Trust == nil):
+		return nil, errors.New("transport: TLS without Certificate or Trust")
+	case c.Limits.Inbox < c.Limits.WindowFrames:
+		return nil, errors.New("transport: Inbox must hold a window's frames")
 	}
 	n := &Node{config: c, self: c.Self.ServerID(), began: time.Now(), groups: map[uint32]*Group{}, peers: map[raft.ServerID]*peer{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -67,7 +83,14 @@ func (n *Node) Close() error {
 		err = n.config.Listener.Close()
 	}
 	for _, p := range n.allPeers() {
-		p.close(ErrClosed)
+		p.mu.Lock()
+		p.closed = ErrClosed
+		s := p.session
+		if p.attempt != nil {
+			p.attempt.cancel()
+		}
+		p.mu.Unlock()
+		s.close(ErrClosed)
 	}
 	n.tasks.Wait()
 	return err
@@ -122,7 +145,17 @@ func (n *Node) tick() {
 		case now := <-ticker.C:
 			if now.Sub(trusted) >= trustEvery {
 				trusted = now
-				n.recheck()
+				// Cut the connections that would not be made now.
+				n.guards.mu.Lock()
+				all := slices.Collect(maps.Keys(n.guards.all))
+				n.guards.mu.Unlock()
+				for _, c := range all {
+					if err := n.config.TLS.believe(c.shown, c.usage, c.at); err != nil {
+						n.count.distrusted.Add(1)
+						n.config.Logger.Warn("connection cut: its certificate is believed no longer", "from", c.RemoteAddr(), "error", err)
+						_ = c.Close()
+					}
+				}
 			}
 			for _, p := range n.allPeers() {
 				if s := p.current(); s != nil {

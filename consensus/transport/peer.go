@@ -253,14 +253,3 @@ func (p *peer) lost(s *session) {
 		p.failLocked()
 	}
 }
-
-func (p *peer) close(err error) {
-	p.mu.Lock()
-	p.closed = err
-	s := p.session
-	if p.attempt != nil {
-		p.attempt.cancel()
-	}
-	p.mu.Unlock()
-	s.close(err)
-}

@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"encoding/binary"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -19,7 +21,14 @@ func (s *session) receive(f frame) error {
 	case kindTerms:
 		return s.receiveTerms(f)
 	case kindVisible:
-		return s.receiveVisible(f)
+		seen, err := decodeVisibles(f.body)
+		if err != nil {
+			return err
+		}
+		if on := s.node.config.OnVisible; on != nil && len(seen) > 0 {
+			on(s.peer.id, seen)
+		}
+		return nil
 	case kindCall, kindTracedCall:
 		return s.receiveCall(f)
 	case kindPing:
@@ -27,7 +36,16 @@ func (s *session) receive(f frame) error {
 		s.answer(urgent, kindPong, 0, f.id, func(b []byte) []byte { return append(b, echo...) })
 		return nil
 	case kindPong:
-		return s.ponged(f)
+		// The peer's echo of when this node pinged.
+		if len(f.body) != 8 {
+			return fmt.Errorf("%w: pong", ErrCorrupt)
+		}
+		took := s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body))
+		if before := s.rtt.Load(); before > 0 {
+			took = before + (took-before)/4
+		}
+		s.rtt.Store(max(took, 1))
+		return nil
 	case kindRefusal:
 		s.countRefusal(f)
 		s.calls.finish(f)

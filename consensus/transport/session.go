@@ -181,19 +181,6 @@ func (s *session) ping(now time.Time) {
 	s.answer(urgent, kindPing, 0, 0, func(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, uint64(s.node.uptime(now))) })
 }
 
-// ponged takes the peer's echo of when this node pinged.
-func (s *session) ponged(f frame) error {
-	if len(f.body) != 8 {
-		return fmt.Errorf("%w: pong", ErrCorrupt)
-	}
-	took := s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body))
-	if before := s.rtt.Load(); before > 0 {
-		took = before + (took-before)/4
-	}
-	s.rtt.Store(max(took, 1))
-	return nil
-}
-
 // call is one request that waits for its answer. finish is called once: with the
 // frame, on the goroutine that reads, or with an error.
 type call struct {

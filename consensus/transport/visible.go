@@ -76,17 +76,6 @@ func decodeVisibles(data []byte) ([]Visible, error) {
 	return seen, b.err
 }
 
-func (s *session) receiveVisible(f frame) error {
-	seen, err := decodeVisibles(f.body)
-	if err != nil {
-		return err
-	}
-	if on := s.node.config.OnVisible; on != nil && len(seen) > 0 {
-		on(s.peer.id, seen)
-	}
-	return nil
-}
-
 // Nudge lets this node's raft learn what is committed, as if the leader's next append
 // without entries had come already: raft itself sends that a commit timeout late, and
 // whoever waits for a lone write to be applied here waits for it. v is from the leader

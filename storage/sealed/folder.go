@@ -3,7 +3,6 @@ package sealed
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 
@@ -24,9 +23,6 @@ type Usage struct {
 	// refused is a file for each version whose key did not open it, and no other key has sealed.
 	refused map[Version]string
 }
-
-// Versions lists the versions that files need, in order.
-func (u *Usage) Versions() []Version { return slices.Sorted(maps.Keys(u.Files)) }
 
 // Usage looks at the headers of all files in the folders, and below them. Folders that
 // are not there have no files.
