@@ -22,7 +22,7 @@ func accessCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
 	cmd := group("access", "Register applications and their keys, and say what they may do",
 		o.accessAppCommand(), o.showCommand("show API-KEY", "Show a registered application", "applications?apiKey=", &access.Client{}),
-		o.accessKeyCommand(), o.accessPermissionCommand(), o.accessDomainCommand(), o.accessIssuerCommand(), o.accessSessionCommand(),
+		o.accessKeyCommand(), accessTokenCommand(p), o.accessPermissionCommand(), o.accessDomainCommand(), o.accessIssuerCommand(), o.accessSessionCommand(),
 		o.accessOrganisationCommand(), o.accessLimitCommand(), o.accessLimitsCommand())
 	o.flags(cmd.PersistentFlags())
 	return cmd
@@ -76,7 +76,8 @@ func (o *operator) accessKeyCommand() *cobra.Command {
 	change := func(ctx context.Context, to access.ClientChange) error {
 		return o.show(ctx, http.MethodPost, "applications", to, &access.Client{})
 	}
-	return group("key", "Add and remove the public keys that an application signs with; no node is started again",
+	return group("key", "Make, add and remove the keys that an application signs with; no node is started again",
+		o.accessNewKeyCommand(),
 		command("add API-KEY FILE", "Add the JSON Web Key of a file, or all of a JSON Web Key Set", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			keys, err := readKeys(args[1])
 			if err != nil {

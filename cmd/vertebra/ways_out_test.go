@@ -45,6 +45,8 @@ func commandsTried(data, token, file string) map[string]string {
 		"access issuer remove": "https://example.org",
 		"access issuer show":   "!https://example.com",
 		"access key add":       "!a " + file,
+		"access key new":       "a " + file + ".key",
+		"access token":         "!a --key " + file,
 		"access key remove":    "a k",
 		"access limit":         "each --quota 30000/1m",
 		"access limits":        "",

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/access"
+	"vertebra/api/tokens"
+	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/textfile"
+	"vertebra/storage/sealed"
+)
+
+// newKeyBits is the size of a key that is to be good for years (NIST SP 800-57).
+const newKeyBits = 3072
+
+func (o *operator) accessNewKeyCommand() *cobra.Command {
+	cmd := command("new API-KEY FILE", "Make a key pair: the private key goes to a new file, the public one to the application", cobra.ExactArgs(2),
+		func(ctx context.Context, args []string) error {
+			apiKey, path := args[0], args[1]
+			if err := o.call(ctx, http.MethodGet, "applications?apiKey="+url.QueryEscape(apiKey), nil, &access.Client{}); err != nil {
+				return err
+			}
+			key, err := rsa.GenerateKey(rand.Reader, newKeyBits)
+			if err != nil {
+				return err
+			}
+			private, err := x509.MarshalPKCS8PrivateKey(key)
+			if err != nil {
+				return err
+			}
+			file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+			if err != nil {
+				return misuse(fmt.Errorf("the key needs a new file: %w", err))
+			}
+			jwk, kid := access.PublicJWK(&key.PublicKey)
+			err = errors.Join(pem.Encode(file, &pem.Block{Type: "PRIVATE KEY", Bytes: private}), file.Sync(), file.Close())
+			if err == nil {
+				err = o.call(ctx, http.MethodPost, "applications", access.ClientChange{APIKey: apiKey, AddKeys: []json.RawMessage{jwk}}, &access.Client{})
+			}
+			if err != nil { // a public key that was registered all the same signs nothing without this file
+				return errors.Join(err, os.Remove(path))
+			}
+			_, err = fmt.Fprintf(o.stdout, "%s signs with the key in %s; its kid is %s\n", apiKey, path, kid)
+			return err
+		})
+	cmd.Example = "  vertebra access key new my-system my-system.key"
+	return cmd
+}
+
+func accessTokenCommand(p *program) *cobra.Command {
+	var keyFile, kid, base, certificates string
+	cmd := command("token API-KEY", "Sign in as an application and print its token, which lasts ten minutes", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path) + tokens.Path)
+		switch {
+		case keyFile == "":
+			return misuse(&settingError{"key", "is required: the file that `vertebra access key new` wrote"})
+		case err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https":
+			return misuse(&settingError{"url", fmt.Sprintf("%q is not like https://HOST:PORT", base)})
+		case endpoint.Scheme == "http" && !isLoopback(net.JoinHostPort(endpoint.Hostname(), "0")):
+			return misuse(&settingError{"url", fmt.Sprintf("%q is not loopback: a token does not travel without TLS, so say https", base)})
+		}
+		key, err := readPrivateKey(keyFile)
+		if err != nil {
+			return misuse(&settingError{"key", err.Error()})
+		}
+		transport := &http.Transport{}
+		defer transport.CloseIdleConnections()
+		if certificates != "" {
+			if transport.TLSClientConfig, err = certs.Client(certificates, certs.Gateway); err != nil {
+				return misuse(&settingError{"certs", err.Error()})
+			}
+		}
+		_, thumbprint := access.PublicJWK(&key.PublicKey)
+		form, err := access.SignTokenRequest(key, cmp.Or(kid, thumbprint), args[0], endpoint.String(), time.Now())
+		if err != nil {
+			return err
+		}
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint.String(), strings.NewReader(form.Encode()))
+		if err != nil {
+			return err
+		}
+		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		client := http.Client{Transport: transport, Timeout: clusterCallTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		answer, err := client.Do(request)
+		if err != nil {
+			return fmt.Errorf("%w: --url names a node's port for clients, and --certs the certificates for it", err)
+		}
+		defer answer.Body.Close()
+		said, err := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
+		if err != nil {
+			return err
+		}
+		token := gjson.GetBytes(said, "access_token").Str
+		if token == "" {
+			return fmt.Errorf("%s answers %s: %s", endpoint, answer.Status, explainNoToken(gjson.GetBytes(said, "error_description").Str))
+		}
+		_, err = fmt.Fprintln(p.stdout, token)
+		return err
+	})
+	cmd.Example = "  export VERTEBRA_TOKEN=$(vertebra access token my-system --key my-system.key --url https://n1.vertebra.example:8080 --certs certs)"
+	flags := cmd.Flags()
+	flags.StringVar(&keyFile, "key", "", "file of the application's private RSA key, PEM")
+	flags.StringVar(&kid, "kid", "", "id under which the key was added; empty is that of a key of access key new")
+	flags.StringVar(&base, "url", "http://127.0.0.1:8080", "where clients reach a node: its own address, or one of its --public-url")
+	flags.StringVar(&certificates, "certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for a node that speaks TLS")
+	return cmd
+}
+
+// explainNoToken adds to a refusal of the token endpoint, which speaks of claims, what it means on the command line.
+func explainNoToken(refusal string) string {
+	switch {
+	case refusal == "":
+		return "--url names the port for clients of a node that checks tokens itself (--access strict)"
+	case strings.Contains(refusal, "'aud'"):
+		return refusal + " (--url is neither the node's own address nor one of its --public-url)"
+	case strings.Contains(refusal, "'iss'"):
+		return refusal + " (no application has this API key)"
+	case strings.Contains(refusal, "'kid'"):
+		return refusal + " (the application has no such key; one of `access key add` needs its --kid)"
+	case strings.Contains(refusal, "'exp'"):
+		return refusal + " (this machine's clock and the cluster's differ by minutes)"
+	}
+	return refusal
+}
+
+// readPrivateKey reads an RSA key as `access key new` and OpenSSL write it.
+func readPrivateKey(path string) (*rsa.PrivateKey, error) {
+	if err := sealed.CheckPrivate(path); err != nil {
+		return nil, err
+	}
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
+			return key, nil
+		}
+		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes)
+		if key, ok := parsed.(*rsa.PrivateKey); ok {
+			return key, nil
+		}
+	}
+	return nil, fmt.Errorf("%s has no private RSA key in PEM without a passphrase", path)
+}
