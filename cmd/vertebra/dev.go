@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"vertebra/api/access"
+	"vertebra/api/sandbox"
 	"vertebra/cmd/vertebra/peoplefile"
 )
 
@@ -108,6 +111,11 @@ func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 		}
 	}
 	if s.Patients > 0 {
+		if _, err := os.Stat(filepath.Join(s.Data, madeUpFile)); err != nil && s.Access == accessSandbox {
+			if err := seedFixtures(ctx, node.httpAddress); err != nil {
+				return fmt.Errorf("mailboxes and permissions to try: %w", err)
+			}
+		}
 		if err := f.program.fillWithMadeUp(ctx, s, into); err != nil {
 			return fmt.Errorf("made-up people: %w", err)
 		}
@@ -122,6 +130,24 @@ func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 	defer file.close()
 	defer file.note(f.program.stderr)
 	return f.program.fill(ctx, file.source, into)
+}
+
+// seedFixtures gives a new sandbox the mailboxes, systems and permissions that the examples use.
+func seedFixtures(ctx context.Context, address string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+sandbox.Prefix+"seed", strings.NewReader(`{"seed":{"mailboxes":"fixtures"}}`))
+	if err != nil {
+		return err
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	said, err := io.ReadAll(answer.Body)
+	if err == nil && answer.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", answer.Status, said)
+	}
+	return err
 }
 
 // madeUpFile is where a sandbox that keeps its data has how many made-up people it was given, and of
