@@ -131,6 +131,12 @@ func (v *PersonView) told(r Record) (Record, bool) {
 		return r, false
 	}
 	r.User, r.Role, r.Source, r.Request, r.Reason = "", "", "", "", ""
+	if strings.Contains(r.Code, ".") { // the name of an error in this program, where the answer had no code
+		r.Code = "not answered"
+		if r.Status < 500 {
+			r.Code = "refused"
+		}
+	}
 	if !slices.Contains(v.numbers, record.Subject(r.Patient)) {
 		r.Patient = ""
 	}

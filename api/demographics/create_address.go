@@ -127,7 +127,9 @@ func (f form) checkAuthority() error {
 		}
 		return nil
 	}
-	return f.missing("extension")
+	missing := issues.MissingValue(f.at + "extension")
+	missing.Diagnostics += " with the url " + extensionAuthority
+	return missing
 }
 
 // checkAsUpdate: what a person begins with is bound by the rules of an update that adds it. Otherwise

@@ -161,7 +161,7 @@ func TestCreateRefusals(t *testing.T) {
 		{strings.Replace(set("address.0.line", []string{"1 High St", "", "Leeds"}), "PAF", "UPRN", 1), lines},
 		{strings.Replace(without("address.0.line"), "PAF", "UPRN", 1), lines},
 		{set("telecom.0.value", "nobody"), "INVALID_CREATE: Invalid patient create data provided - 'email format is invalid'"},
-		{without("extension"), "MISSING_VALUE: Missing value - 'extension'"},
+		{without("extension"), "MISSING_VALUE: Missing value - 'extension' with the url https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-RegisteringAuthority"},
 		{set("extension.0.extension.0.valueCodeableConcept.coding.0.code", "y"), "INVALID_VALUE: Invalid value - 'y' in field 'extension/0/extension/registeringAuthorityType'"},
 		{set("extension.0.extension.1.valueString", "R"), "INVALID_VALUE: Invalid value - 'R' in field 'extension/0/extension/organisationIdentifier'"},
 		{set("name.0.family", " "), "MISSING_VALUE: Missing value - 'name/0/family'"},
