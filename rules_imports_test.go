@@ -28,7 +28,7 @@ func within(name string, parents ...string) bool {
 // services are the leaf packages under api that hold a service's rules; the folders
 // named here hold something else.
 func isService(folder string) bool {
-	return within(folder, "api") && folder != "api" && !standsBeside(folder) && !within(folder, "api/proto", "api/access", "api/console", "api/sandbox", "api/apitest", "api/leaders", "api/service", "api/edge", "api/events/delivery")
+	return within(folder, "api") && folder != "api" && !standsBeside(folder) && !within(folder, "api/proto", "api/access", "api/openapi", "api/console", "api/sandbox", "api/apitest", "api/leaders", "api/service", "api/edge", "api/events/delivery")
 }
 
 // standsBeside reports whether a folder has what serves all services, over a cluster.

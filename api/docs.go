@@ -3,26 +3,51 @@ package api
 import (
 	_ "embed"
 	"net/http"
+	"sync"
+	"time"
 
+	"vertebra/api/openapi"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-//go:embed docs/index.html
-var docsPage string
+// The page at /docs, and what it loads.
+var (
+	//go:embed docs/index.html
+	docsPage string
+	//go:embed docs/docs.js
+	docsScript string
+	//go:embed docs/docs.css
+	docsStyle string
+)
 
-// Pages returns the node's own pages: /openapi.json, the description of the FHIR
-// routes as generated, and /docs, a viewer of it that loads nothing from
+// Pages returns the node's own pages: /openapi.json and /openapi3.json, which describe the
+// HTTP interface, and /docs, a viewer of it that loads nothing from
 // elsewhere; /livez answers while the process does, and /readyz says what ready
 // says, 200 or 503. Everything else goes to others.
 func Pages(others http.Handler, ready func() error) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
-		writePage(w, "application/json", vertebrav1.OpenAPI())
-	})
+	describe := sync.OnceValues(func() (openapi.Documents, error) { return openapi.Describe(vertebrav1.OpenAPI()) })
+	description := func(w http.ResponseWriter, r *http.Request) {
+		documents, err := describe()
+		switch {
+		case err != nil:
+			http.Error(w, "this build cannot describe its interface: "+err.Error(), http.StatusInternalServerError)
+		case r.URL.Path == "/openapi.json":
+			writePage(w, "application/json", documents.Swagger.On(time.Now()))
+		default:
+			writePage(w, "application/json", documents.OpenAPI3.On(time.Now()))
+		}
+	}
+	mux.HandleFunc("GET /openapi.json", description)
+	mux.HandleFunc("GET /openapi3.json", description)
 	mux.HandleFunc("GET /docs", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Security-Policy", "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; style-src 'unsafe-inline'")
+		w.Header().Set("Content-Security-Policy", "default-src 'none'; connect-src 'self'; script-src 'self'; style-src 'self'; base-uri 'none'; frame-ancestors 'none'")
 		writePage(w, "text/html; charset=utf-8", docsPage)
 	})
+	mux.HandleFunc("GET /docs/docs.js", func(w http.ResponseWriter, _ *http.Request) {
+		writePage(w, "text/javascript; charset=utf-8", docsScript)
+	})
+	mux.HandleFunc("GET /docs/docs.css", func(w http.ResponseWriter, _ *http.Request) { writePage(w, "text/css; charset=utf-8", docsStyle) })
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writePage(w, "text/plain", "ok\n") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {

@@ -1,0 +1,161 @@
+// The forms of /docs, made from /openapi3.json. All text goes into the page as text.
+'use strict';
+
+// chosen maps a value of the examples to the one that the server chose in its place, by service.
+const chosen = new Map();
+let sandbox = false;
+
+function make(tag, attributes = {}, ...children) {
+  const element = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.append(...children);
+  return element;
+}
+
+const hex = bytes => [...new Uint8Array(bytes)].map(b => b.toString(16).padStart(2, '0')).join('');
+
+// uuid does without crypto.randomUUID, which a page has only over TLS or on loopback.
+const uuid = () => hex(crypto.getRandomValues(new Uint8Array(16))).replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-');
+
+const quote = text => "'" + text.replaceAll("'", "'\\''") + "'";
+
+// authorization is the header for a request: the reader's own token, or in a sandbox what the example's persona sends.
+async function authorization(operation, persona, mailbox) {
+  const own = document.getElementById('token').value.trim();
+  if (!operation.security.length) return '';
+  if (own.startsWith('NHSMESH ')) return own;
+  if (!operation.security[0].mailbox && own) return 'Bearer ' + own.replace(/^Bearer\s+/i, '');
+  if (!sandbox) return '';
+  if (operation.security[0].mailbox) {
+    const bytes = text => new TextEncoder().encode(text);
+    const nonce = uuid(), time = new Date().toISOString().replace(/\D/g, '').slice(0, 12);
+    const key = await crypto.subtle.importKey('raw', bytes('TestKey'), { name: 'HMAC', hash: 'SHA-256' }, false, ['sign']);
+    const signature = await crypto.subtle.sign('HMAC', key, bytes(`${mailbox}:${nonce}:0:password:${time}`));
+    return `NHSMESH ${mailbox}:${nonce}:0:${time}:${hex(signature)}`;
+  }
+  const answer = await fetch('/sandbox/v1/token', { method: 'POST', body: JSON.stringify({ persona: persona || 'user:clinician' }) });
+  return answer.ok ? 'Bearer ' + (await answer.json()).access_token : '';
+}
+
+// send makes the request of a form, and shows the answer and the same request for curl.
+async function send({ path, method, operation, fields, body, type, step, given, output }) {
+  const query = new URLSearchParams(), headers = {};
+  let mailbox = '';
+  for (const { parameter, input } of fields) {
+    const value = input.value.trim();
+    if (parameter.name === 'mailbox_id') mailbox = value;
+    if (parameter.in === 'path') path = path.replace(`{${parameter.name}}`, () => encodeURIComponent(value));
+    else if (parameter.in === 'header' && value) headers[parameter.name] = value;
+    else if (value) (parameter.schema.type === 'array' ? value.split(/\s*;\s*/) : [value]).forEach(v => query.append(parameter.name, v));
+    if (parameter.name === 'X-Request-ID') input.value = uuid(); // the next request is no retry of this one
+  }
+  const credentials = await authorization(operation, step?.persona, mailbox);
+  if (credentials) headers.Authorization = credentials;
+  let sent = body?.value;
+  if (body) headers['Content-Type'] = type;
+  if (type === 'application/x-www-form-urlencoded') sent = String(new URLSearchParams(JSON.parse(sent)));
+  const url = location.origin + path + (query.size ? '?' + query : '');
+  const answer = await fetch(url, { method: method.toUpperCase(), headers, body: sent, cache: 'no-store' });
+  let text = await answer.text(), json;
+  try { text = JSON.stringify(json = JSON.parse(text), null, 2); } catch { /* not JSON: shown as it came */ }
+
+  for (const [sample, place] of Object.entries(answer.ok && step?.gives || {})) {
+    const value = place.startsWith('header:') ? answer.headers.get(place.slice(7)) : place.split('.').reduce((at, name) => at?.[name], json);
+    if (value) given.set(sample, place === 'header:Location' ? value.split('/').pop() : value);
+  }
+  const curl = [`curl -i -X ${method.toUpperCase()} ${quote(url)}`, ...Object.entries(headers).map(([name, value]) => '-H ' + quote(`${name}: ${value}`))];
+  if (body) curl.push('--data-binary ' + quote(sent));
+  const lines = [...answer.headers].filter(([name]) => !/^(access-control-|date$|content-length$)/.test(name)).map(([name, value]) => `${name}: ${value}`);
+  output.replaceChildren(
+    make('p', { class: answer.ok ? 'good' : 'bad', role: 'status' }, `${answer.status} ${answer.statusText}`),
+    make('pre', { tabindex: 0 }, lines.join('\n') + '\n\n' + text),
+    make('details', {}, make('summary', {}, 'This request for curl'), make('pre', { tabindex: 0 }, curl.join(' \\\n  '))));
+}
+
+// form returns the form of an operation, and a function that fills it in with the chosen example.
+function form(api, path, method, operation) {
+  const steps = operation['x-sandbox'] || [], given = chosen.get(operation.tags[0]);
+  const element = make('form'), further = make('details', {}, make('summary', {}, 'Further parameters')), output = make('div');
+  if (operation.description) element.append(make('p', {}, operation.description));
+  const choice = make('select', {}, ...steps.map(s => make('option', {}, `Step ${s.step}: ${s.summary}` + (s.persona ? ` (as ${s.persona})` : ''))));
+  if (steps.length) element.append(make('label', {}, 'Example', choice));
+  const fields = operation.parameters.map(parameter => {
+    const input = make('input', { autocomplete: 'off', spellcheck: false });
+    const note = [parameter.in + (parameter.required ? ', required.' : '.'), parameter.description, parameter.schema.type === 'array' && 'Put ; between values.'];
+    const label = make('label', {}, parameter.name + ' ', make('small', {}, note.filter(Boolean).join(' ')), input);
+    (parameter.required || parameter.examples ? element : further).append(label);
+    return { parameter, input };
+  });
+  if (further.children.length > 1) element.append(further);
+  const type = Object.keys(operation.requestBody?.content || {})[0];
+  const body = type && make('textarea', { rows: 12, spellcheck: false });
+  if (body) element.append(make('label', {}, 'Body ', make('small', {}, type), body));
+  element.append(make('button', {}, 'Send'), output);
+
+  const current = text => given.get(text) ?? text;
+  const fill = () => {
+    const name = steps[choice.selectedIndex]?.example;
+    for (const { parameter, input } of fields) {
+      input.value = parameter.name === 'X-Request-ID' ? uuid() : current([parameter.examples?.[name]?.value ?? ''].flat().join('; '));
+    }
+    const value = api.components.examples[name]?.value ?? {};
+    if (body) body.value = typeof value === 'string' ? value : JSON.stringify(value, (_, v) => typeof v === 'string' ? current(v) : v, 2);
+  };
+  choice.onchange = fill;
+  element.onsubmit = event => {
+    event.preventDefault();
+    output.replaceChildren(make('p', { class: 'quiet' }, 'Sending…'));
+    send({ path, method, operation, fields, body, type, step: steps[choice.selectedIndex], given, output })
+      .catch(error => output.replaceChildren(make('p', { class: 'bad', role: 'alert' }, `No answer: ${error.message}`)));
+  };
+  element.oninput = event => { if (event.target !== choice) element.dataset.edited = 'yes'; };
+  return { element, fill };
+}
+
+// show lists the operations by service, each service's in the order of its examples.
+function show(api) {
+  const operations = Object.entries(api.paths).flatMap(([path, methods]) => Object.entries(methods).map(([method, operation]) => ({ path, method, operation })));
+  const order = ({ operation }) => operation['x-sandbox']?.[0].step ?? 1000;
+  const title = tag => tag['x-displayName'] || tag.name;
+  const rows = [];
+  for (const tag of api.tags.toSorted((a, b) => title(a).localeCompare(title(b)))) {
+    chosen.set(tag.name, new Map());
+    const section = make('section', { id: tag.name }, make('h2', {}, title(tag)), make('p', { class: 'quiet' }, (tag.description || '').split('\n\n')[0]));
+    const link = make('a', { href: '#' + tag.name }, title(tag));
+    const own = operations.filter(o => o.operation.tags[0] === tag.name).sort((a, b) => order(a) - order(b));
+    for (const { path, method, operation } of own) {
+      // The further paths of an operation have its id and a number: they are named in the one entry.
+      if (/\d$/.test(operation.operationId) && own.some(o => o.operation.operationId === operation.operationId.slice(0, -1))) continue;
+      const also = own.filter(o => o.path !== path && o.operation.operationId.slice(0, -1) === operation.operationId).map(o => o.path);
+      const row = make('details', { class: 'operation', id: operation.operationId },
+        make('summary', {}, make('b', { class: method }, method.toUpperCase()), make('span', {}, operation.summary), make('code', {}, path)));
+      let made;
+      row.ontoggle = () => {
+        if (!row.open) return;
+        if (!made) {
+          row.append((made = form(api, path, method, operation)).element);
+          if (also.length) made.element.prepend(make('p', { class: 'quiet' }, 'Also at ' + also.join(' and ')));
+        }
+        if (!made.element.dataset.edited) made.fill();
+      };
+      section.append(row);
+      rows.push({ row, section, link, words: [title(tag), method, path, ...also, operation.summary, operation.description, operation.operationId].join(' ').toLowerCase() });
+    }
+    document.getElementById('services').append(section);
+    document.getElementById('contents').append(link);
+  }
+  const search = document.getElementById('search');
+  (search.oninput = () => {
+    const wanted = search.value.toLowerCase().split(/\s+/);
+    for (const { row, words } of rows) row.hidden = !wanted.every(word => words.includes(word));
+    for (const { section, link } of rows) section.hidden = link.hidden = !section.querySelector('.operation:not([hidden])');
+    document.getElementById('count').textContent = `${rows.filter(r => !r.row.hidden).length} of ${rows.length} operations`;
+  })();
+  const named = document.getElementById(location.hash.slice(1));
+  if (named) Object.assign(named, { open: true }).scrollIntoView();
+}
+
+fetch('/openapi3.json').then(answer => answer.json()).then(show).catch(error => {
+  document.getElementById('count').textContent = `The description could not be read: ${error.message}`;
+});
+fetch('/sandbox/v1/patients?n=1').then(answer => { document.getElementById('sandbox').hidden = !(sandbox = answer.ok); });

@@ -1,0 +1,194 @@
+package openapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// object is a JSON object of a document.
+type object = map[string]any
+
+// Document is a description in JSON.
+type Document struct{ text string }
+
+// On returns the text, with examples that are dated on that day.
+func (d Document) On(day time.Time) string {
+	return strings.ReplaceAll(d.text, "{{today}}", day.UTC().Format(time.DateOnly))
+}
+
+// Documents is the interface in both forms.
+type Documents struct{ Swagger, OpenAPI3 Document }
+
+// Describe completes the description that the .proto files generate.
+func Describe(generated string) (Documents, error) { return describe(generated, serviceFiles) }
+
+// description is the interface in neither form.
+type description struct {
+	tags    []object
+	schemas object
+	routes  []*route
+}
+
+// route is an operation at one path. An operation with several paths has a route for each.
+type route struct {
+	operation
+	method, path, id, tag string
+	// statuses are those of success.
+	statuses []int
+	examples []numbered
+}
+
+// numbered is an example with its place in the file, and its body also where that is another's.
+type numbered struct {
+	example
+	step int
+}
+
+// name is that of the method: the id without its tag, and without the number of a further path.
+func (r *route) name() string {
+	return strings.TrimRight(strings.TrimPrefix(r.id, r.tag+"_"), "0123456789")
+}
+
+func describe(generated string, files fs.FS) (Documents, error) {
+	var source struct {
+		Tags  []object
+		Paths map[string]map[string]struct {
+			OperationID, Summary, Description string
+			Tags                              []string
+			Parameters                        []parameter
+			Responses                         map[string]json.RawMessage
+		}
+	}
+	if err := json.Unmarshal([]byte(generated), &source); err != nil {
+		return Documents{}, fmt.Errorf("openapi: the generated description: %w", err)
+	}
+	d := description{tags: source.Tags, schemas: commonSchemas()}
+	for _, path := range slices.Sorted(maps.Keys(source.Paths)) {
+		for method, o := range source.Paths[path] {
+			r := &route{method: method, path: path, id: o.OperationID, tag: o.Tags[0], operation: fhirOperation()}
+			r.Summary, r.Description, r.statuses = o.Summary, o.Description, []int{http.StatusOK}
+			if o.Responses["201"] != nil {
+				r.statuses = []int{http.StatusCreated}
+			}
+			r.Parameters = slices.DeleteFunc(slices.Clone(o.Parameters), func(p parameter) bool { return p.In == "body" })
+			if len(r.Parameters) == len(o.Parameters) {
+				r.Reads.Schema = none
+			}
+			d.routes = append(d.routes, r)
+		}
+	}
+	services, err := readServices(files)
+	for i := 0; err == nil && i < len(services); i++ {
+		err = d.add(services[i])
+	}
+	if err != nil {
+		return Documents{}, fmt.Errorf("openapi: %w", err)
+	}
+	d.tags = slices.DeleteFunc(d.tags, func(tag object) bool { // a service that is gRPC alone
+		return !slices.ContainsFunc(d.routes, func(r *route) bool { return r.tag == tag["name"] })
+	})
+	swagger, err := json.MarshalIndent(d.swagger(), "", "  ")
+	if err != nil {
+		return Documents{}, fmt.Errorf("openapi: %w", err)
+	}
+	openAPI3, err := json.MarshalIndent(d.openAPI3(), "", "  ")
+	if err != nil {
+		return Documents{}, fmt.Errorf("openapi: %w", err)
+	}
+	return Documents{Document{string(swagger) + "\n"}, Document{string(openAPI3) + "\n"}}, nil
+}
+
+// none is the name of no schema, and of no security scheme.
+const none = "none"
+
+// fhirOperation is what holds for an operation of which no file says anything.
+func fhirOperation() operation {
+	types := []string{"application/fhir+json"}
+	return operation{Security: "bearer", Reads: body{"Resource", types}, Answers: body{"Resource", types}, Refuses: body{"OperationOutcome", types}}
+}
+
+// add lays the file of a service over the routes of its tags.
+func (d *description) add(s service) error {
+	for _, tag := range slices.Sorted(maps.Keys(s.Tags)) {
+		at := slices.IndexFunc(d.tags, func(t object) bool { return t["name"] == tag })
+		if at < 0 {
+			at, d.tags = len(d.tags), append(d.tags, object{"name": tag, "description": s.Description})
+		}
+		d.tags[at]["x-displayName"] = s.Tags[tag]
+		for name, o := range s.Operations {
+			if method, path, declared := strings.Cut(o.Route, " "); declared {
+				d.routes = append(d.routes, &route{method: strings.ToLower(method), path: path, id: tag + "_" + name, tag: tag, operation: fhirOperation()})
+			}
+		}
+	}
+	for name, schema := range s.Schemas {
+		d.schemas[name] = schema
+	}
+	byName := map[string][]*route{}
+	for _, r := range d.routes {
+		if _, own := s.Tags[r.tag]; own {
+			r.overlay(s.Defaults)
+			r.overlay(s.Operations[r.name()])
+			byName[r.name()] = append(byName[r.name()], r)
+		}
+	}
+	for name := range s.Operations {
+		if byName[name] == nil {
+			return fmt.Errorf("there is no operation %s", name)
+		}
+	}
+	bodies := map[string]string{}
+	for step, e := range s.Examples {
+		e.Status, e.Body = cmp.Or(e.Status, http.StatusOK), cmp.Or(e.Body, bodies[e.BodyOf])
+		bodies[e.Name] = e.Body
+		if byName[e.Operation] == nil {
+			return fmt.Errorf("example %s: there is no operation %s", e.Name, e.Operation)
+		}
+		for _, r := range byName[e.Operation] {
+			for name := range e.Parameters {
+				if !slices.ContainsFunc(r.Parameters, func(p parameter) bool { return p.Name == name }) {
+					return fmt.Errorf("example %s: %s has no parameter %s", e.Name, e.Operation, name)
+				}
+			}
+			if r.examples == nil {
+				r.statuses = slices.Clone(r.Also)
+			}
+			r.statuses, r.examples = append(r.statuses, e.Status), append(r.examples, numbered{e, step + 1})
+		}
+	}
+	return nil
+}
+
+// overlay takes what a file says in place of what the route has. A route without a body gets none by that, and a parameter of
+// the path is added only where the path has it.
+func (r *route) overlay(o operation) {
+	r.Summary, r.Description, r.Security = cmp.Or(o.Summary, r.Summary), cmp.Or(o.Description, r.Description), cmp.Or(o.Security, r.Security)
+	r.Also = append(r.Also, o.Also...)
+	if o.Headers != nil {
+		r.Headers = o.Headers
+	}
+	if r.Reads.Schema == none || r.method == "get" || r.method == "head" {
+		o.Reads.Schema = none
+	}
+	for to, from := range map[*body]body{&r.Reads: o.Reads, &r.Answers: o.Answers, &r.Refuses: o.Refuses} {
+		to.Schema = cmp.Or(from.Schema, to.Schema)
+		if from.Types != nil {
+			to.Types = from.Types
+		}
+	}
+	for _, p := range o.Parameters {
+		p.Required = p.Required || p.In == "path"
+		if at := slices.IndexFunc(r.Parameters, func(has parameter) bool { return has.Name == p.Name }); at >= 0 {
+			r.Parameters[at] = p
+		} else if p.In != "path" || strings.Contains(r.path, "{"+p.Name+"}") {
+			r.Parameters = append(r.Parameters, p)
+		}
+	}
+}

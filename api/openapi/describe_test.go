@@ -1,0 +1,108 @@
+package openapi
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+)
+
+const generated = `{"tags":[{"name":"Recalls"},{"name":"Streams"}],"paths":{"/recalls/{id}":{
+	"put":{"operationId":"Recalls_Store","tags":["Recalls"],"summary":"Store one. It replaces\nthe last.","responses":{"200":{}},
+		"parameters":[{"name":"id","in":"path","required":true},{"name":"body","in":"body"},{"name":"Authorization","in":"header"}]},
+	"get":{"operationId":"Recalls_Read","tags":["Recalls"],"responses":{"200":{}},"parameters":[{"name":"on","in":"query","type":"array"}]}}}}`
+
+func TestWhatAFileAdds(t *testing.T) {
+	const put, get = "paths./recalls/{id}.put.", "paths./recalls/{id}.get."
+	for name, test := range map[string]struct {
+		file string
+		// swagger and openAPI3 are JSON by its path, "" for none.
+		swagger, openAPI3 map[string]string
+		refusal           string
+	}{
+		"a service without a file": {
+			swagger: map[string]string{put + "consumes": `["application/fhir+json"]`, get + "parameters.0.collectionFormat": `"multi"`},
+			openAPI3: map[string]string{
+				put + "summary": `"Store one."`, put + "description": `"It replaces the last."`, put + "security": `[{"bearer":[]}]`,
+				put + "parameters.#.name": `["id"]`, put + "responses.@keys": `["200","4XX","default"]`,
+				get + "requestBody": "", get + "parameters.0.schema.type": `"array"`, "tags.#.name": `["Recalls"]`,
+			},
+		},
+		"types in their order, and an example of the day": {
+			file: "tags: {Recalls: R}\ndefaults: {reads: {types: [text/z, text/a]}}\n" +
+				`examples: [{name: e, operation: Store, status: 201, parameters: {id: "7"}, body: '{"z": "{{today}}", "a": 1}'}]`,
+			swagger: map[string]string{put + "consumes": `["text/z","text/a"]`, put + "responses.@keys": `["201","default"]`, get + "consumes": ""},
+			openAPI3: map[string]string{
+				put + "requestBody.content.@keys": `["text/z","text/a"]`, "components.examples.e.value": `{"z":"2030-01-02","a":1}`,
+				put + "parameters.0.examples.e.value": `"7"`,
+			},
+		},
+		"a key that the form has not":   {file: "tags: {Recalls: R}\nexample: []", refusal: "services/a.yaml"},
+		"an operation that is not":      {file: "tags: {Recalls: R}\noperations: {Delete: {}}", refusal: "no operation Delete"},
+		"an example of no operation":    {file: "tags: {Recalls: R}\nexamples: [{name: e, operation: Delete}]", refusal: "no operation Delete"},
+		"an example with another's key": {file: "tags: {Recalls: R}\nexamples: [{name: e, operation: Read, parameters: {id: a}}]", refusal: "no parameter id"},
+		"a body that is no JSON":        {file: "tags: {Recalls: R}\nexamples: [{name: e, operation: Store, body: '{'}]", refusal: "JSON"},
+	} {
+		files := fstest.MapFS{}
+		if test.file != "" {
+			files["services/a.yaml"] = &fstest.MapFile{Data: []byte(test.file)}
+		}
+		d, err := describe(generated, files)
+		if (err != nil) != (test.refusal != "") || err != nil && !strings.Contains(err.Error(), test.refusal) {
+			t.Errorf("%s: %v, want %q", name, err, test.refusal)
+		}
+		for document, wanted := range map[*Document]map[string]string{&d.Swagger: test.swagger, &d.OpenAPI3: test.openAPI3} {
+			for path, want := range wanted {
+				if got := gjson.Get(document.On(time.Date(2030, 1, 2, 3, 0, 0, 0, time.UTC)), path).Get("@ugly").Raw; got != want {
+					t.Errorf("%s: %s is %s, want %s", name, path, got, want)
+				}
+			}
+		}
+	}
+}
+
+// What linters and generators insist on, for machines that have none of them.
+func TestDocumentsHoldTogether(t *testing.T) {
+	d, err := Describe(vertebrav1.OpenAPI())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{d.Swagger.On(time.Now()), d.OpenAPI3.On(time.Now())} {
+		for _, reference := range regexp.MustCompile(`"\$ref": "#/([^"]*)"`).FindAllStringSubmatch(text, -1) {
+			if !gjson.Get(text, strings.ReplaceAll(reference[1], "/", ".")).Exists() {
+				t.Errorf("there is no %s", reference[1])
+			}
+		}
+		ids := map[string]bool{}
+		for path, methods := range gjson.Get(text, "paths").ForEach {
+			for _, operation := range methods.ForEach {
+				id, rest := operation.Get("operationId").Str, path.Str
+				for _, name := range operation.Get(`parameters.#(in=="path")#.name`).Array() {
+					rest = strings.Replace(rest, "{"+name.Str+"}", "", 1)
+				}
+				if ids[id] || strings.Contains(rest, "{") {
+					t.Errorf("%s is there twice, or lacks a parameter of %s", id, rest)
+				}
+				ids[id] = true
+			}
+		}
+	}
+	services, err := readServices(serviceFiles)
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := map[string]bool{}
+	for _, s := range services {
+		for _, e := range s.Examples {
+			if names[e.Name] {
+				t.Errorf("two examples are named %s", e.Name)
+			}
+			names[e.Name] = true
+		}
+	}
+}

@@ -1,0 +1,254 @@
+package openapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	formType = "application/x-www-form-urlencoded"
+	// binary is the name of the schema of a body that is any bytes.
+	binary = "binary"
+
+	bearerText  = "A token of /oauth2/token; in a sandbox also one of /sandbox/v1/token."
+	mailboxText = "NHSMESH mailbox:nonce:count:yyyyMMddHHmm:signature. The signature is the HMAC-SHA256 of " +
+		"mailbox:nonce:count:password:yyyyMMddHHmm under the shared key, in hex. A nonce with its count is good for one request."
+	refusalText = "The request is refused, and nothing has changed."
+	failureText = "The node cannot answer now, or the outcome is unknown. Send the request again with the same X-Request-ID."
+)
+
+func info() object {
+	return object{"title": "Vertebra", "version": "v1", "license": object{"name": "MIT", "url": "https://opensource.org/license/mit"},
+		"description": "The HTTP services of a Vertebra node. The FHIR services also answer over gRPC. " +
+			"The examples work on a new sandbox (`vertebra dev`): x-sandbox has their order and the persona whose token each needs."}
+}
+
+// commonSchemas are those of FHIR. A resource is an open object: its members are HL7's to define.
+func commonSchemas() object {
+	text := object{"type": "string"}
+	open := func(properties object) object {
+		return object{"type": "object", "additionalProperties": true, "properties": properties}
+	}
+	list := func(properties object) object { return object{"type": "array", "items": open(properties)} }
+	resource := open(object{"resourceType": text, "id": text})
+	resource["description"] = "A FHIR resource."
+	outcome := open(object{"resourceType": text, "issue": list(object{
+		"severity": text, "code": text, "diagnostics": text,
+		"details": open(object{"text": text, "coding": list(object{"system": text, "code": text, "display": text})}),
+	})})
+	outcome["description"] = "A FHIR OperationOutcome: what is wrong, or what was done."
+	return object{"Resource": resource, "OperationOutcome": outcome}
+}
+
+// schema refers to the body's schema among those below a path of the document.
+func (b body) schema(below string) object {
+	if b.Schema == binary {
+		return object{"type": "string", "format": "binary"}
+	}
+	return object{"$ref": below + b.Schema}
+}
+
+// paths renders each route: what both forms have in common here, and the rest by complete.
+func (d *description) paths(complete func(r *route, o object)) map[string]object {
+	paths := map[string]object{}
+	for _, r := range d.routes {
+		summary, rest, more := strings.Cut(strings.ReplaceAll(r.Summary, "\n", " "), ". ")
+		if more {
+			summary += "."
+		}
+		o := object{"operationId": r.id, "tags": []string{r.tag}, "summary": cmp.Or(summary, r.name()), "security": []object{}}
+		if text := strings.TrimSpace(rest + "\n\n" + r.Description); text != "" {
+			o["description"] = text
+		}
+		if r.Security != none {
+			o["security"] = []object{{r.Security: []string{}}}
+		}
+		complete(r, o)
+		if paths[r.path] == nil {
+			paths[r.path] = object{}
+		}
+		paths[r.path][r.method] = o
+	}
+	return paths
+}
+
+// render returns the parameter and its type, which the forms have in different places.
+func (p parameter) render() (o, schema object) {
+	o, schema = object{"name": p.Name, "in": p.In, "required": p.Required}, object{"type": "string"}
+	if p.Description != "" {
+		o["description"] = p.Description
+	}
+	if p.Type == "array" {
+		schema = object{"type": "array", "items": schema}
+	}
+	return o, schema
+}
+
+// swagger is the description as Swagger 2.0.
+func (d *description) swagger() object {
+	const schemas = "#/definitions/"
+	paths := d.paths(func(r *route, o object) {
+		parameters := []object{}
+		add := func(p parameter) {
+			rendered, schema := p.render()
+			if maps.Copy(rendered, schema); p.Type == "array" {
+				rendered["collectionFormat"] = "multi"
+			}
+			parameters = append(parameters, rendered)
+		}
+		for _, p := range r.Parameters {
+			add(p)
+		}
+		switch {
+		case r.Reads.Schema == none:
+		case r.Reads.Types[0] == formType: // in this form each field is a parameter
+			o["consumes"] = r.Reads.Types
+			fields, _ := d.schemas[r.Reads.Schema].(object)["properties"].(object)
+			for _, name := range slices.Sorted(maps.Keys(fields)) {
+				add(parameter{Name: name, In: "formData"})
+			}
+		default:
+			o["consumes"] = r.Reads.Types
+			parameters = append(parameters, object{"name": "body", "in": "body", "required": true, "schema": r.Reads.schema(schemas)})
+		}
+		responses := object{"default": object{"description": "What is wrong.", "schema": r.Refuses.schema(schemas)}}
+		for _, status := range r.statuses {
+			success := object{"description": http.StatusText(status)}
+			if r.Answers.Schema != none {
+				success["schema"] = r.Answers.schema(schemas)
+			}
+			responses[strconv.Itoa(status)] = success
+		}
+		o["parameters"], o["responses"], o["produces"] = parameters, responses, r.Answers.Types
+	})
+	header := func(text string) object {
+		return object{"type": "apiKey", "in": "header", "name": "Authorization", "description": text}
+	}
+	return object{
+		"swagger": "2.0", "info": info(), "tags": d.tags, "paths": paths, "definitions": d.schemas,
+		"consumes":            []string{"application/fhir+json", "application/json", "application/json-patch+json"},
+		"produces":            []string{"application/fhir+json"},
+		"securityDefinitions": object{"bearer": header("Bearer, a blank and a token. " + bearerText), "mailbox": header(mailboxText)},
+	}
+}
+
+// openAPI3 is the description as OpenAPI 3.0, with the examples.
+func (d *description) openAPI3() object {
+	const schemas = "#/components/schemas/"
+	content := func(b body) map[string]object {
+		types := map[string]object{}
+		for _, t := range b.Types {
+			types[t] = object{"schema": b.schema(schemas)}
+		}
+		return types
+	}
+	bodies := object{}
+	paths := d.paths(func(r *route, o object) {
+		o["parameters"] = r.parameters3()
+		named, steps := object{}, []object{}
+		for _, e := range r.examples {
+			steps = append(steps, object{"example": e.Name, "summary": e.Summary, "step": e.step, "persona": e.As, "status": e.Status})
+			if e.Gives != nil {
+				steps[len(steps)-1]["gives"] = e.Gives
+			}
+			if r.Reads.Schema == none {
+				continue
+			}
+			var value any = json.RawMessage(e.Body) // keeps the order of the members
+			if r.Reads.Schema == binary {
+				value = e.Body
+			}
+			bodies[e.Name], named[e.Name] = object{"summary": e.Summary, "value": value}, object{"$ref": "#/components/examples/" + e.Name}
+		}
+		if len(steps) > 0 {
+			o["x-sandbox"] = steps
+		}
+		if r.Reads.Schema != none {
+			types := content(r.Reads)
+			if len(named) > 0 {
+				types[r.Reads.Types[0]]["examples"] = named
+			}
+			o["requestBody"] = object{"required": true, "content": inOrder{r.Reads.Types, types}}
+		}
+		responses := object{
+			"4XX":     object{"description": refusalText, "content": content(r.Refuses)},
+			"default": object{"description": failureText, "content": content(r.Refuses)},
+		}
+		for _, status := range r.statuses {
+			success, headers := object{"description": http.StatusText(status)}, object{}
+			if r.Answers.Schema != none {
+				success["content"] = inOrder{r.Answers.Types, content(r.Answers)}
+			}
+			for name, text := range r.Headers {
+				headers[name] = object{"description": text, "schema": object{"type": "string"}}
+				success["headers"] = headers
+			}
+			responses[strconv.Itoa(status)] = success
+		}
+		o["responses"] = responses
+	})
+	return object{
+		"openapi": "3.0.3", "info": info(), "servers": []object{{"url": "/"}}, "tags": d.tags, "paths": paths,
+		"components": object{
+			"schemas": json.RawMessage(strings.ReplaceAll(encode(d.schemas), "#/definitions/", schemas)), "examples": bodies,
+			"securitySchemes": object{
+				"bearer":  object{"type": "http", "scheme": "bearer", "description": bearerText},
+				"mailbox": object{"type": "apiKey", "in": "header", "name": "Authorization", "description": mailboxText},
+			},
+		},
+	}
+}
+
+// parameters3 are the route's parameters in OpenAPI 3, each with its value in each example.
+func (r *route) parameters3() []object {
+	all := []object{}
+	for _, p := range r.Parameters {
+		if p.Name == "Authorization" { // the security scheme says it
+			continue
+		}
+		o, schema := p.render()
+		o["schema"] = schema
+		values := object{}
+		for i, e := range r.examples {
+			value := cmp.Or(e.Parameters[p.Name], p.Example)
+			if p.Name == "X-Request-ID" { // of its own, or the example would be taken for a retry of an earlier one
+				value = "60e0b220-8136-4ca5-ae46-1d97ef59d" + strconv.Itoa(100+i)
+			}
+			if value == "" {
+				continue
+			}
+			values[e.Name], o["examples"] = object{"value": value}, values
+			if p.Type == "array" {
+				values[e.Name] = object{"value": []string{value}}
+			}
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+// inOrder is a JSON object whose members keep their order: generators take the first media type.
+type inOrder struct {
+	names   []string
+	members map[string]object
+}
+
+// MarshalJSON implements json.Marshaler.
+func (o inOrder) MarshalJSON() ([]byte, error) {
+	var members []string
+	for _, name := range o.names {
+		members = append(members, encode(name)+":"+encode(o.members[name]))
+	}
+	return []byte("{" + strings.Join(members, ",") + "}"), nil
+}
+
+// encode is the JSON of a value. One that has none gives no text, which is an error when the whole document is encoded.
+func encode(value any) string {
+	text, _ := json.Marshal(value)
+	return string(text)
+}

@@ -1,0 +1,76 @@
+tags: {EventMessages: Event messages}
+defaults:
+  reads: {types: [application/fhir+json, application/fhir+xml]}
+  answers: {schema: none, types: [application/fhir+json, application/fhir+xml]}
+  refuses: {types: [application/fhir+json, application/fhir+xml]}
+  parameters:
+    - {name: fromASID, in: header, required: true, example: "200000000115", description: The calling system. It belongs to the caller's organisation.}
+    - {name: toASID, in: header, required: true, example: "999999999999", description: The system that is called.}
+    - {name: InteractionID, in: header, required: true, description: Names the operation; for a message also the event.}
+operations:
+  CreateSubscription: {summary: Subscribe a mailbox to event messages., headers: {Location: Ends in the subscription's id.}}
+  ReadSubscription: {summary: Read a subscription., answers: {schema: Resource}}
+  DeleteSubscription: {summary: "Delete a subscription. There is no update: delete and create."}
+examples:
+  - name: create-subscription
+    summary: Vaccinations and moves of Megan Kenworth
+    operation: CreateSubscription
+    as: nems:A83008
+    parameters: {InteractionID: "urn:nhs:names:services:clinicals-sync:SubscriptionsApiPost"}
+    status: 201
+    gives: {0a7b3c5d9e1f4a2b8c6d0e2f4a6b8c0d: "header:Location"}
+    body: |
+      {
+        "resourceType": "Subscription", "status": "requested", "reason": "Direct care",
+        "contact": [{"system": "url", "value": "https://directory.spineservices.nhs.uk/STU3/Organization/A83008", "use": "work"}],
+        "criteria": "/Bundle?type=message&serviceType=GP&Patient.identifier=http://fhir.nhs.net/Id/nhs-number|9993997404&MessageHeader.event=vaccinations-1&MessageHeader.event=pds-change-of-address-1",
+        "channel": {"type": "message", "payload": "application/fhir+json", "endpoint": "A83008OT001"}
+      }
+  - name: read-subscription
+    summary: Read it
+    operation: ReadSubscription
+    as: nems:A83008
+    parameters: {id: 0a7b3c5d9e1f4a2b8c6d0e2f4a6b8c0d, InteractionID: "urn:nhs:names:services:clinicals-sync:SubscriptionsApiGet"}
+  - name: publish-message
+    summary: She was vaccinated
+    operation: PublishMessage
+    as: nems:A83008
+    parameters: {InteractionID: "urn:nhs:names:services:events:Vaccinations.Write"}
+    status: 202
+    body: |
+      {
+        "resourceType": "Bundle", "type": "message",
+        "entry": [
+          {
+            "fullUrl": "urn:uuid:h",
+            "resource": {
+              "resourceType": "MessageHeader", "id": "3cfdf880-13e9-4f6b-8299-53e96ef5ec02",
+              "meta": {"versionId": "1", "lastUpdated": "2017-11-01T15:00:33+00:00"},
+              "extension": [
+                {
+                  "url": "https://fhir.nhs.uk/STU3/StructureDefinition/Extension-RoutingDemographics-1",
+                  "extension": [
+                    {"url": "nhsNumber", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
+                    {"url": "name", "valueHumanName": {"family": "KENWORTH"}},
+                    {"url": "birthDateTime", "valueDateTime": "1987-10-21"}
+                  ]
+                },
+                {
+                  "url": "https://fhir.nhs.uk/STU3/StructureDefinition/Extension-MessageEventType-1",
+                  "valueCodeableConcept": {"coding": [{"system": "https://fhir.nhs.uk/STU3/CodeSystem/MessageEventType-1", "code": "new"}]}
+                }
+              ],
+              "event": {"system": "https://fhir.nhs.uk/STU3/CodeSystem/EventType-1", "code": "vaccinations-1"}, "timestamp": "2017-02-14T15:00:00+00:00",
+              "source": {"contact": {"system": "phone", "value": "01274000000"}, "endpoint": "urn:nhs:addressing:asid:200000000115"},
+              "responsible": {"reference": "urn:uuid:a"}, "focus": [{"reference": "urn:uuid:b"}]
+            }
+          },
+          {"resource": {"resourceType": "Immunization"}},
+          {"resource": {"resourceType": "Patient"}}
+        ]
+      }
+  - name: delete-subscription
+    summary: Delete it
+    operation: DeleteSubscription
+    as: nems:A83008
+    parameters: {id: 0a7b3c5d9e1f4a2b8c6d0e2f4a6b8c0d, InteractionID: "urn:nhs:names:services:clinicals-sync:SubscriptionsApiDelete"}

@@ -1,0 +1,80 @@
+tags: {PointerProducer: "Record pointers: producers", PointerConsumer: "Record pointers: consumers"}
+defaults:
+  reads: {types: [application/fhir+json, application/json]}
+  parameters:
+    - {name: NHSD-End-User-Organisation-ODS, in: header, required: true, example: A83008, description: The organisation that the caller acts for.}
+operations:
+  CreatePointer: {answers: {schema: OperationOutcome}, headers: {Location: Ends in the pointer's id.}}
+  UpsertPointer: {answers: {schema: OperationOutcome}, headers: {Location: Ends in the pointer's id.}}
+  UpdatePointer: {answers: {schema: OperationOutcome}}
+  DeletePointer: {answers: {schema: OperationOutcome}}
+  SearchOwnPointersByBody: {reads: {schema: PointerSearch, types: [application/json]}}
+  SearchPointersByBody: {reads: {schema: PointerSearch, types: [application/json]}}
+  CountPointers: {summary: Count the pointers about a person.}
+schemas:
+  PointerSearch:
+    type: object
+    required: ["subject:identifier"]
+    properties: {"subject:identifier": {type: string}, "custodian:identifier": {type: string}, type: {type: string}}
+examples:
+  - name: create-pointer
+    summary: The practice holds a crisis plan
+    operation: CreatePointer
+    as: app
+    status: 201
+    body: |
+      {
+        "resourceType": "DocumentReference", "status": "current",
+        "subject": {"identifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
+        "type": {"coding": [{"system": "http://snomed.info/sct", "code": "736253002"}]},
+        "category": [{"coding": [{"system": "http://snomed.info/sct", "code": "734163000", "display": "Care plan"}]}],
+        "author": [{"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}}],
+        "custodian": {"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}},
+        "content": [{"attachment": {"contentType": "application/pdf", "url": "https://records.example/crisis-plan.pdf"}}]
+      }
+  - name: upsert-pointer
+    summary: The same under the id A83008-plan-1
+    operation: UpsertPointer
+    as: app
+    status: 201
+    body: |
+      {
+        "resourceType": "DocumentReference", "id": "A83008-plan-1", "status": "current",
+        "subject": {"identifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
+        "type": {"coding": [{"system": "http://snomed.info/sct", "code": "736253002"}]},
+        "category": [{"coding": [{"system": "http://snomed.info/sct", "code": "734163000", "display": "Care plan"}]}],
+        "author": [{"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}}],
+        "custodian": {"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}},
+        "content": [{"attachment": {"contentType": "application/pdf", "url": "https://records.example/crisis-plan.pdf"}}]
+      }
+  - name: update-pointer
+    summary: Add a description
+    operation: UpdatePointer
+    as: app
+    parameters: &plan {id: A83008-plan-1}
+    body: |
+      {
+        "resourceType": "DocumentReference", "id": "A83008-plan-1", "status": "current", "description": "Agreed with her care team",
+        "subject": {"identifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
+        "type": {"coding": [{"system": "http://snomed.info/sct", "code": "736253002"}]},
+        "category": [{"coding": [{"system": "http://snomed.info/sct", "code": "734163000", "display": "Care plan"}]}],
+        "author": [{"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}}],
+        "custodian": {"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}},
+        "content": [{"attachment": {"contentType": "application/pdf", "url": "https://records.example/crisis-plan.pdf"}}]
+      }
+  - {name: read-own-pointer, summary: Read it, operation: ReadOwnPointer, as: app, parameters: *plan}
+  - name: search-own-pointers
+    summary: About Megan Kenworth
+    operation: SearchOwnPointers
+    as: app
+    parameters: &megan {"subject:identifier": "https://fhir.nhs.uk/Id/nhs-number|9993997404"}
+  - name: search-own-pointers-by-body
+    summary: About Megan Kenworth
+    operation: SearchOwnPointersByBody
+    as: app
+    body: '{"subject:identifier": "https://fhir.nhs.uk/Id/nhs-number|9993997404"}'
+  - {name: search-pointers, summary: About Megan Kenworth, operation: SearchPointers, as: app, parameters: *megan}
+  - {name: search-pointers-by-body, summary: About Megan Kenworth, operation: SearchPointersByBody, as: app, bodyOf: search-own-pointers-by-body}
+  - {name: count-pointers, summary: About Megan Kenworth, operation: CountPointers, as: app, parameters: *megan}
+  - {name: read-pointer, summary: Read the plan's pointer, operation: ReadPointer, as: app, parameters: *plan}
+  - {name: delete-pointer, summary: Delete it, operation: DeletePointer, as: app, parameters: *plan}

@@ -1,0 +1,182 @@
+package main
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/rsa"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/access"
+	"vertebra/api/mailboxes"
+)
+
+// describedExample is one example of /openapi3.json, at one path of its operation.
+type describedExample struct {
+	method, path    string
+	operation, step gjson.Result
+}
+
+// TestDescribedExamplesWork reads /openapi3.json as a client does, and sends each example to a new sandbox. The status and the
+// media type of each answer are as described, and each operation takes all media types that it lists.
+func TestDescribedExamplesWork(t *testing.T) {
+	t.Parallel()
+	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
+	_, text := s.ask(t, "GET", "/openapi3.json", "")
+	document := gjson.Parse(text)
+	// An operation with several paths has its examples at each: they are sent in a round each.
+	var rounds [][]describedExample
+	paths := map[string]int{}
+	for at, methods := range document.Get("paths").ForEach {
+		for method, operation := range methods.ForEach {
+			for _, step := range operation.Get("x-sandbox").Array() {
+				round := paths[step.Get("example").Str]
+				if paths[step.Get("example").Str]++; round == len(rounds) {
+					rounds = append(rounds, nil)
+				}
+				rounds[round] = append(rounds[round], describedExample{strings.ToUpper(method.Str), at.Str, operation, step})
+			}
+		}
+	}
+	if len(paths) < 70 {
+		t.Fatalf("only %d examples", len(paths))
+	}
+	for i, round := range rounds {
+		if i > 0 {
+			s.ask(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":["9993997404"]}}`)
+		}
+		slices.SortStableFunc(round, func(a, b describedExample) int { return cmp.Compare(a.step.Get("step").Int(), b.step.Get("step").Int()) })
+		chosen := map[string]string{}
+		for _, e := range round {
+			s.sendDescribed(t, document, e, chosen)
+		}
+	}
+}
+
+// sendDescribed sends an example. chosen has the values that the server chose, by those that the examples have for them.
+func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e describedExample, chosen map[string]string) {
+	name, at, query, header := e.step.Get("example").Str, e.path, url.Values{}, http.Header{}
+	tag := e.operation.Get("tags.0").Str
+	var mailbox string
+	for _, p := range e.operation.Get("parameters").Array() {
+		parameter, values := p.Get("name").Str, p.Get("examples."+name+".value").Array()
+		if len(values) == 0 {
+			if p.Get("required").Bool() {
+				t.Errorf("%s has no %s, which is required", name, parameter)
+			}
+			continue
+		}
+		value := cmp.Or(chosen[tag+values[0].Str], values[0].Str)
+		switch p.Get("in").Str {
+		case "path":
+			at = strings.Replace(at, "{"+parameter+"}", url.PathEscape(value), 1)
+		case "query":
+			query.Set(parameter, value)
+		case "header":
+			header.Set(parameter, value)
+		}
+		if parameter == "mailbox_id" {
+			mailbox = value
+		}
+	}
+	body, types := document.Get("components.examples."+name+".value").String(), e.operation.Get("requestBody.content.@keys").Array()
+	for sample, value := range chosen {
+		if sample, own := strings.CutPrefix(sample, tag); own {
+			body = strings.ReplaceAll(body, `"`+sample+`"`, `"`+value+`"`)
+		}
+	}
+	switch persona := e.step.Get("persona").Str; persona {
+	case "", "mailbox":
+	case "assertion":
+		form := url.Values{}
+		for field, value := range gjson.Parse(body).ForEach {
+			form.Set(field.Str, value.Str)
+		}
+		key, err := rsa.GenerateKey(rand.Reader, 2048)
+		if err != nil {
+			t.Fatal(err)
+		}
+		jwk, kid := access.PublicJWK(&key.PublicKey)
+		s.ask(t, "POST", "/sandbox/v1/applications", fmt.Sprintf(`{"apiKey":"a","keys":[%s]}`, jwk))
+		signed, err := access.SignTokenRequest(key, kid, "a", s.base()+at, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		form.Set("client_assertion", signed.Get("client_assertion"))
+		body = form.Encode()
+	default:
+		_, answer := s.ask(t, "POST", "/sandbox/v1/token", fmt.Sprintf(`{"persona":%q}`, persona))
+		header.Set("Authorization", "Bearer "+gjson.Get(answer, "access_token").Str)
+	}
+	if (e.step.Get("persona").Str == "" || e.step.Get("persona").Str == "assertion") != (e.operation.Get("security.#").Int() == 0) {
+		t.Errorf("%s: its persona does not fit the operation's security", name)
+	}
+
+	send := func(body, contentType string) (*http.Response, string) {
+		request, err := http.NewRequestWithContext(t.Context(), e.method, strings.TrimSuffix(s.base()+at+"?"+query.Encode(), "?"), strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Header = header.Clone()
+		if contentType != "" {
+			request.Header.Set("Content-Type", contentType)
+		}
+		if mailbox != "" {
+			request.Header.Set("Authorization", mailboxes.Sign(mailboxes.Mailbox{ID: mailbox, Password: "password", SharedKey: "TestKey"}, rand.Text(), "0", time.Now()))
+		}
+		answer, err := plainClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer answer.Body.Close()
+		said, err := io.ReadAll(answer.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		described := e.operation.Get(fmt.Sprintf("responses.%d.content", answer.StatusCode)).Map()
+		if answer.StatusCode/100 == 4 {
+			described = e.operation.Get("responses.4XX.content").Map()
+		}
+		got, _, _ := mime.ParseMediaType(answer.Header.Get("Content-Type"))
+		if len(said) == 0 && len(described) > 0 || len(said) > 0 && !described[got].Exists() && !described["*/*"].Exists() {
+			t.Errorf("%s: %d with %d bytes of %q, and described is %v", name, answer.StatusCode, len(said), got, described)
+		}
+		return answer, string(said)
+	}
+	for _, other := range types[min(1, len(types)):] {
+		if answer, said := send("{}", other.Str); answer.StatusCode == http.StatusUnsupportedMediaType {
+			t.Errorf("%s does not take %s: %s", name, other.Str, said)
+		}
+	}
+	answer, said := send(body, e.operation.Get("requestBody.content.@keys.0").Str)
+	if answer.StatusCode != int(e.step.Get("status").Int()) {
+		t.Errorf("%s at %s: %d %.600s", name, at, answer.StatusCode, said)
+		return
+	}
+	for described := range e.operation.Get(fmt.Sprintf("responses.%d.headers", answer.StatusCode)).ForEach {
+		if answer.Header.Get(described.Str) == "" {
+			t.Errorf("%s: the answer has no %s", name, described.Str)
+		}
+	}
+	for sample, place := range e.step.Get("gives").ForEach {
+		value := gjson.Get(said, place.Str).Str
+		if from, isHeader := strings.CutPrefix(place.Str, "header:"); isHeader {
+			if value = answer.Header.Get(from); from == "Location" {
+				value = path.Base(value)
+			}
+		}
+		if chosen[tag+sample.Str] = value; value == "" {
+			t.Errorf("%s: the answer has no %s", name, place.Str)
+		}
+	}
+}
