@@ -98,7 +98,7 @@ func describe(generated string, files fs.FS) (Documents, error) {
 	if err != nil {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}
-	openAPI3, err := json.MarshalIndent(d.openAPI3(), "", "  ")
+	openAPI3, err := json.Marshal(d.openAPI3()) // without indentation, which would double what /docs loads
 	if err != nil {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}

@@ -55,7 +55,9 @@ func TestDescribedExamplesWork(t *testing.T) {
 		if i > 0 {
 			s.ask(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":["9993997404"]}}`)
 		}
-		slices.SortStableFunc(round, func(a, b describedExample) int { return cmp.Compare(a.step.Get("step").Int(), b.step.Get("step").Int()) })
+		slices.SortStableFunc(round, func(a, b describedExample) int {
+			return cmp.Compare(a.step.Get("step").Int(), b.step.Get("step").Int())
+		})
 		chosen := map[string]string{}
 		for _, e := range round {
 			s.sendDescribed(t, document, e, chosen)

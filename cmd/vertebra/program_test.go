@@ -135,6 +135,9 @@ func (f *fakeNode) start(_ context.Context, s settings, parts parts) (*running, 
 func (f *fakeNode) read(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if r.URL.Path == "/sandbox/v1/seed" {
+		return
+	}
 	text, ok := f.people[strings.TrimPrefix(r.URL.Path, demographicsPath+"/Patient/")]
 	if !ok || r.Header.Get("X-Request-ID") == "" {
 		http.NotFound(w, r)

@@ -43,7 +43,7 @@ schemas:
   UserInfo: {type: object, additionalProperties: true}
 examples:
   - name: issue-token
-    summary: For the application itself
+    summary: For the application itself. Put in an assertion of your own
     operation: IssueToken
     as: assertion
     body: |
