@@ -152,7 +152,7 @@ func (k knownNames) wrongIn(t *tree, dir, code string) (wrong []string) {
 		}
 	}
 	for _, test := range testPattern.FindAllStringSubmatch(code, -1) {
-		if !k.tests[test[1]] {
+		if !k.tests[test[1]] && test[1] != "TestKey" { // which is the shared key of a sandbox's mailboxes
 			wrong = append(wrong, fmt.Sprintf("there is no %s", test[1]))
 		}
 	}
