@@ -17,6 +17,7 @@ import (
 // attend adds to the transport's config what this node's replicas answer and are told.
 func (n *Node) attend(c *transport.Config) {
 	c.Term, c.WhileFollowing, c.Vouch, c.OnMatched, c.OnVisible = n.termOf, n.whileFollowing, n.vouch, n.matched, n.seen
+	c.Admits = n.admits
 	c.OnCall, c.OnStream = n.answerPeer, n.serveStream
 	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
 	// Heartbeats wait for each other: raft beats ten times in a timeout, and a fifth less often than that costs idle
@@ -54,6 +55,13 @@ func (h *holder) termOf(group uint32) (uint64, bool) {
 		return 0, false
 	}
 	return r.Group().Term(), true
+}
+
+// admits reports whether this node's replica of a group takes a request of a term. One that is still opening cannot tell, and
+// is asked again.
+func (h *holder) admits(group uint32, term uint64) bool {
+	r := h.replica(group)
+	return r != nil && r.Group() != nil && r.Group().Admits(term)
 }
 
 // whileFollowing does something while this node's replica of a group is a follower in a term.

@@ -26,7 +26,8 @@ import (
 //  4. give the folder a new identity, and take the note away, with one write
 //
 // After a crash the same steps are taken again, and those that were done change nothing. The node gets a new incarnation, so
-// what the lost nodes send to the old one reaches nobody if they should run again.
+// what the lost nodes send to the old one reaches nobody if they should run again, and they end when gossip tells them of the
+// new cluster. RecoverShards is for a cluster that has lost the majority of some shards only.
 
 // eraBits: the log indexes of an era, the n-th history of a cluster, begin at n << eraBits. No log gets so long.
 const eraBits = 40
@@ -37,6 +38,8 @@ type Remains struct {
 	Shards   []ShardRemains
 	// Others are the cluster's other nodes.
 	Others []placement.Node
+	// Removed are the ids of its former nodes.
+	Removed []string
 }
 
 // ShardRemains is what a stopped node has of one shard.
@@ -49,6 +52,9 @@ type ShardRemains struct {
 	Term, Last uint64
 	// CompleteTo is when the newest change was made that the copy has. It lacks nothing that was acknowledged before.
 	CompleteTo time.Time
+	// Seats is how many voters the shard has, and Voters are the nodes of those that still belong to the cluster.
+	Seats  int
+	Voters []string
 }
 
 // errIncomplete: the folder lacks shards, so the cluster cannot go on from it.
@@ -105,10 +111,24 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 		return r, err
 	}
 	defer view.Close()
-	nodes, err := control.Nodes(view)
-	for _, of := range nodes {
-		if of.ID != r.Identity.Node {
+	known, err := control.Stored(view)
+	for _, of := range known.Nodes {
+		if of.State == placement.Removed {
+			r.Removed = append(r.Removed, of.ID)
+		} else if of.ID != r.Identity.Node {
 			r.Others = append(r.Others, of)
+		}
+	}
+	for i := range r.Shards {
+		s := &r.Shards[i]
+		for _, replica := range known.Placement.ReplicasOf(placement.ShardID(s.Shard)) {
+			if replica.Role != placement.Voter {
+				continue
+			}
+			s.Seats++
+			if of, _ := known.Node(replica.Server.Node); of.Server() == replica.Server && of.State != placement.Removed {
+				s.Voters = append(s.Voters, of.ID)
+			}
 		}
 	}
 	return r, err
@@ -143,7 +163,14 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 		}
 		has[s.Shard] = holding{How: added}
 	}
-	notes, err := takeControl(ctx, store, goal)
+	var notes map[string][]byte
+	err = changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) {
+		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster)
+		if err == nil {
+			notes, err = lone.Notes, lone.Succeed(v, goal.Cluster)
+		}
+		return lone.Change, err
+	})
 	if err != nil {
 		return fmt.Errorf("cluster: the control group: %w", err)
 	}
@@ -178,46 +205,46 @@ func refound(store *storage.Store, id ShardID, shards int, goal folder.Recovery)
 	return consensus.Refound(group, goal.Era<<eraBits)
 }
 
-// takeControl has the control group's log say that the node is alone, and returns what the folder is to note of that.
-func takeControl(ctx context.Context, store *storage.Store, goal folder.Recovery) (notes map[string][]byte, err error) {
-	config, state, err := offlineGroup(store, 0, 0, goal.Self)
+// changeControl makes a change through the log of a control group that has just begun anew.
+func changeControl(ctx context.Context, store *storage.Store, self folder.Identity, rule func(*storage.View) (record.Mutation, error)) (err error) {
+	config, state, err := offlineGroup(store, 0, 0, self)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	group, err := consensus.Open(config)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, group.Close(context.WithoutCancel(ctx))) }()
 	if err := group.AwaitLeadership(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer view.Close()
-	lone, err := control.Alone(view, store.Log(0), placement.Server(goal.Self), goal.Cluster)
+	change, err := rule(view)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	lone.Change.Time = time.Now().UnixMicro()
-	if err := state.Accepts(&lone.Change); err != nil {
-		return nil, err // applied it would end the shard for good
+	change.Time = time.Now().UnixMicro()
+	if err := state.Accepts(&change); err != nil {
+		return err // applied it would end the shard for good
 	}
-	command := record.Command{Kind: record.KindMutation, Mutation: lone.Change}
+	command := record.Command{Kind: record.KindMutation, Mutation: change}
 	payload, err := command.AppendBinary(nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	applied, err := group.Propose(ctx, consensus.Proposal{Payload: payload})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if conflict := applied.Result.(record.Result).Conflict; conflict != nil {
-		return nil, fmt.Errorf("%s was changed meanwhile", conflict.Key.Subject)
+		return fmt.Errorf("%s was changed meanwhile", conflict.Key.Subject)
 	}
-	return lone.Notes, state.Flush()
+	return state.Flush()
 }
 
 // offline is the state of a shard whose node does not run, as consensus sees it. The search index gets what is applied when

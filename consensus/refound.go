@@ -62,7 +62,7 @@ func Refound(c Config, first uint64) error {
 	return g.beginAt(first)
 }
 
-// beginAt writes the snapshot with which the history begins, in a term that nobody has led in. Open makes the log fit it. What
+// beginAt writes the snapshot with which the history begins, in the first term of a new era. Open makes the log fit it. What
 // the replica has promised others (see Leave) binds it no longer: they are not of its group any more.
 func (g *Group) beginAt(first uint64) error {
 	owed, err := recallPromises(g.config.Log)
@@ -77,7 +77,7 @@ func (g *Group) beginAt(first uint64) error {
 	if err != nil {
 		return fmt.Errorf("consensus: describing the state: %w", err)
 	}
-	term, data := max(owed.Term, now)+1, encodeSnapshotData(g.feed.applied.load(), meta)
+	term, data := (max(owed.Term, now)/eraTerms+1)*eraTerms, encodeSnapshotData(g.feed.applied.load(), meta)
 	self := raft.Server{ID: raft.ServerID(g.config.ServerID), Address: raft.ServerAddress(g.config.Address)}
 	snapshot, err := json.Marshal(storedSnapshot{Data: data, Meta: raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: fmt.Sprintf("%d-%d", term, first), Index: first, Term: term,
@@ -93,6 +93,14 @@ func (g *Group) beginAt(first uint64) error {
 		stablePromisesKey:                  nil,
 	})
 }
+
+// eraTerms is how many terms a history of a group may have.
+const eraTerms = 1_000_000_000
+
+// Admits reports whether a request of another server may reach raft: not one from an earlier history of the group. Raft follows
+// any leader with a later term, member or not. The voters that were given up would learn this history's term from the first
+// answer, elect a leader in the next one, and replace the state here with theirs.
+func (g *Group) Admits(term uint64) bool { return term/eraTerms >= g.Term()/eraTerms }
 
 // Rest is what a closed replica has.
 type Rest struct {

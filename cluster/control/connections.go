@@ -84,6 +84,9 @@ var ErrCopied = errors.New("cluster: another process is this node")
 func (g arrival) heard(e membership.Event) {
 	<-g.Connections.gossiping // it may have something to tell before Start has returned
 	g.Log.Info("gossip", "event", string(e.Kind), "node", e.Member.ID, "incarnation", e.Member.Incarnation)
+	if e.Kind == membership.Barred {
+		g.heedBarred(e.Member)
+	}
 	if e.MustStop() {
 		g.Fail(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrCopied, e.WasAddress))
 	}

@@ -176,6 +176,8 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 		if p, err = placement.DecodePlacement(body); err == nil {
 			g.Directory.update(func(e *Entries) { e.Placement, e.Stored = p, true })
 		}
+	case key == barredKey():
+		err = arrival{g}.gossipBarred(body)
 	case key == settingsKey():
 		var s placement.Settings
 		if s, err = placement.DecodeSettings(body); err == nil {

@@ -59,6 +59,11 @@ func (g *Control) Connect(ctx context.Context, identity placement.Server, founds
 		joins.Expect = 0
 		g.config.Network = &joins
 	}
+	if by, err := g.Store.Log(0).Stable(BarredNote); err != nil {
+		return err
+	} else if len(by) > 0 {
+		return barredBy(string(by))
+	}
 	a := arrival{g}
 	formed, known, err := a.recallFormation()
 	if err != nil {

@@ -1,13 +1,13 @@
 package control
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 
+	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -78,25 +78,69 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	return l, errors.Join(err, failed)
 }
 
-// Nodes are those that a view of the control group knows and that were not removed, by id.
-func Nodes(v *storage.View) (nodes []placement.Node, err error) {
+// Succeed bars the cluster that a folder was of, whose nodes end when they meet one of the new cluster. It is for a recovery: a
+// copy of a cluster has to leave that one alone. The view is the one that Alone was given.
+func (l *Lone) Succeed(v *storage.View, cluster uint64) error {
+	l.Notes[BarredNote] = nil
+	id, found, err := v.Get(controlKey("cluster-id"))
+	if err != nil || !found {
+		return err
+	}
+	former, err := strconv.ParseUint(string(id.Body), 16, 64)
+	if err != nil || former == cluster { // the second try after a crash
+		return err
+	}
+	return bar(&l.Change, v, former)
+}
+
+// missedChanges is more than the changes of the placement, and the moves, that a copy of the control group can lack.
+const missedChanges = 1 << 20
+
+// Without is the first change of a control group that goes on from one copy while other nodes stay. The lost nodes are removed
+// and barred. Those that stay may know of placements and moves that the copy lacks, so their numbers are not used again.
+func Without(v *storage.View, lost []string) (m record.Mutation, err error) {
+	m.Subject = placementKey().Subject
+	var names []uint64
+	for _, id := range lost {
+		err = errors.Join(err, changeRecord(&m, v, nodeKey(id), nodeChange(id, func(of placement.Node) (placement.Node, error) {
+			names, of.State = append(names, membership.ServerName(of.ID, of.Incarnation)), placement.Removed
+			return of, nil
+		})))
+	}
+	err = errors.Join(err, bar(&m, v, names...), changeRecord(&m, v, placementKey(), func(old []byte) ([]byte, error) {
+		now, err := placementIn(old)
+		if err != nil {
+			return nil, err
+		}
+		now.Version, now.NextMove = now.Version+missedChanges, now.NextMove+missedChanges
+		return placement.EncodePlacement(now)
+	}))
+	return m, err
+}
+
+// Stored returns what a view of the control group says of the nodes, removed ones too, and of the placement.
+func Stored(v *storage.View) (e Entries, err error) {
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
+		switch {
+		case err != nil:
+		case found.Key == placementKey():
+			e.Placement, err = placement.DecodePlacement(found.Body)
+		case isNodeKey(found.Key):
+			var of placement.Node
+			of, err = placement.DecodeNode(found.Body)
+			e.setNode(of)
+		}
 		if err != nil {
-			return nil, err
-		}
-		if !isNodeKey(found.Key) {
-			continue
-		}
-		of, err := placement.DecodeNode(found.Body)
-		if err != nil {
-			return nil, err
-		}
-		if of.State != placement.Removed {
-			nodes = append(nodes, of)
+			return Entries{}, err
 		}
 	}
-	slices.SortFunc(nodes, func(a, b placement.Node) int { return cmp.Compare(a.ID, b.ID) })
-	return nodes, nil
+	return e, nil
+}
+
+// Nodes are those that a view of the control group knows and that were not removed, by id.
+func Nodes(v *storage.View) ([]placement.Node, error) {
+	e, err := Stored(v)
+	return slices.DeleteFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Removed }), err
 }
 
 // ShardsFormed is how many data shards the cluster of a folder was formed with; 0 where the folder has not come to one.

@@ -122,6 +122,9 @@ type ear struct{ table *table }
 // another than its name, or is of another cluster, is no member.
 func (e ear) NotifyAlive(n *memberlist.Node) error {
 	c, err := decodeCard(n.Meta)
+	if c.barred != "" {
+		e.table.heedBarred(c, addressOf(n))
+	}
 	switch {
 	case err != nil:
 		return err

@@ -58,6 +58,8 @@ type card struct {
 	node     Node
 	founding founding
 	leaving  bool
+	// barred are names, packed: see barred.go.
+	barred string
 }
 
 const cardFormat = 1
@@ -96,7 +98,9 @@ func (c card) encode() []byte {
 	for _, number := range []uint64{flags, c.founding.expect, c.founding.seen, c.founding.vote} {
 		b = binary.AppendUvarint(b, number)
 	}
-	return binary.AppendUvarint(n.Load.append(b), c.founding.cluster)
+	b = binary.AppendUvarint(n.Load.append(b), c.founding.cluster)
+	room := max(memberlist.MetaMaxSize-len(b)-2, 0) / nameBytes * nameBytes
+	return record.AppendBytes(b, c.barred[:min(len(c.barred), room)])
 }
 
 func decodeCard(b []byte) (c card, err error) {
@@ -117,6 +121,9 @@ func decodeCard(b []byte) (c card, err error) {
 	n.Load = d.load()
 	if len(d.Rest) > 0 { // older builds end here
 		c.founding.cluster = d.Uvarint()
+	}
+	if len(d.Rest) > 0 { // or here
+		c.barred = string(d.Bytes())
 	}
 	if d.Bad || n.ID == "" || n.Incarnation == "" {
 		return card{}, errCard

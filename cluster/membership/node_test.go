@@ -39,13 +39,14 @@ func TestCardsRoundTrip(t *testing.T) {
 				t.Fatalf("%+v became %+v: %v", c, got, err)
 			}
 		}
-		older := len(encoded) - len(binary.AppendUvarint(nil, c.founding.cluster))
+		unbarred := len(encoded) - 1 // a card of a build that bars none ends here
+		older := unbarred - len(binary.AppendUvarint(nil, c.founding.cluster))
 		c.founding.cluster = 0
 		if got, err := decodeCard(encoded[:older]); err != nil || got != c {
 			t.Fatalf("an older build's %+v became %+v: %v", c, got, err)
 		}
 		for cut := range encoded {
-			if _, err := decodeCard(encoded[:cut]); err == nil && cut != older {
+			if _, err := decodeCard(encoded[:cut]); err == nil && cut != older && cut != unbarred {
 				t.Fatalf("%d of %d bytes were taken for a card", cut, len(encoded))
 			}
 		}
@@ -170,6 +171,20 @@ func TestConfigsThatAreRefused(t *testing.T) {
 		if g, err := Start(config); err == nil {
 			t.Errorf("%s was taken", name)
 			_ = g.Close()
+		}
+	}
+}
+
+// TestBarredNamesFitTheCard: as many of the newest as there is room for, and whole ones.
+func TestBarredNamesFitTheCard(t *testing.T) {
+	names := strings.Repeat("01234567", 30)
+	for length := 0; length <= maxStringBytes; length++ {
+		c := card{node: Node{ID: "n", Incarnation: "i", Version: strings.Repeat("v", length), HTTP: strings.Repeat("h", 200)}, barred: names}
+		encoded := c.encode()
+		got, err := decodeCard(encoded)
+		room := memberlist.MetaMaxSize - len(encoded)
+		if err != nil || room < 0 || len(got.barred)%nameBytes != 0 || !strings.HasPrefix(names, got.barred) || got.barred != names && room > nameBytes {
+			t.Fatalf("%d bytes with %d of names: %v", len(encoded), len(got.barred), err)
 		}
 	}
 }

@@ -64,6 +64,8 @@ const (
 	// Stranger: a node of another cluster gossips here. If it was taken for a member, it is none any
 	// longer.
 	Stranger EventKind = "stranger"
+	// Barred: Member says that a recovery has given this node up.
+	Barred EventKind = "barred"
 	// Overrun: events were dropped; take a new snapshot.
 	Overrun EventKind = "overrun"
 )
@@ -100,6 +102,7 @@ type table struct {
 	conflicts map[conflict]bool
 	events    []Event
 	overrun   bool
+	barred    bool          // and that was reported
 	waiting   chan struct{} // has one token when events wait
 	changed   chan struct{} // closed and replaced when members or plans change
 }

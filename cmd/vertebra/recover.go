@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -19,8 +21,19 @@ import (
 func recoverCommand(p *program) *cobra.Command {
 	var data string
 	var yes, force bool
+	var shards, lost []string
 	var source keySource
 	cmd := command("recover --data DIR", "Go on from one stopped node's folder after a majority of nodes is lost for good", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		var ids []cluster.ShardID
+		for _, name := range shards {
+			id, err := strconv.ParseUint(strings.Replace(strings.ToLower(strings.TrimSpace(name)), "control", "0", 1), 10, 16)
+			if err != nil {
+				return misuse(&settingError{"shard", fmt.Sprintf("%q is neither a number nor control", name)})
+			}
+			ids = append(ids, cluster.ShardID(id))
+		}
+		slices.Sort(ids)
+		ids = slices.Compact(ids)
 		keys, err := source.open(ctx)
 		if err != nil {
 			return misuse(err)
@@ -29,53 +42,74 @@ func recoverCommand(p *program) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		if err := tellRemains(p.stdout, remains); err != nil {
+		if err := tellRemains(p.stdout, remains, ids); err != nil {
 			return err
+		}
+		if err := remains.MayRecover(ids, lost); err != nil {
+			return fmt.Errorf("recover: %w", err)
+		}
+		what, givenUp := "the cluster goes", remains.Others
+		if len(ids) > 0 {
+			what = "these shards go"
+			givenUp = slices.DeleteFunc(slices.Clone(givenUp), func(of placement.Node) bool { return !slices.Contains(lost, of.ID) })
 		}
 		if !yes {
-			_, err := fmt.Fprintln(p.stdout, "Nothing was changed. With --yes the cluster goes on from this folder.")
+			_, err := fmt.Fprintf(p.stdout, "Nothing was changed. With --yes %s on from this folder.\n", what)
 			return err
 		}
-		if up := answering(ctx, remains.Others); len(up) > 0 && !force {
+		if up := answering(ctx, givenUp); len(up) > 0 && !force {
 			return fmt.Errorf("recover: %s answers: stop it first, or the cluster goes on in two places that know nothing of each other. "+
 				"With --force the address is taken for that of something else", strings.Join(up, ", "))
 		}
-		if err := cluster.Recover(ctx, data, keys, accessFolder); err != nil {
+		done := " is the whole cluster now. Start it, then add nodes with empty data folders."
+		if len(ids) > 0 {
+			done = " is the only voter of these shards now. Start it: the cluster gives them further voters. Recover them on no other node."
+			err = cluster.RecoverShards(ctx, data, keys, ids, lost)
+		} else {
+			err = cluster.Recover(ctx, data, keys, accessFolder)
+		}
+		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		_, err = fmt.Fprintf(p.stdout, "%s is the whole cluster now. Start it, then add nodes with empty data folders.\n%s", remains.Identity.Node, barred(remains.Others))
+		_, err = fmt.Fprintf(p.stdout, "%s%s\n%s", remains.Identity.Node, done, barred(givenUp))
 		return err
 	})
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")
 	cmd.Flags().BoolVar(&yes, "yes", false, "change the folder; without it the command only says what is there")
 	cmd.Flags().BoolVar(&force, "force", false, "go on although something answers at the address of another node")
+	cmd.Flags().StringSliceVar(&shards, "shard", nil, "shards that go on from this folder while the other nodes stay, by number or as control (default all, without the other nodes)")
+	cmd.Flags().StringSliceVar(&lost, "lost", nil, "with --shard control: the nodes that are given up")
 	source.flags(cmd.Flags())
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
 	return cmd
 }
 
-// tellRemains prints how far each shard is, and what that means.
-func tellRemains(out io.Writer, r cluster.Remains) error {
+// tellRemains prints how far each shard is, or each of those that are asked for, and what that means.
+func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "SHARD\tLAST ENTRY\tTERM\tCOMPLETE TO")
+	fmt.Fprintln(table, "SHARD\tLAST ENTRY\tTERM\tCOMPLETE TO\tVOTERS")
 	missing := 0
 	for _, s := range r.Shards {
+		if len(only) > 0 && !slices.Contains(only, s.Shard) {
+			continue
+		}
+		voters := fmt.Sprintf("%d of %d: %s", len(s.Voters), s.Seats, strings.Join(s.Voters, " "))
 		name := fmt.Sprint(s.Shard)
 		if s.Shard == 0 {
 			name = "control"
 		}
 		if s.Missing {
 			missing++
-			fmt.Fprintf(table, "%s\t-\t-\tnot here, or not whole\n", name)
+			fmt.Fprintf(table, "%s\t-\t-\tnot here, or not whole\t%s\n", name, voters)
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", name, s.Last, s.Term, s.CompleteTo.UTC().Format("2006-01-02 15:04:05.000 MST"))
+		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\n", name, s.Last, s.Term, s.CompleteTo.UTC().Format("2006-01-02 15:04:05.000 MST"), voters)
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	if missing > 0 {
-		_, err := fmt.Fprintf(out, "%s cannot become the whole cluster: %d shards are missing. Try the folder of another node.\n", r.Identity.Node, missing)
+	if missing > 0 && len(only) == 0 {
+		_, err := fmt.Fprintf(out, "%s cannot become the whole cluster: %d shards are missing. Try the folder of another node, or recover single shards with --shard.\n", r.Identity.Node, missing)
 		return err
 	}
 	_, err := fmt.Fprintln(out, "All that was acknowledged before these times is here. Of what came later, writes may be missing that only the lost nodes had.\n"+
@@ -92,7 +126,7 @@ func barred(others []placement.Node) string {
 	for i, of := range others {
 		names[i] = of.ID
 	}
-	return fmt.Sprintf("Never start %s on their old data folders: together they would be the former cluster. Empty the folders.\n", strings.Join(names, ", "))
+	return fmt.Sprintf("Never start %s on their old data folders: they end when they meet this cluster, but cut off from it they would be the former one. Empty the folders.\n", strings.Join(names, ", "))
 }
 
 // answering lists the nodes at whose addresses something takes connections.

@@ -34,6 +34,9 @@ type Config struct {
 	// up in the call; false when there is none. It must be an atomic read: whatever else
 	// comes from the peer waits for it. Nil: no terms are told.
 	Term func(group uint32) (term uint64, ok bool)
+	// Admits reports whether this node's replica of a group takes a request of a term, as quickly. One that it does not is refused
+	// without a word of the replica's own term. Nil: it takes all.
+	Admits func(group uint32, term uint64) bool
 	// WhileFollowing does something if this node's replica of a group is a follower in a term, which goes on to no later
 	// term meanwhile, and returns false if it is none, as quickly. Nil: heartbeats wait for raft.
 	WhileFollowing func(group uint32, term uint64, do func()) bool

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,8 +81,22 @@ func (g *Group) DecodePeer(address []byte) raft.ServerAddress { return raft.Serv
 // SetHeartbeatHandler implements raft.Transport.
 func (g *Group) SetHeartbeatHandler(handler func(raft.RPC)) { g.beats.Store(&handler) }
 
-// deliver gives raft a message; false when too many wait for it already.
+// deliver gives raft a message; false when too many wait for it already, or the replica does not take it.
 func (g *Group) deliver(rpc raft.RPC) bool {
+	term := uint64(math.MaxUint64) // a request to stand for election has none, and is answered with none
+	switch request := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		term = request.Term
+	case *raft.RequestVoteRequest:
+		term = request.Term
+	case *raft.RequestPreVoteRequest:
+		term = request.Term
+	case *raft.InstallSnapshotRequest:
+		term = request.Term
+	}
+	if admits := g.node.config.Admits; admits != nil && !admits(g.id, term) {
+		return false
+	}
 	select {
 	case g.inbox <- rpc:
 		return true

@@ -1,0 +1,225 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/cluster/folder"
+	"vertebra/cluster/placement"
+	"vertebra/consensus"
+)
+
+// resume starts a node on the folder and at the address that it had. It does not wait for any shard.
+func resume(t *testing.T, was *Node, join ...*Node) (*Node, error) {
+	t.Helper()
+	config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, compactOften, at(t, was.config.Network.PeerAddress))
+	for _, n := range join {
+		config.Network.Join = append(config.Network.Join, n.Connections.Gossip.Address())
+	}
+	n, err := Start(t.Context(), config)
+	if err == nil {
+		t.Cleanup(func() { _ = n.Close() })
+	}
+	return n, err
+}
+
+func mustResume(t *testing.T, was *Node, join ...*Node) *Node {
+	t.Helper()
+	n, err := resume(t, was, join...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// ends waits until a node ends as one that was removed.
+func ends(t *testing.T, n *Node) {
+	t.Helper()
+	select {
+	case err := <-n.Failed():
+		if !errors.Is(err, ErrRemoved) {
+			t.Fatalf("%s ended with %v", n.identity.Node, err)
+		}
+	case <-time.After(time.Minute):
+		t.Fatalf("%s goes on", n.identity.Node)
+	}
+	if err := n.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestTheFormerClusterIsBarred: the majority that was given up comes back with its disks. Its nodes end when they meet the
+// recovered cluster, and do not start again, also where they cannot reach it.
+func TestTheFormerClusterIsBarred(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3, compactOften)
+	populate(t, nodes[0], 10)
+	for _, n := range nodes {
+		until(t, "the node knows its cluster", func() bool {
+			formed, _ := n.Store.Log(0).Stable("formation")
+			return strings.Contains(string(formed), `"cluster":`)
+		})
+	}
+	settle(t, nodes[0])
+	for _, n := range nodes {
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := Recover(t.Context(), nodes[0].config.Dir, nil); err != nil {
+		t.Fatal(err)
+	}
+	one := mustResume(t, nodes[0])
+	ready(t, one)
+	for _, was := range nodes[1:] {
+		ends(t, mustResume(t, was, one))
+		if _, err := resume(t, was); !errors.Is(err, ErrRemoved) {
+			t.Errorf("%s starts again: %v", was.identity.Node, err)
+		}
+	}
+	everyone(t, []*Node{one}, 10)
+}
+
+// TestRecoverShards follows the runbook: of five nodes two are lost that are the majority of a data shard, or of the control
+// group. Each shard that has lost its majority goes on from the copy that is left. Then the lost nodes come back with their disks.
+func TestRecoverShards(t *testing.T) {
+	t.Parallel()
+	for name, control := range map[string]bool{"data shards": false, "the control group too": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const people = 40
+			nodes := startCluster(t, 5, compactOften)
+			populate(t, nodes[0], people)
+			settle(t, nodes[0])
+			everyone(t, nodes, people)
+			placed := nodes[0].Directory.Load().Placement
+			lost, left := fatalPair(t, placed, control)
+			byID := map[string]*Node{}
+			for _, n := range nodes {
+				byID[n.identity.Node] = n
+			}
+			for _, id := range lost {
+				_ = byID[id].Close()
+			}
+			living := func() (all []*Node) {
+				for id, n := range byID {
+					if !slices.Contains(lost, id) {
+						all = append(all, n)
+					}
+				}
+				return all
+			}
+			goOn := func(id ShardID, givenUp []string, refusal string) {
+				t.Helper()
+				n := byID[left[id]]
+				_ = n.Close()
+				err := RecoverShards(t.Context(), n.config.Dir, nil, []ShardID{id}, givenUp)
+				if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+					t.Fatalf("shard %d: %v, want %q", id, err, refusal)
+				}
+				byID[left[id]] = mustResume(t, n, slices.DeleteFunc(living(), func(of *Node) bool { return of == n })...)
+			}
+			if control {
+				goOn(0, lost[:1], "has not lost its majority")
+				goOn(0, lost, "")
+			} else {
+				for _, id := range lost {
+					until(t, "the node is removed", func() bool { return living()[0].RemoveNode(t.Context(), id, true) == nil })
+				}
+			}
+			for _, id := range slices.Sorted(maps.Keys(left)) {
+				if id == 0 {
+					continue
+				}
+				until(t, "the node has heard of the removal", func() bool {
+					e := byID[left[id]].Directory.Load()
+					return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool {
+						return slices.Contains(lost, of.ID) && of.State != placement.Removed
+					})
+				})
+				goOn(id, nil, "")
+			}
+			for _, n := range living() {
+				ready(t, n)
+			}
+			everyone(t, living(), people)
+			populate(t, living()[0], 2*people)
+			first := mustResume(t, byID[lost[0]], living()...)
+			second := mustResume(t, byID[lost[1]], append(living(), first)...)
+			ends(t, first)
+			ends(t, second)
+			settle(t, living()[0])
+			everyone(t, living(), 2*people)
+			compareAll(t, living()[0])
+		})
+	}
+}
+
+// fatalPair returns two nodes that are the majority of some shard, with or without the control group, and for each of these
+// shards the voter that is left.
+func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []string, left map[ShardID]string) {
+	for a := range 5 {
+		for b := range a {
+			lost, left = []string{fmt.Sprint("n", a+1), fmt.Sprint("n", b+1)}, map[ShardID]string{}
+			for _, s := range placed.Shards {
+				rest := slices.DeleteFunc(slices.Clone(placed.ReplicasOf(s.ID)), func(r placement.Replica) bool {
+					return r.Role != placement.Voter || slices.Contains(lost, r.Server.Node)
+				})
+				if len(rest) == 1 {
+					left[ShardID(s.ID)] = rest[0].Server.Node
+				}
+			}
+			if _, hit := left[0]; hit == control && len(left) > 0 {
+				return lost, left
+			}
+		}
+	}
+	t.Fatal("no two nodes are such a majority")
+	return nil, nil
+}
+
+// TestAnEarlierHistoryIsNotHeard: a shard goes on from one replica under the server id that it had, and the two other voters
+// return. They are a majority of the former group, and must not replace what was acknowledged since.
+func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
+	t.Parallel()
+	oneShard := func(c *Config) { c.Shards = 1 }
+	nodes := startCluster(t, 3, compactOften, oneShard)
+	populate(t, nodes[0], 10)
+	settle(t, nodes[0])
+	former := []*consensus.Group{nodes[1].Shards[1].Held.Load().Group(), nodes[2].Shards[1].Held.Load().Group()}
+	_ = nodes[0].Close()
+	store, err := folder.OpenStopped(nodes[0].config.Dir, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(refound(store, 1, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
+		t.Fatal(err)
+	}
+	config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))
+	config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
+	one := startNode(t, config)
+	group := func() *consensus.Group { return one.Shards[1].Held.Load().Group() }
+	if err := group().AwaitLeadership(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	// The planner sees the new history, and gives the others its state. Until then their leader calls on this node.
+	until(t, "the others follow the new history", func() bool {
+		return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
+			r := n.Shards[1].Held.Load()
+			return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<eraBits
+		})
+	})
+	for _, g := range former {
+		if group().Admits(g.Term() + 1) {
+			t.Errorf("a former voter has learnt term %d: elected in the next, it would be followed", g.Term())
+		}
+	}
+	settle(t, one)
+	everyone(t, []*Node{one, nodes[1], nodes[2]}, 10)
+}
