@@ -116,6 +116,12 @@ func (h *holder) newSnapshotSource() *transfer.Source {
 	})
 }
 
+// SetCopyRate changes Config.CopyBytesPerSecond of a node that has a bound, also for copies that are under way.
+func (h *holder) SetCopyRate(bytesPerSecond int64) {
+	h.Throttle.SetMost(bytesPerSecond)
+	h.snapshots.SetRate(bytesPerSecond)
+}
+
 // serveStream serves what another node opened a stream for.
 func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte, head []byte, conn net.Conn) {
 	select {

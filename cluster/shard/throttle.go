@@ -20,12 +20,12 @@ import (
 // It is safe for concurrent use; nil lets everything through.
 type Throttle struct {
 	clock Clock
+
+	mu sync.Mutex
 	// most and least are bytes a second. Most is what an operator allows, least what is done
 	// however busy the machine is.
 	most, least float64
-
-	mu   sync.Mutex
-	rate float64
+	rate        float64
 	// paid is when all that was taken will have been paid for at the rate of its time.
 	paid time.Time
 }
@@ -56,6 +56,17 @@ func NewThrottle(bytesPerSecond int64, clock Clock) *Throttle {
 	}
 	most := float64(bytesPerSecond)
 	return &Throttle{clock: clock, most: most, least: most / throttleRange, rate: most / throttleRange}
+}
+
+// SetMost changes how many bytes a second are allowed, of a throttle that there is. What is owed stays owed.
+func (t *Throttle) SetMost(bytesPerSecond int64) {
+	if t == nil || bytesPerSecond <= 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.most, t.least = float64(bytesPerSecond), float64(bytesPerSecond)/throttleRange
+	t.rate = min(max(t.rate, t.least), t.most)
 }
 
 // Unhurried is the longest wait for work that may take as long as it takes.

@@ -15,11 +15,11 @@ const burst = 100 * time.Millisecond
 // It keeps the moment when all that was taken is paid for, and no tokens: who takes
 // more than there is waits for its own debt, in the order of taking.
 type bucket struct {
-	perSecond int64
-	clock     Clock
+	clock Clock
 
-	mu   sync.Mutex
-	paid time.Time
+	mu        sync.Mutex
+	perSecond int64
+	paid      time.Time
 }
 
 func newBucket(perSecond int64, clock Clock) *bucket {
@@ -27,6 +27,15 @@ func newBucket(perSecond int64, clock Clock) *bucket {
 		return nil
 	}
 	return &bucket{perSecond: perSecond, clock: clock}
+}
+
+// SetRate changes SourceConfig.BytesPerSecond for what is sent, of a source that has a bound.
+func (s *Source) SetRate(perSecond int64) {
+	if b := s.sends; b != nil && perSecond > 0 {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.perSecond = perSecond
+	}
 }
 
 // take waits until so many bytes may pass, or for the context's end.

@@ -26,6 +26,7 @@ const accessFolder = "audit"
 // down.
 type accesses struct {
 	written *audit.Log
+	shipper *archive.Shipper
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 }
@@ -62,11 +63,11 @@ func openAccesses(ctx context.Context, node *cluster.Node, s settings, with part
 	a := &accesses{written: log}
 	shipping, stop := context.WithCancel(context.Background())
 	a.stop = stop
-	shipper := &archive.Shipper{
+	a.shipper = &archive.Shipper{
 		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.log,
 		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
 	}
-	a.work.Go(func() { shipper.Run(shipping) })
+	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil
 }
 

@@ -40,6 +40,7 @@ const (
 //	POST /cluster/v1/nodes/{id}/remove    {"lost": true, "force": true}
 //	POST /cluster/v1/shards/{id}/move     {"from": "n1", "to": "n4"}
 //	POST /cluster/v1/shards/{id}/transfer {"to": "n2"}
+//	POST /cluster/v1/reload               {}   of this node alone
 //	POST /cluster/v1/check                {}   a line of JSON for each comparison
 //
 // An error is {"error", "code"} with 400, 404, 409 or 503. The subject is in the body,
@@ -51,6 +52,8 @@ type clusterCalls struct {
 	ready func() error
 	// operator is nil until the node can be asked.
 	operator atomic.Pointer[clusterOperator]
+	// reloader is nil until the node has started.
+	reloader atomic.Pointer[reloader]
 	// comparing keeps comparisons from running beside each other: each reads all there is.
 	comparing atomic.Bool
 }
@@ -72,6 +75,7 @@ func (c *clusterCalls) route(mux routes) {
 	mux.Handle("POST /cluster/v1/nodes/{id}/remove", c.call(removeCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/move", c.call(moveCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/transfer", c.call(transferCall))
+	mux.Handle("POST /cluster/v1/reload", c.call(c.reloadCall))
 	mux.HandleFunc("POST /cluster/v1/check", c.check)
 }
 

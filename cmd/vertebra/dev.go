@@ -49,10 +49,7 @@ func devCommand(p *program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		log, err := p.nodeLogger(s)
-		if err != nil {
-			return err
-		}
+		log := p.nodeLogger(&s)
 		s.BootstrapExpect, s.Replicas = s.Nodes, min(s.Nodes, devVoters)
 		if s.Data == "" {
 			if s.Data, err = os.MkdirTemp("", "vertebra-dev-"); err != nil {

@@ -57,7 +57,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.lab.fs(), Shards: s.Shards,
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: revision(),
 		ElectionTimeout: s.ElectionTimeout, ReadLeases: s.ReadLeases, Logger: with.log, Network: network,
-		Tracer: tracer, Telling: telling(ports.quotas),
+		CopyBytesPerSecond: int64(s.CopyRate) << 20, Tracer: tracer, Telling: telling(ports.quotas),
 		Keys: keys, EncryptExisting: s.EncryptExisting, Beside: []string{accessFolder}, Notices: s.certificates().notices,
 	}))
 	if err != nil {
@@ -89,6 +89,12 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	return &running{
 		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(),
 		shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
+		adopt: func(now settings) {
+			node.SetCopyRate(int64(now.CopyRate) << 20)
+			if ports.accesses != nil {
+				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
+			}
+		},
 		able: func() error { return errors.Join(ports.accesses.able(), node.StandsStill()) },
 	}, nil
 }

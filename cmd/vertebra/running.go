@@ -53,6 +53,8 @@ type running struct {
 	// reload takes what changed on disk and is not looked at again by itself: the keys of
 	// gossip. May be nil.
 	reload func() error
+	// adopt has the node go by those of the settings that may change while it runs. May be nil.
+	adopt func(settings)
 	// able returns why the node can answer nobody now, nil when it can. May be nil.
 	able func() error
 	// failed yields at most one error: why the node cannot go on. May be nil.
@@ -83,6 +85,7 @@ func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, pre
 		return notInterrupted(ctx, fmt.Errorf("start: %w", err))
 	}
 	defer inTime(&err, nodeStopTimeout, node.stop)
+	admin.cluster.reloader.Store(&reloader{node: node, log: log, now: s})
 	if node.operator != nil {
 		admin.mux.Handle("/admin/v1/", node.operator)
 	}

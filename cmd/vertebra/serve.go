@@ -53,14 +53,13 @@ of the YAML file of --config. Flags win over variables, variables over the file.
 	flags.String("lab-disk", "", "lab only: file that says what is wrong with the disk")
 	addNodeFlags(flags, accessStrict)
 	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) error {
+		again := p.settingsAgain(flags)
 		s, err := p.nodeSettings(flags, false)
 		if err != nil {
 			return err
 		}
-		log, err := p.nodeLogger(s)
-		if err != nil {
-			return err
-		}
+		s.readAgain = again
+		log := p.nodeLogger(&s)
 		return p.runServe(cmd.Context(), s, log)
 	})
 	return cmd
@@ -98,8 +97,8 @@ func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (e
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // from the start, or an early one would end the process
 	defer signal.Stop(hangups)
-	return p.runNode(ctx, s, log, func(ctx context.Context, up *running, _ *adminServer) error {
-		go reloadOn(ctx, hangups, up.reload, log)
+	return p.runNode(ctx, s, log, func(ctx context.Context, up *running, admin *adminServer) error {
+		go admin.cluster.reloader.Load().atHangups(ctx, hangups)
 		if s.certs != nil {
 			go watchCerts(ctx, s.certs, keys, up.reload, log)
 		}
@@ -126,25 +125,6 @@ func (s *settings) openPrescribers(log *slog.Logger) (*certs.Signers, error) {
 	return prescribers, nil
 }
 
-// reloadOn reloads at each signal, until the context ends.
-func reloadOn(ctx context.Context, hangups <-chan os.Signal, reload func() error, log *slog.Logger) {
-	for {
-		select {
-		case <-hangups:
-		case <-ctx.Done():
-			return
-		}
-		if reload == nil {
-			continue
-		}
-		if err := reload(); err != nil {
-			log.Error("SIGHUP: keys stay as they were", "error", err)
-			continue
-		}
-		log.Info("SIGHUP: the keys of gossip are as in the folder, those of what is on disk as in their source")
-	}
-}
-
 // addNodeFlags adds what dev and serve share.
 func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("http", "127.0.0.1:8080", "address for FHIR over HTTP")
@@ -160,6 +140,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("access", access, "how callers are identified: "+access+" or "+other)
 	flags.String("link-url", "", "URL that links to this service begin with (default the first --public-url, or where the node listens)")
 	flags.Duration("election-timeout", 600*time.Millisecond, "silence after which a shard elects another leader")
+	flags.Int("copy-rate", 32, "MiB a second at most for copies of shards that move; a busy node does a 32nd of it")
 	flags.Bool("read-leases", false, "answer linearizable reads without asking other nodes; writes wait for every replica that is read")
 	flags.Bool("audit", true, "write down every access; false is for measurements only")
 	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long it is kept who looked at whom")
@@ -203,20 +184,19 @@ func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, er
 
 // nodeLogger returns the logger of the nodes that the process runs, which in a process of its own takes all else
 // that is logged.
-func (p *program) nodeLogger(s settings) (*slog.Logger, error) {
-	log, err := logs.New(p.stderr, s.LogFormat, s.LogLevel)
-	if err != nil {
-		return nil, err
-	}
+func (p *program) nodeLogger(s *settings) *slog.Logger {
+	s.logLevel = new(slog.LevelVar)
+	s.setLogLevel()
+	log := logs.At(p.stderr, s.LogFormat, s.logLevel)
 	if s.LogFormat == "json" {
 		p.complain = func(err error) { log.Error("the process ends", "error", err) }
 	}
 	if p.log == nil {
-		return log, nil // a test: the standard logger belongs to all of them
+		return log // a test: the standard logger belongs to all of them
 	}
 	p.log.OnResumed(func(missing uint64) {
 		log.Warn("lines of the log are missing here: they were not read in time", "lines", missing)
 	})
 	logs.TakeAll(log)
-	return log, nil
+	return log
 }

@@ -65,6 +65,8 @@ type settings struct {
 	PrescribersCRL string `koanf:"prescribers-crl"`
 	// ElectionTimeout is raft's; FACTS: 600 ms, two seconds on slow shared disks.
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
+	// CopyRate is MiB a second; see cluster.Config.CopyBytesPerSecond.
+	CopyRate int `koanf:"copy-rate"`
 	// ReadLeases is for a whole cluster; see cluster.Config.
 	ReadLeases bool `koanf:"read-leases"`
 	// EncryptionKeyFile and EncryptionKeyCommand are where the keys of what is on disk come
@@ -87,6 +89,10 @@ type settings struct {
 	Sandbox bool `koanf:"-"`
 	// given are the settings that a flag, a variable or the file has, by name.
 	given map[string]bool
+	// readAgain reads them as the start did; nil in dev, which has no file.
+	readAgain func() (settings, error)
+	// logLevel is the one that the log goes by; nil in tests that bring their own.
+	logLevel *slog.LevelVar
 	// temporaryData says that Data is removed at exit.
 	temporaryData bool
 	// certs are the files of Certs; nil without.
@@ -113,6 +119,13 @@ type settings struct {
 	Patients int    `koanf:"patients"`
 	Seed     uint64 `koanf:"seed"`
 	Load     string `koanf:"load"`
+}
+
+// setLogLevel has the log go by LogLevel, which is valid.
+func (s *settings) setLogLevel() {
+	if level, err := logs.ParseLevel(s.LogLevel); err == nil && s.logLevel != nil {
+		s.logLevel.Set(level)
+	}
 }
 
 // unsetExpect is --bootstrap-expect when nobody said anything: one node, or none when
@@ -182,6 +195,7 @@ func (s *settings) checkCommon(f *faults) {
 	f.check(s.ElectionTimeout >= 50*time.Millisecond && s.ElectionTimeout <= time.Minute,
 		"election-timeout", "%v is not between 50ms and 1m", s.ElectionTimeout)
 	f.check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
+	f.check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
 	f.check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)
 	f.check(s.OTLP == "" || checkAddress(s.OTLP) == nil, "otlp", "%q is not host:port", s.OTLP)
 	f.check(s.EncryptionKeyFile == "" || s.EncryptionKeyCommand == "", keyCommandFlag, "there is --%s too: say one", keyFileFlag)

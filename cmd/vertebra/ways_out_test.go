@@ -67,6 +67,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cluster explain":      "",
 		"cluster move":         "!1 --to n9",
 		"cluster nodes":        "",
+		"cluster reload":       "",
 		"cluster remove":       "!n9",
 		"cluster shards":       "",
 		"cluster status":       "",

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -56,6 +57,13 @@ type Shipper struct {
 	anchored   time.Time
 	anchoredAt uint64
 	failing    bool
+	// retained is what Retain was last told, until Run has taken it over.
+	retained atomic.Pointer[[2]time.Duration]
+}
+
+// Retain changes Keep, for the blocks that are written from now on, and KeepLocal, while Run runs.
+func (s *Shipper) Retain(keep, keepLocal time.Duration) {
+	s.retained.Store(&[2]time.Duration{keep, keepLocal})
 }
 
 // shipment is what one round writes: the blocks that are left to be written.
@@ -82,6 +90,9 @@ func (s *Shipper) Run(ctx context.Context) {
 		case <-ctx.Done():
 			s.shipLast(context.WithoutCancel(ctx))
 			return
+		}
+		if now := s.retained.Swap(nil); now != nil {
+			s.Keep, s.KeepLocal = now[0], now[1]
 		}
 		var err error
 		if s.isDue(time.Now()) {

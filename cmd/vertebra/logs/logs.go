@@ -41,11 +41,16 @@ func New(w io.Writer, format, level string) (*slog.Logger, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := &slog.HandlerOptions{Level: threshold, ReplaceAttr: redact}
+	return At(w, format, threshold), nil
+}
+
+// At is New with a level that may change.
+func At(w io.Writer, format string, level slog.Leveler) *slog.Logger {
+	options := &slog.HandlerOptions{Level: level, ReplaceAttr: redact}
 	if format == "json" {
-		return slog.New(newDigest(slog.NewJSONHandler(w, options))), nil
+		return slog.New(newDigest(slog.NewJSONHandler(w, options)))
 	}
-	return slog.New(newDigest(slog.NewTextHandler(w, options))), nil
+	return slog.New(newDigest(slog.NewTextHandler(w, options)))
 }
 
 // redact replaces values whose type says that they may be about a person: an NHS

@@ -1,0 +1,185 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"vertebra/cluster/placement"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// isLive reports whether a running node takes a setting over. Rate limits and quotas are the cluster's, and change by
+// `vertebra access limit`; certificates are read whenever their files change.
+func isLive(setting string) bool {
+	return slices.Contains([]string{"log-level", "audit-retention", "audit-local", "copy-rate"}, setting)
+}
+
+// reloaded is what came of reading a node's settings and keys again.
+type reloaded struct {
+	Node string `json:"node"`
+	// Changed are the settings that the node took over, each as "name: before -> now".
+	Changed []string `json:"changed,omitempty"`
+	// Restart names those that differ from what it runs with until it is started again. Their values may be secrets.
+	Restart []string `json:"restart,omitempty"`
+	// Errors say what stays as it was, and why.
+	Errors []string `json:"errors,omitempty"`
+}
+
+// reloader reads a running node's settings and keys again. It is safe for concurrent use.
+type reloader struct {
+	node *running
+	log  *slog.Logger
+
+	mu sync.Mutex
+	// now is what the node runs with.
+	now settings
+}
+
+// reload takes all changes of the settings over that can be, or none if any setting is wrong. by says what asked for it.
+func (r *reloader) reload(by string) reloaded {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	done := reloaded{Node: r.now.NodeID}
+	next, err := r.now, error(nil)
+	if r.now.readAgain != nil {
+		next, err = r.now.readAgain()
+	}
+	if err != nil {
+		done.Errors, next = append(done.Errors, "settings stay as they were: "+err.Error()), r.now
+		r.log.Error(by+": settings stay as they were", "error", err)
+	}
+	now, wanted := reflect.ValueOf(&r.now).Elem(), reflect.ValueOf(next)
+	for field := range now.Type().Fields() {
+		name := field.Tag.Get("koanf")
+		if name == "" || name == "-" {
+			continue
+		}
+		is, wants := now.FieldByIndex(field.Index), wanted.FieldByIndex(field.Index)
+		switch {
+		case reflect.DeepEqual(is.Interface(), wants.Interface()):
+		case isLive(name):
+			done.Changed = append(done.Changed, fmt.Sprintf("%s: %v -> %v", name, is, wants))
+			is.Set(wants)
+		default:
+			done.Restart = append(done.Restart, name)
+		}
+	}
+	if len(done.Changed) > 0 {
+		r.now.setLogLevel()
+		r.log.Warn(by+": settings are changed", "settings", done.Changed)
+		if r.node.adopt != nil {
+			r.node.adopt(r.now)
+		}
+	}
+	if len(done.Restart) > 0 {
+		r.log.Warn(by+": settings wait for a restart", "settings", done.Restart)
+	}
+	if r.node.reload == nil {
+		return done
+	}
+	if err := r.node.reload(); err != nil {
+		done.Errors = append(done.Errors, "keys stay as they were: "+err.Error())
+		r.log.Error(by+": keys stay as they were", "error", err)
+	} else {
+		r.log.Info(by + ": the keys of gossip are as in the folder, those of what is on disk as in their source")
+	}
+	return done
+}
+
+// atHangups reloads at each signal, until the context ends.
+func (r *reloader) atHangups(ctx context.Context, hangups <-chan os.Signal) {
+	for {
+		select {
+		case <-hangups:
+			r.reload("SIGHUP")
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// reloadCall is POST /cluster/v1/reload.
+func (c *clusterCalls) reloadCall(_ context.Context, _ clusterOperator, r *http.Request) (any, error) {
+	if err := readCall(r, &struct{}{}); err != nil {
+		return nil, err
+	}
+	reloader := c.reloader.Load()
+	if reloader == nil {
+		return nil, &callError{http.StatusServiceUnavailable, codeUnavailable, "the node is starting"}
+	}
+	return reloader.reload("reload"), nil
+}
+
+// settingsAgain returns what reads the settings of serve as its start does, with the flags that were typed. It has to be called
+// before the file and the variables are merged into flags.
+func (p *program) settingsAgain(flags *pflag.FlagSet) func() (settings, error) {
+	var typed []*pflag.Flag
+	flags.Visit(func(flag *pflag.Flag) { typed = append(typed, flag) }) // their values win, and so never change
+	return func() (settings, error) {
+		again := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+		for _, flag := range typed {
+			again.AddFlag(flag)
+		}
+		again.AddFlagSet(serveCommand(p).Flags()) // which leaves those alone that are there
+		quiet := *p
+		quiet.stderr = io.Discard // the start has warned of unknown variables
+		return quiet.nodeSettings(again, false)
+	}
+}
+
+func (c *clusterCommand) reloadCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "reload",
+		Short: "Have each node of --admin read its settings and keys again, as SIGHUP does",
+		Long: `Have each node of --admin read its settings and keys again, as SIGHUP does.
+
+log-level, audit-retention, audit-local and copy-rate change at once. Other settings
+that differ are named: they wait for a restart. A node with a wrong setting in its
+file keeps all that it has.`,
+		Args: cobra.NoArgs,
+		RunE: c.calling(func(ctx context.Context, _ []string) error {
+			var all []reloaded
+			var text strings.Builder
+			var failed []error
+			for _, address := range c.client.addresses {
+				one, done := *c.client, reloaded{Node: address}
+				one.addresses = []string{address}
+				if err := one.call(ctx, http.MethodPost, "reload", struct{}{}, &done); err != nil {
+					done.Errors = []string{err.Error()}
+				}
+				all = append(all, done)
+				for _, change := range done.Changed {
+					fmt.Fprintf(&text, "%s: %s\n", done.Node, change)
+				}
+				if len(done.Restart) > 0 {
+					fmt.Fprintf(&text, "%s: waits for a restart: %s\n", done.Node, strings.Join(done.Restart, ", "))
+				}
+				if len(done.Changed)+len(done.Restart)+len(done.Errors) == 0 {
+					fmt.Fprintf(&text, "%s: no setting has changed\n", done.Node)
+				}
+				for _, why := range done.Errors {
+					failed = append(failed, fmt.Errorf("%s: %s", done.Node, why))
+				}
+			}
+			if status, err := c.client.status(ctx); err == nil {
+				for _, node := range status.Nodes {
+					if node.State != placement.Removed && !slices.ContainsFunc(all, func(r reloaded) bool { return r.Node == node.ID }) {
+						fmt.Fprintf(&text, "%s: not reloaded: --admin takes the addresses of all nodes\n", node.ID)
+					}
+				}
+			}
+			return errors.Join(append(failed, c.print(all, text.String()))...)
+		}),
+	}
+}
