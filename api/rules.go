@@ -41,3 +41,23 @@ func ServiceScopes() []string {
 	slices.Sort(scopes)
 	return slices.Compact(scopes)
 }
+
+// KnownScopes are all scopes that allow something. One that ends in ":*" stands for all that begin so: an event type or a domain
+// follows.
+func KnownScopes() []string {
+	scopes := []string{"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "patient/Bundle.write", "patient/Subscription.*"}
+	for _, table := range Rules() {
+		for _, line := range table {
+			scopes = append(scopes, line.Needs...)
+			for _, name := range line.APIs {
+				scopes = append(scopes, access.APIScopes(name)...)
+			}
+		}
+	}
+	for _, persona := range access.Personas() { // have those that a service asks for by itself
+		caller, _ := access.PersonaCaller(persona)
+		scopes = append(scopes, caller.Scopes...)
+	}
+	slices.Sort(scopes)
+	return slices.Compact(scopes)
+}

@@ -198,6 +198,9 @@ func RestrictionEnded(versions iter.Seq2[record.Record, error]) (demographics.Re
 	return demographics.RestrictionEnded(versions)
 }
 
+// PointerNames are the types of pointers, and the flags of a PointerPermission.
+func PointerNames() (types, flags []string) { return pointers.KnownTypes(), pointers.KnownFlags() }
+
 // NewPointerID draws the id of a pointer as a node does.
 func NewPointerID(random io.Reader, producer string, person record.Subject) (pointers.ID, error) {
 	return pointers.NewID(random, producer, person)

@@ -27,6 +27,8 @@ func operating(w *waysOut) map[string]string {
 		"GET /admin/v1/limits":              "application=app",
 		"POST /admin/v1/applications":       `{"apiKey":"app","scopes":["eps:dispensing"]}`,
 		"GET /admin/v1/applications":        "apiKey=app",
+		"DELETE /admin/v1/applications":     "apiKey=app",
+		"GET /admin/v1/registrations":       "",
 		"POST /admin/v1/permissions":        `{"appId":"app","odsCode":"A83008","pointerTypes":["` + crisisPlan + `"]}`,
 		"POST /admin/v1/domains":            `{"domain":"dars-0002"}`,
 		"POST /admin/v1/issuers":            `{"issuer":"https://example.org","provider":"cis2","keysUrl":"https://example.org/keys","audiences":["vertebra"]}`,

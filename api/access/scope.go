@@ -44,6 +44,11 @@ func (c Caller) Reaches(apis ...string) bool {
 // ApplicationScope is the scope of an application's own calls of an API.
 func ApplicationScope(api string) string { return scopeApplication + api }
 
+// APIScopes are the scopes of an API for every kind of caller.
+func APIScopes(api string) []string {
+	return []string{scopeApplication + api, scopeAAL2 + api, scopeAAL3 + api, scopePatient + api}
+}
+
 // scopesOf are the scopes of an application that a user's token gets: those for such users,
 // and none of what the application may do on its own. Whoever proved more may do what
 // needs less.

@@ -78,6 +78,21 @@ func (c *Cluster) View(ctx context.Context, _ record.Subject, f cluster.Freshnes
 	return &view{c, at, age}, nil
 }
 
+// ControlRecords implements backend.Cluster.
+func (c *Cluster) ControlRecords(ctx context.Context, table record.Table) (all []record.Record, err error) {
+	if err := c.before(ctx, "ControlRecords"); err != nil {
+		return nil, err
+	}
+	shelf, unlock := c.lock()
+	defer unlock()
+	for key, r := range shelf.Records {
+		if key.Table == table && key.Slot() == record.ControlSlot {
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
 // choose returns where a read that is as fresh as asked for stands, and how old it is.
 func (c *Cluster) choose(shelf *recordtest.Shelf, f cluster.Freshness) (at uint64, age time.Duration, err error) {
 	at = shelf.Index - min(c.Behind, shelf.Index)

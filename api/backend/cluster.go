@@ -31,6 +31,8 @@ type Cluster interface {
 	// Search returns the matches of the query, each checked at the visible index at which
 	// Found.View reads.
 	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (Found, error)
+	// ControlRecords returns all records of a table of the control group, linearizably. It is for what operators register.
+	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
 	// Shard tells which shard holds a subject.
 	Shard(subject record.Subject) cluster.ShardID
 	// Leaders tells which people are led in this data centre, and where, in the order of their slots.

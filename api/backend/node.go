@@ -36,3 +36,13 @@ func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (
 		},
 	}, err
 }
+
+// ControlRecords implements Cluster.
+func (n Node) ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error) {
+	view, err := n.Node.View(ctx, record.ControlPrefix, cluster.Freshness{})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	return view.ControlRecords(table)
+}

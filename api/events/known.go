@@ -1,8 +1,6 @@
 package events
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -33,50 +31,11 @@ func checkSignal(r record.Reader, event string) error {
 // unknownEvent says that there is no such event, and which there are.
 func unknownEvent(event string, known []string) string {
 	text := "there is no event type " + fhir.Shortened(event)
-	if near := nearest(event, known); len(near) > 0 {
+	if near := fhir.Nearest(event, known); len(near) > 0 {
 		return text + ", the nearest are " + strings.Join(near, ", ")
 	}
 	slices.Sort(known)
 	return text + ", there are " + strings.Join(known, ", ")
-}
-
-// nearest returns at most three of the known names that a name may be a slip of the pen for, the nearest first: a third
-// of its letters may be wrong.
-func nearest(name string, known []string) []string {
-	if len(name) > maxEventBytes {
-		return nil
-	}
-	distances := map[string]int{}
-	for _, k := range known {
-		if d := distance(strings.ToLower(name), k); 3*d <= len(name) {
-			distances[k] = d
-		}
-	}
-	near := slices.SortedFunc(maps.Keys(distances), func(a, b string) int {
-		return cmp.Or(cmp.Compare(distances[a], distances[b]), cmp.Compare(a, b))
-	})
-	return near[:min(len(near), 3)]
-}
-
-// distance is how many letters have to be put in, left out or changed to make b of a.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		before := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			changed := before
-			if a[i] != b[j] {
-				changed++
-			}
-			before = row[j+1]
-			row[j+1] = min(changed, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // messageNames are the messages of the catalogue, each in its first version.

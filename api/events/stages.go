@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"vertebra/api/fhir"
 	"vertebra/storage/record"
 )
 
@@ -89,7 +90,7 @@ func CheckStage(event string, stage Lifecycle) error {
 	family, _ := familyOf(event)
 	names := append(signalNames(), messageNames()...)
 	later := slices.ContainsFunc(names, func(name string) bool { known, _ := familyOf(name); return known == family })
-	if !later && len(nearest(event, names)) > 0 { // a slip of the pen
+	if !later && len(fhir.Nearest(event, names)) > 0 { // a slip of the pen
 		return errors.New(unknownEvent(event, names))
 	}
 	return nil

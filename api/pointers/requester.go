@@ -136,14 +136,24 @@ func parseConnection(text string) (q Requester, ok bool) {
 	return q, true
 }
 
+// The flags of a permission.
+const (
+	flagAllTypes      = "allow-all-pointer-types"
+	flagKeepDates     = "audit-dates-from-payload"
+	flagIgnoreMissing = "supersede-ignore-delete-fail"
+)
+
+// KnownFlags lists the flags that a permission may have.
+func KnownFlags() []string { return []string{flagAllTypes, flagKeepDates, flagIgnoreMissing} }
+
 // allow takes a flag of contract 2.3; others say nothing to this service.
 func (q *Requester) allow(flag string) {
 	switch flag {
-	case "allow-all-pointer-types":
+	case flagAllTypes:
 		q.AllTypes = true
-	case "audit-dates-from-payload":
+	case flagKeepDates:
 		q.KeepDates = true
-	case "supersede-ignore-delete-fail":
+	case flagIgnoreMissing:
 		q.IgnoreMissing = true
 	}
 }

@@ -19,6 +19,8 @@ import (
 //
 //	POST /admin/v1/applications {"apiKey": ..., "scopes": [...], "addKeys": [JWK], "removeKeys": [kid]}   registers or changes
 //	GET  /admin/v1/applications?apiKey=                                                      shows one
+//	DELETE /admin/v1/applications?apiKey=                                                    removes one, with its pointer permissions
+//	GET  /admin/v1/registrations                                                             lists all that is registered
 //	POST /admin/v1/issuers {"issuer", "provider", "keys" or "keysUrl", "audiences"}               an identity provider
 //	GET, DELETE /admin/v1/issuers?issuer=
 //	POST /admin/v1/organisations {"ods", "name", "asids"}                                     an organisation and its systems
@@ -49,6 +51,8 @@ func (r Registry) Operate() []service.OperatorCall {
 	calls := []service.OperatorCall{
 		{Pattern: "POST /admin/v1/applications", Answer: r.changeApplication},
 		{Pattern: "GET /admin/v1/applications", Answer: shows[access.Client](r, "apiKey", applicationKey)},
+		{Pattern: "DELETE /admin/v1/applications", Answer: r.removeApplication},
+		{Pattern: "GET /admin/v1/registrations", Answer: r.list},
 	}
 	return append(append(calls, issuers.calls(r)...), organisations.calls(r)...)
 }

@@ -71,6 +71,21 @@ func (v *View) ScanFrom(subject record.Subject, table record.Table, from string)
 	}
 }
 
+// ControlRecords returns all records of a table of the control group, on a view of that group. Every node has a replica of it.
+func (v *View) ControlRecords(table record.Table) (all []record.Record, err error) {
+	state := v.State()
+	if state == nil { // the node is still being given its replica
+		return nil, Retry(ErrUnavailable, time.Second)
+	}
+	for found, err := range state.Records(table, record.ControlSlot, record.ControlSlot) {
+		if err != nil {
+			return nil, v.failed(err)
+		}
+		all = append(all, found)
+	}
+	return all, nil
+}
+
 // History yields the versions of a record that are kept, the newest first.
 func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {

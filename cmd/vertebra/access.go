@@ -21,10 +21,12 @@ import (
 func accessCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
 	cmd := group("access", "Register applications and their keys, and say what they may do",
-		o.accessAppCommand(), o.showCommand("show API-KEY", "Show a registered application", "applications?apiKey=", &access.Client{}),
+		o.accessAppCommand(), o.showCommand("show API-KEY", "Show a registered application", applicationNames, &access.Client{}),
+		o.accessListCommand(), o.removeCommand("remove API-KEY", "Remove an application with its keys and pointer permissions; its tokens end in at most ten minutes", applicationNames),
 		o.accessKeyCommand(), accessTokenCommand(p), o.accessPermissionCommand(), o.accessDomainCommand(), o.accessIssuerCommand(), o.accessSessionCommand(),
 		o.accessOrganisationCommand(), o.accessLimitCommand(), o.accessLimitsCommand())
 	o.flags(cmd.PersistentFlags())
+	cmd.PersistentFlags().Bool("force", false, "take names as they are typed, also unknown ones")
 	return cmd
 }
 
@@ -59,6 +61,9 @@ func (o *operator) accessAppCommand() *cobra.Command {
 		if flags.Changed("certificate-bound") {
 			change.CertificateBound = &bound
 		}
+		if err := o.checkNames(ctx, typedNames{application: args[0], registers: true, organisation: organisation, scopes: scopes}); err != nil {
+			return err
+		}
 		return o.show(ctx, http.MethodPost, "applications", change, &access.Client{})
 	})
 	flags := cmd.Flags()
@@ -74,6 +79,9 @@ func (o *operator) accessAppCommand() *cobra.Command {
 
 func (o *operator) accessKeyCommand() *cobra.Command {
 	change := func(ctx context.Context, to access.ClientChange) error {
+		if err := o.checkNames(ctx, typedNames{application: to.APIKey, keys: to.RemoveKeys}); err != nil {
+			return err
+		}
 		return o.show(ctx, http.MethodPost, "applications", to, &access.Client{})
 	}
 	return group("key", "Make, add and remove the keys that an application signs with; no node is started again",
@@ -95,6 +103,9 @@ func (o *operator) accessPermissionCommand() *cobra.Command {
 	cmd := command("permission API-KEY ORGANISATION", "Say which types of pointers an organisation may see through an application; without types none",
 		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			permission.Application, permission.Organisation = args[0], args[1]
+			if err := o.checkNames(ctx, typedNames{application: args[0], organisation: args[1], types: permission.Types, flags: permission.Flags}); err != nil {
+				return err
+			}
 			return o.call(ctx, http.MethodPost, "permissions", permission, &struct{}{})
 		})
 	cmd.Flags().StringSliceVar(&permission.Types, "type", nil, "type of pointer, system|code; repeatable")
@@ -134,8 +145,8 @@ func (o *operator) accessIssuerCommand() *cobra.Command {
 	add.Flags().StringSliceVar(&issuer.Audiences, "audience", nil, "ids under which it knows applications, the tokens' aud; none: the API key")
 	add.Flags().StringVar(&issuer.RolesURL, "roles-url", "", "https URL of a healthcare worker's roles now, {user} for the id; asked at each refresh")
 	return group("issuer", "Register the identity providers whose id_tokens are exchanged for tokens of users", add,
-		o.showCommand("show ISSUER", "Show a registered identity provider", "issuers?issuer=", &access.Issuer{}),
-		o.removeCommand("remove ISSUER", "Believe it no more; tokens that were given out end in at most ten minutes", "issuers?issuer="))
+		o.showCommand("show ISSUER", "Show a registered identity provider", issuerNames, &access.Issuer{}),
+		o.removeCommand("remove ISSUER", "Believe it no more; tokens that were given out end in at most ten minutes", issuerNames))
 }
 
 // accessOrganisationCommand says which organisations there are, and whose systems.
@@ -148,19 +159,19 @@ func (o *operator) accessOrganisationCommand() *cobra.Command {
 	add.Flags().StringVar(&organisation.Name, "name", "", "name, for people")
 	add.Flags().StringSliceVar(&organisation.ASIDs, "asid", nil, "system of 12 digits; repeatable: all of them, each time")
 	return group("org", "Register organisations and which systems (ASIDs) are theirs", add,
-		o.showCommand("show ODS", "Show a registered organisation", "organisations?ods=", &access.Organisation{}),
-		o.removeCommand("remove ODS", "Remove one; its systems are nobody's then", "organisations?ods="))
+		o.showCommand("show ODS", "Show a registered organisation", organisationNames, &access.Organisation{}),
+		o.removeCommand("remove ODS", "Remove one; its systems are nobody's then", organisationNames))
 }
 
-func (o *operator) showCommand(use, short, path string, into any) *cobra.Command {
+func (o *operator) showCommand(use, short string, of nameKind, into any) *cobra.Command {
 	return command(use, short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		return o.show(ctx, http.MethodGet, path+url.QueryEscape(args[0]), nil, into)
+		return o.orNearest(ctx, of, args[0], o.show(ctx, http.MethodGet, of.path+url.QueryEscape(args[0]), nil, into))
 	})
 }
 
-func (o *operator) removeCommand(use, short, path string) *cobra.Command {
+func (o *operator) removeCommand(use, short string, of nameKind) *cobra.Command {
 	return command(use, short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		return o.call(ctx, http.MethodDelete, path+url.QueryEscape(args[0]), nil, &struct{}{})
+		return o.orNearest(ctx, of, args[0], o.call(ctx, http.MethodDelete, of.path+url.QueryEscape(args[0]), nil, &struct{}{}))
 	})
 }
 
@@ -213,6 +224,11 @@ func (o *operator) accessLimitCommand() *cobra.Command {
 			change.Of = args[0]
 			if len(args) > 1 {
 				change.Name = args[1]
+			}
+			if change.Of == "application" && !change.To.IsZero() {
+				if err := o.checkNames(ctx, typedNames{application: change.Name}); err != nil {
+					return err
+				}
 			}
 			return o.call(ctx, http.MethodPost, "limits", change, &struct{}{})
 		})

@@ -16,10 +16,15 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"vertebra/api/access"
 	"vertebra/api/tokens"
@@ -35,8 +40,8 @@ func (o *operator) accessNewKeyCommand() *cobra.Command {
 	cmd := command("new API-KEY FILE", "Make a key pair: the private key goes to a new file, the public one to the application", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			apiKey, path := args[0], args[1]
-			if err := o.call(ctx, http.MethodGet, "applications?apiKey="+url.QueryEscape(apiKey), nil, &access.Client{}); err != nil {
-				return err
+			if err := o.call(ctx, http.MethodGet, applicationNames.path+url.QueryEscape(apiKey), nil, &access.Client{}); err != nil {
+				return o.orNearest(ctx, applicationNames, apiKey, err)
 			}
 			key, err := rsa.GenerateKey(rand.Reader, newKeyBits)
 			if err != nil {
@@ -68,60 +73,103 @@ func (o *operator) accessNewKeyCommand() *cobra.Command {
 func accessTokenCommand(p *program) *cobra.Command {
 	var keyFile, kid, base, certificates string
 	cmd := command("token API-KEY", "Sign in as an application and print its token, which lasts ten minutes", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path) + tokens.Path)
-		switch {
-		case keyFile == "":
-			return misuse(&settingError{"key", "is required: the file that `vertebra access key new` wrote"})
-		case err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https":
-			return misuse(&settingError{"url", fmt.Sprintf("%q is not like https://HOST:PORT", base)})
-		case endpoint.Scheme == "http" && !isLoopback(net.JoinHostPort(endpoint.Hostname(), "0")):
-			return misuse(&settingError{"url", fmt.Sprintf("%q is not loopback: a token does not travel without TLS, so say https", base)})
-		}
-		key, err := readPrivateKey(keyFile)
+		signIn, err := newSignIn(args[0], keyFile, kid, base, certificates)
 		if err != nil {
-			return misuse(&settingError{"key", err.Error()})
+			return misuse(err)
 		}
-		transport := &http.Transport{}
-		defer transport.CloseIdleConnections()
-		if certificates != "" {
-			if transport.TLSClientConfig, err = certs.Client(certificates, certs.Gateway); err != nil {
-				return misuse(&settingError{"certs", err.Error()})
-			}
+		token, err := signIn(ctx)
+		if err == nil {
+			_, err = fmt.Fprintln(p.stdout, token)
 		}
-		_, thumbprint := access.PublicJWK(&key.PublicKey)
-		form, err := access.SignTokenRequest(key, cmp.Or(kid, thumbprint), args[0], endpoint.String(), time.Now())
+		return err
+	})
+	cmd.Example = "  vertebra access token my-system --key my-system.key --url https://n1.vertebra.example:8080 --certs certs"
+	flags := cmd.Flags()
+	flags.StringVar(&keyFile, "key", "", "file of the application's private RSA key, PEM")
+	flags.StringVar(&kid, "kid", "", kidUsage)
+	flags.StringVar(&base, "url", defaultURL, urlUsage)
+	flags.StringVar(&certificates, "certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for a node that speaks TLS")
+	return cmd
+}
+
+// The flags of the commands that sign in.
+const (
+	defaultURL = "http://127.0.0.1:8080"
+	urlUsage   = "where to sign in: a node's own address for clients, or one of its --public-url"
+	kidUsage   = "id under which the key was added; empty is that of a key of access key new"
+)
+
+// errNoToken: the token endpoint has refused, and would refuse again.
+var errNoToken = errors.New("no token")
+
+// newSignIn checks the flags of a command that signs in, and returns a function that gets a new token at each call.
+func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Context) (string, error), error) {
+	endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path) + tokens.Path)
+	switch {
+	case keyFile == "":
+		return nil, &settingError{"key", "is required: the file that `vertebra access key new` wrote"}
+	case err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https":
+		return nil, &settingError{"url", fmt.Sprintf("%q is not like https://HOST:PORT", base)}
+	case endpoint.Scheme == "http" && !isLoopback(net.JoinHostPort(endpoint.Hostname(), "0")):
+		return nil, &settingError{"url", fmt.Sprintf("%q is not loopback: a token does not travel without TLS, so say https", base)}
+	}
+	key, err := readPrivateKey(keyFile)
+	if err != nil {
+		return nil, &settingError{"key", err.Error()}
+	}
+	transport := &http.Transport{DisableKeepAlives: true}
+	if certificates != "" {
+		if transport.TLSClientConfig, err = certs.Client(certificates, certs.Gateway); err != nil {
+			return nil, &settingError{"certs", err.Error()}
+		}
+	}
+	client := http.Client{Transport: transport, Timeout: clusterCallTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	_, thumbprint := access.PublicJWK(&key.PublicKey)
+	return func(ctx context.Context) (string, error) {
+		form, err := access.SignTokenRequest(key, cmp.Or(kid, thumbprint), apiKey, endpoint.String(), time.Now())
 		if err != nil {
-			return err
+			return "", err
 		}
 		request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint.String(), strings.NewReader(form.Encode()))
 		if err != nil {
-			return err
+			return "", err
 		}
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		client := http.Client{Transport: transport, Timeout: clusterCallTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 		answer, err := client.Do(request)
 		if err != nil {
-			return fmt.Errorf("%w: --url names a node's port for clients, and --certs the certificates for it", err)
+			return "", fmt.Errorf("%w: --url names a node's port for clients, and --certs the certificates for it", err)
 		}
 		defer answer.Body.Close()
 		said, err := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
-		if err != nil {
-			return err
+		if token := gjson.GetBytes(said, "access_token").Str; token != "" || err != nil {
+			return token, err
 		}
-		token := gjson.GetBytes(said, "access_token").Str
-		if token == "" {
-			return fmt.Errorf("%s answers %s: %s", endpoint, answer.Status, explainNoToken(gjson.GetBytes(said, "error_description").Str))
+		refusal := gjson.GetBytes(said, "error_description").Str
+		if answer.StatusCode >= http.StatusInternalServerError || answer.StatusCode == http.StatusTooManyRequests {
+			return "", fmt.Errorf("%s answers %s: %s", endpoint, answer.Status, refusal)
 		}
-		_, err = fmt.Fprintln(p.stdout, token)
-		return err
+		return "", fmt.Errorf("%w: %s answers %s: %s", errNoToken, endpoint, answer.Status, explainNoToken(refusal))
+	}, nil
+}
+
+// signedStreams signs in for each stream of a load, and ends the stream while its token is still good: the load then opens the
+// next one, and sends again what was not answered. A first sign-in that fails ends the load, since the flags are the likely cause.
+func signedStreams(signIn func(context.Context) (string, error), life time.Duration) grpc.DialOption {
+	var worked atomic.Bool
+	return grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+		token, err := signIn(ctx)
+		switch {
+		case err == nil:
+			worked.Store(true)
+		case errors.Is(err, errNoToken) || !worked.Load():
+			return nil, status.Error(codes.Unauthenticated, err.Error())
+		default:
+			return nil, status.Error(codes.Unavailable, err.Error())
+		}
+		signed, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, metadata.Pairs("authorization", "Bearer "+token)), life)
+		context.AfterFunc(ctx, cancel)
+		return open(signed, desc, conn, method, options...)
 	})
-	cmd.Example = "  export VERTEBRA_TOKEN=$(vertebra access token my-system --key my-system.key --url https://n1.vertebra.example:8080 --certs certs)"
-	flags := cmd.Flags()
-	flags.StringVar(&keyFile, "key", "", "file of the application's private RSA key, PEM")
-	flags.StringVar(&kid, "kid", "", "id under which the key was added; empty is that of a key of access key new")
-	flags.StringVar(&base, "url", "http://127.0.0.1:8080", "where clients reach a node: its own address, or one of its --public-url")
-	flags.StringVar(&certificates, "certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for a node that speaks TLS")
-	return cmd
 }
 
 // explainNoToken adds to a refusal of the token endpoint, which speaks of claims, what it means on the command line.

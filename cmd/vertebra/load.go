@@ -39,6 +39,10 @@ type loadSettings struct {
 	// Application is said to be calling, with the right to load, as a gateway says it; a
 	// node of --access gateway believes it. Empty says nothing.
 	Application string `koanf:"application"`
+	// Key, where it is not empty, is the file of the key with which Application signs in at URL, and KeyID its kid.
+	Key   string `koanf:"key"`
+	KeyID string `koanf:"kid"`
+	URL   string `koanf:"url"`
 	// Dates, Encoding and Columns say what a file leaves open.
 	Dates    string   `koanf:"dates"`
 	Encoding string   `koanf:"encoding"`
@@ -79,7 +83,10 @@ Exit status: 0 all loaded, 1 stopped, 2 wrong use, 3 loaded but for lines left o
 	flags.Int("batch", 256, "lines sent at once, 1000 at most")
 	flags.Int("in-flight", 8, "batches without an answer, 64 at most")
 	flags.String("certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for a node that speaks TLS")
-	flags.String("application", "", "application that loads, as a gateway would say it to a node of --access gateway")
+	flags.String("application", "", "application that loads: it signs in with --key, or is named to a node of --access gateway")
+	flags.String("key", "", "file of the private key of --application, which signs in anew for as long as the load takes")
+	flags.String("kid", "", kidUsage)
+	flags.String("url", defaultURL, urlUsage)
 	offer(cmd, "dates", dateOrders...)
 	offer(cmd, "encoding", "utf-8", "utf-16le", "windows-1252", "iso-8859-15", "macintosh")
 	cmd.RunE = failing(func(cmd *cobra.Command, args []string) error {
@@ -92,6 +99,7 @@ Exit status: 0 all loaded, 1 stopped, 2 wrong use, 3 loaded but for lines left o
 		f.check(err == nil, "grpc", "%v", err)
 		f.check(err != nil || isLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: people do not travel without TLS, so say --certs", s.GRPC)
 		f.check(s.Application == "" || s.Token == "", "application", "is for a node that knows no tokens: leave out --token")
+		f.check(s.Key == "" || s.Application != "", "key", "needs --application, whose key it is")
 		f.check(s.Dates == "" || slices.Contains(dateOrders, s.Dates), "dates", "%q is not %s", s.Dates, strings.Join(dateOrders, ", "))
 		f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 		f.check(s.InFlight >= 1 && s.InFlight <= 64, "in-flight", "%d is not between 1 and 64", s.InFlight)
@@ -129,8 +137,8 @@ func (p *program) runLoad(ctx context.Context, path string, s loadSettings) erro
 	summary, err := p.loadPeople(ctx, file.source, s)
 	fmt.Fprintln(p.stdout, summaryLine(summary))
 	file.note(p.stderr)
-	if code := status.Code(err); code == codes.Unauthenticated || code == codes.PermissionDenied {
-		err = fmt.Errorf("%w (who loads? a node of --access gateway wants --application, others a token with the scope %s)", err, access.LoadScope)
+	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unauthenticated && s.Key == "" {
+		err = fmt.Errorf("%w (who loads? a node of --access gateway wants --application, others --application and --key, or a token, with the scope %s)", err, access.LoadScope)
 	}
 	switch {
 	case errors.As(err, new(*peoplefile.KindError)):
@@ -149,7 +157,15 @@ func (p *program) runLoad(ctx context.Context, path string, s loadSettings) erro
 
 // loadPeople runs a load against a node and shows on standard error how it goes.
 func (p *program) loadPeople(ctx context.Context, from source, s loadSettings) (load.Summary, error) {
-	conn, met, err := s.dial()
+	var options []grpc.DialOption
+	if s.Key != "" {
+		signIn, err := newSignIn(s.Application, s.Key, s.KeyID, s.URL, s.Certs)
+		if err != nil {
+			return load.Summary{}, misuse(err)
+		}
+		options = append(options, signedStreams(signIn, access.TokenLife/2))
+	}
+	conn, met, err := s.dial(options...)
 	if err != nil {
 		return load.Summary{}, err
 	}
@@ -165,8 +181,12 @@ func (p *program) loadPeople(ctx context.Context, from source, s loadSettings) (
 		Checkpoint: s.Resume,
 		OnBad:      shown.bad,
 		OnProgress: shown.advance,
-		OnBroken:   shown.broken,
 		Hopeless:   met.hopeless,
+		OnBroken: func(err error) {
+			if status.Code(err) != codes.DeadlineExceeded { // which is how signedStreams ends one
+				shown.broken(err)
+			}
+		},
 	})
 }
 

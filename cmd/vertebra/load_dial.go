@@ -30,7 +30,7 @@ type greeter struct {
 }
 
 // dial connects at the first call, over TLS where there are certificates.
-func (s *loadSettings) dial() (*grpc.ClientConn, *greeter, error) {
+func (s *loadSettings) dial(options ...grpc.DialOption) (*grpc.ClientConn, *greeter, error) {
 	g := &greeter{TransportCredentials: insecure.NewCredentials(), secure: s.Certs != ""}
 	if g.secure {
 		config, err := certs.Client(s.Certs, certs.Gateway)
@@ -39,7 +39,7 @@ func (s *loadSettings) dial() (*grpc.ClientConn, *greeter, error) {
 		}
 		g.TransportCredentials = credentials.NewTLS(config)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+s.GRPC, grpc.WithTransportCredentials(g))
+	conn, err := grpc.NewClient("passthrough:///"+s.GRPC, append(options, grpc.WithTransportCredentials(g))...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--grpc: %w", err)
 	}

@@ -49,6 +49,8 @@ func commandsTried(data, token, file string) map[string]string {
 		"access token":         "!a --key " + file,
 		"access key remove":    "a k",
 		"access limit":         "each --quota 30000/1m",
+		"access list":          "",
+		"access remove":        "!b",
 		"access limits":        "",
 		"access org add":       "RR8",
 		"access org remove":    "RR8",

@@ -6,7 +6,8 @@
 #   docker compose -f docs/deploy/compose.yaml exec n1 /vertebra cluster status
 #
 # n4 and n5 join and wait for `cluster add n4` and `cluster add n5`. Clients reach n1 to n5 at
-# https://localhost:8081 to 8085 with the gateway's certificate of the volume "certs".
+# https://localhost:8081 to 8085 with the certificate gateway.pem of the volume "certs", and a token
+# of an application that was registered with `exec n1 /vertebra access app` (docs/access.md).
 
 name: vertebra
 
@@ -23,7 +24,6 @@ x-node: &node
 x-settings: &settings
   VERTEBRA_DATA: /data
   VERTEBRA_CERTS: /certs
-  VERTEBRA_ACCESS: gateway
   VERTEBRA_HTTP: 0.0.0.0:8080
   VERTEBRA_GRPC: 0.0.0.0:9090
   VERTEBRA_PEER: 0.0.0.0:7080
@@ -40,27 +40,27 @@ services:
 
   n1:
     <<: *node
-    environment: { <<: *settings, VERTEBRA_NODE_ID: n1, VERTEBRA_DC: leeds, VERTEBRA_ADVERTISE_PEER: "n1:7080", VERTEBRA_ADVERTISE_GOSSIP: "n1:7946", VERTEBRA_BOOTSTRAP_EXPECT: 3 }
+    environment: { <<: *settings, VERTEBRA_NODE_ID: n1, VERTEBRA_PUBLIC_URL: "https://localhost:8081", VERTEBRA_DC: leeds, VERTEBRA_ADVERTISE_PEER: "n1:7080", VERTEBRA_ADVERTISE_GOSSIP: "n1:7946", VERTEBRA_BOOTSTRAP_EXPECT: 3 }
     ports: ["127.0.0.1:8081:8080", "127.0.0.1:9091:9090"]
     volumes: ["certs:/certs:ro", "n1:/data"]
   n2:
     <<: *node
-    environment: { <<: *settings, VERTEBRA_NODE_ID: n2, VERTEBRA_DC: london, VERTEBRA_ADVERTISE_PEER: "n2:7080", VERTEBRA_ADVERTISE_GOSSIP: "n2:7946", VERTEBRA_BOOTSTRAP_EXPECT: 3 }
+    environment: { <<: *settings, VERTEBRA_NODE_ID: n2, VERTEBRA_PUBLIC_URL: "https://localhost:8082", VERTEBRA_DC: london, VERTEBRA_ADVERTISE_PEER: "n2:7080", VERTEBRA_ADVERTISE_GOSSIP: "n2:7946", VERTEBRA_BOOTSTRAP_EXPECT: 3 }
     ports: ["127.0.0.1:8082:8080", "127.0.0.1:9092:9090"]
     volumes: ["certs:/certs:ro", "n2:/data"]
   n3:
     <<: *node
-    environment: { <<: *settings, VERTEBRA_NODE_ID: n3, VERTEBRA_DC: cardiff, VERTEBRA_ADVERTISE_PEER: "n3:7080", VERTEBRA_ADVERTISE_GOSSIP: "n3:7946", VERTEBRA_BOOTSTRAP_EXPECT: 3 }
+    environment: { <<: *settings, VERTEBRA_NODE_ID: n3, VERTEBRA_PUBLIC_URL: "https://localhost:8083", VERTEBRA_DC: cardiff, VERTEBRA_ADVERTISE_PEER: "n3:7080", VERTEBRA_ADVERTISE_GOSSIP: "n3:7946", VERTEBRA_BOOTSTRAP_EXPECT: 3 }
     ports: ["127.0.0.1:8083:8080", "127.0.0.1:9093:9090"]
     volumes: ["certs:/certs:ro", "n3:/data"]
   n4:
     <<: *node
-    environment: { <<: *settings, VERTEBRA_NODE_ID: n4, VERTEBRA_DC: leeds, VERTEBRA_ADVERTISE_PEER: "n4:7080", VERTEBRA_ADVERTISE_GOSSIP: "n4:7946" }
+    environment: { <<: *settings, VERTEBRA_NODE_ID: n4, VERTEBRA_PUBLIC_URL: "https://localhost:8084", VERTEBRA_DC: leeds, VERTEBRA_ADVERTISE_PEER: "n4:7080", VERTEBRA_ADVERTISE_GOSSIP: "n4:7946" }
     ports: ["127.0.0.1:8084:8080", "127.0.0.1:9094:9090"]
     volumes: ["certs:/certs:ro", "n4:/data"]
   n5:
     <<: *node
-    environment: { <<: *settings, VERTEBRA_NODE_ID: n5, VERTEBRA_DC: london, VERTEBRA_ADVERTISE_PEER: "n5:7080", VERTEBRA_ADVERTISE_GOSSIP: "n5:7946" }
+    environment: { <<: *settings, VERTEBRA_NODE_ID: n5, VERTEBRA_PUBLIC_URL: "https://localhost:8085", VERTEBRA_DC: london, VERTEBRA_ADVERTISE_PEER: "n5:7080", VERTEBRA_ADVERTISE_GOSSIP: "n5:7946" }
     ports: ["127.0.0.1:8085:8080", "127.0.0.1:9095:9090"]
     volumes: ["certs:/certs:ro", "n5:/data"]
 

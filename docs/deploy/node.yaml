@@ -16,8 +16,8 @@ join: ["n1.vertebra.example:7946", "n2.vertebra.example:7946", "n3.vertebra.exam
 
 data: /var/lib/vertebra
 certs: /etc/vertebra/certs
-# The API gateway says who the caller is. It must show a certificate of clients-ca.pem.
-access: gateway
+# Callers show tokens of /oauth2/token. Behind an API gateway that says who calls: gateway.
+access: strict
 
 http: 0.0.0.0:8080
 grpc: 0.0.0.0:9090

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/registry"
+	"vertebra/bench/load"
+)
+
+// TestAccessCommands is an operator's session with a node of the default access.
+func TestAccessCommands(t *testing.T) {
+	t.Parallel()
+	node, dir := startProcess(t, builtBinary(t), "dev", "--patients", "0", "--access", "strict"), t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "people"), []byte(restrictedPerson+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const signIn = " --key DIR/key --url BASE"
+	for _, step := range []struct {
+		command string
+		status  int
+		says    string // a pattern
+	}{
+		{"access permission behind-gateway RR8 --flag allow-all-pointer-types", 0, `^$`},
+		{"access org add A83008", 0, ``},
+		{"access app my-system --scope vertebra:lod", exitUsage, `no scope "vertebra:lod"; the nearest: vertebra:load`},
+		{"access app my-system --scope summary-care-record", exitUsage, `nearest: urn:nhsd:apim:app:level3:summary-care-record`},
+		{"access app my-system --scope everything", exitUsage, `no scope "everything"`},
+		{"access app my-system --organisation A83080", exitUsage, `nearest: A83008`},
+		{"access show my-system", exitFailed, `no application "my-system"\n`},
+		{"access app my-system --scope everything --organisation A83080 --force", 0, `"everything"`},
+		{"access app my-system --organisation A83008 --scope vertebra:load,events:create:ward-round-1,deid:reidentify:d", 0, `^\{`},
+		{"access app My-System", exitUsage, `nearest: my-system`},
+		{"access app my-system2", 0, `^\{`},
+		{"access permission my-sytsem A83008", exitUsage, `nearest: my-system`},
+		{"access permission my-system a83008", exitUsage, `nearest: A83008`},
+		{"access permission my-system A83008 --type 736253002", exitUsage, `nearest: http://snomed.info/sct\|736253002`},
+		{"access permission my-system A83008 --flag allow-all-pointers", exitUsage, `nearest: allow-all-pointer-types`},
+		{"access permission my-system A83008.001 --type http://snomed.info/sct|736253002", 0, `^$`},
+		{"access limit application my-sistem --spike 5", exitUsage, `nearest: my-system`},
+		{"access limit application another --spike 5", 0, `warning: there is no application "another"`},
+		{"access key new my-sistem DIR/key", exitFailed, `nearest: my-system`},
+		{"access key new my-system DIR/key", 0, `its kid is \S{43}\n`},
+		{"access key new my-system DIR/key", exitUsage, `needs a new file`},
+		{"access key remove my-system old", 0, `warning: there is no key "old"`},
+		{"access list", 0, `(?s)my-system +- +A83008 +1 +vertebra:load .*behind-gateway +RR8 +allow-all.*my-system +A83008.001 +http`},
+		{"access token my-system" + signIn, 0, `^\w+\n$`},
+		{"access token my-system2" + signIn, exitFailed, `the application has no such key|public_key|public key`},
+		{"access token my-system --key DIR/people", exitUsage, `no private RSA key`},
+		{"access token my-system --key DIR/key --url http://vertebra.example", exitUsage, `say https`},
+		{"load DIR/people --application my-system" + signIn, 0, `loaded 1 `},
+		{"access remove my-sistem", exitFailed, `nearest: my-system`},
+		{"access remove my-system", 0, `^$`},
+		{"access remove behind-gateway", 0, `^$`},
+		{"access list", 0, `^APPLICATION.*\nmy-system2 .*\n\nORGANISATION.*\nA83008 .*\n$`},
+		{"load DIR/people --application my-system" + signIn, exitFailed, `no application has this API key`},
+	} {
+		p := newTestProgram("VERTEBRA_OPERATOR_ADMIN="+node.admin, "VERTEBRA_GRPC="+node.grpc)
+		status := p.run(t.Context(), strings.Fields(strings.NewReplacer("DIR", dir, "BASE", node.base()).Replace(step.command)))
+		if said := p.err.String() + p.out.String(); status != step.status || !regexp.MustCompile(step.says).MatchString(said) {
+			t.Errorf("%s: status %d, want %d and %s:\n%s", step.command, status, step.status, step.says, said)
+		}
+	}
+}
+
+// A load that takes longer than a token lasts goes on with new ones.
+func TestLoadSignsInAgain(t *testing.T) {
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "0")
+	start := strings.NewReader(strings.Repeat(strings.Repeat(" ", 1023)+"\n", 1024)) // a load reads ahead before it opens a stream
+	input, feed := io.Pipe()
+	signIns := 0
+	signIn := func(context.Context) (string, error) {
+		if signIns++; signIns == 2 {
+			go func() { _, err := io.WriteString(feed, restrictedPerson+"\n"); feed.CloseWithError(err) }()
+		}
+		return "token1", nil
+	}
+	conn, _, err := (&loadSettings{GRPC: node.grpc}).dial(signedStreams(signIn, time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	context.AfterFunc(ctx, func() { feed.Close() })
+	if summary, err := load.Run(ctx, vertebrav1.NewLocatorClient(conn), io.MultiReader(start, input), load.Options{}); err != nil || summary.Loaded != 1 || summary.Reconnects == 0 {
+		t.Errorf("%+v, %v", summary, err)
+	}
+}
+
+// The scopes that pages tell operators to give are ones that the commands take.
+func TestDocumentedScopesAreKnown(t *testing.T) {
+	for page, text := range documents(t) {
+		for _, scope := range regexp.MustCompile(`--scope (\S+)`).FindAllStringSubmatch(text, -1) {
+			if mistakes, _ := (typedNames{scopes: strings.Split(strings.Trim(scope[1], "`'"), ",")}).judge(registry.Registrations{}); mistakes != nil {
+				t.Errorf("%s: %s", page, mistakes)
+			}
+		}
+	}
+}
