@@ -79,7 +79,8 @@ func (q question) judge(i int, a answer) verdict {
 	case q.record != nil:
 		return q.record.judge(a.body)
 	case q.query != nil:
-		if isTooMany(a.body) {
+		if bytes.HasPrefix(a.body, []byte(`{"resourceType":"OperationOutcome"`)) &&
+			gjson.GetBytes(a.body, "issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES" {
 			return verdict{tooMany: true}
 		}
 		if _, ok := call.Found(a.body, q.numbers[i]); !ok {
@@ -90,10 +91,4 @@ func (q question) judge(i int, a answer) verdict {
 		return verdict{fault: faultOther}
 	}
 	return verdict{}
-}
-
-// isTooMany reports the answer that there are more people than may be answered with.
-func isTooMany(body []byte) bool {
-	return bytes.HasPrefix(body, []byte(`{"resourceType":"OperationOutcome"`)) &&
-		gjson.GetBytes(body, "issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES"
 }

@@ -60,8 +60,12 @@ func WriteRow(w io.Writer, r Result) error {
 	if r.TooMany > 0 {
 		words += fmt.Sprintf("; too many matches %d", r.TooMany)
 	}
+	cpu := "-"
+	if r.CPUPerOperation != 0 {
+		cpu = fmt.Sprintf("%.1f", r.CPUPerOperation)
+	}
 	_, err := fmt.Fprintf(w, rowFormat, r.Workload, fmt.Sprintf("%.0f", r.OpsPerSecond),
-		milliseconds(l.P50), milliseconds(l.P90), milliseconds(l.P99), milliseconds(l.P999), milliseconds(l.Max), cpuWords(r), words)
+		milliseconds(l.P50), milliseconds(l.P90), milliseconds(l.P99), milliseconds(l.P999), milliseconds(l.Max), cpu, words)
 	return err
 }
 
@@ -70,11 +74,4 @@ func milliseconds(us float64) string {
 		return "-"
 	}
 	return fmt.Sprintf("%.3f", us/1000)
-}
-
-func cpuWords(r Result) string {
-	if r.CPUPerOperation == 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%.1f", r.CPUPerOperation)
 }

@@ -123,9 +123,14 @@ func (s *streamSession) ask(ctx context.Context, q question) ([]answer, error) {
 // batch; whose end cuts it off.
 func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.Operation) ([]answer, error) {
 	if s.stream == nil {
-		if err := s.open(ctx); err != nil {
+		var streaming context.Context
+		streaming, s.end = context.WithCancel(s.target.calling(context.WithoutCancel(ctx)))
+		stream, err := s.client.Stream(streaming)
+		if err != nil {
+			s.leave()
 			return nil, err
 		}
+		s.stream = stream
 	}
 	defer context.AfterFunc(ctx, s.end)()
 	s.sent++
@@ -142,17 +147,6 @@ func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.O
 		return nil, err
 	}
 	return answersOf(response, len(operations)), nil
-}
-
-func (s *streamSession) open(ctx context.Context) error {
-	ctx, s.end = context.WithCancel(s.target.calling(context.WithoutCancel(ctx)))
-	stream, err := s.client.Stream(ctx)
-	if err != nil {
-		s.leave()
-		return err
-	}
-	s.stream = stream
-	return nil
 }
 
 // answersOf takes a batch apart. A result too few is no answer.

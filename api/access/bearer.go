@@ -23,7 +23,10 @@ func bearer(authorization string) (string, error) {
 	case scheme == "":
 		return "", &Refusal{"Empty Authorization header"}
 	case !strings.EqualFold(scheme, "Bearer"):
-		return "", &Refusal{"Invalid token type '" + shortened(scheme) + "', must be 'Bearer'"}
+		if len(scheme) > maxSchemeBytes {
+			scheme = strings.ToValidUTF8(scheme[:maxSchemeBytes], "") + "..."
+		}
+		return "", &Refusal{"Invalid token type '" + scheme + "', must be 'Bearer'"}
 	case token == "":
 		return "", &Refusal{"Missing access token"}
 	}
@@ -33,13 +36,6 @@ func bearer(authorization string) (string, error) {
 // maxSchemeBytes bounds what a refusal repeats of a header. A client that forgets
 // the scheme sends its token in that place: so much of it does not open anything.
 const maxSchemeBytes = 16
-
-func shortened(scheme string) string {
-	if len(scheme) <= maxSchemeBytes {
-		return scheme
-	}
-	return strings.ToValidUTF8(scheme[:maxSchemeBytes], "") + "..."
-}
 
 // Sandbox identifies callers by the rules of the public sandbox: without an
 // Authorization header the caller is a healthcare worker; with one it must be a

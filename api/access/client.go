@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -91,7 +92,7 @@ func (a Client) Grant(now time.Time) Caller {
 		c.Mode, c.Privileged = PrivilegedApplication, true
 	}
 	for _, scope := range a.Scopes {
-		if !userScope(scope) {
+		if !strings.HasPrefix(scope, scopeUser) && !strings.HasPrefix(scope, scopeAnyPatient) { // those are for what it does for a user
 			c.Scopes = append(c.Scopes, scope)
 		}
 	}

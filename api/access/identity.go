@@ -164,22 +164,14 @@ func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 	if len(meant) == 0 {
 		meant = []string{app.APIKey}
 	}
-	if !slices.ContainsFunc(texts(i.token.claims.Get("aud")), func(aud string) bool { return slices.Contains(meant, aud) }) {
+	audiences := []*fhir.Value{i.token.claims.Get("aud")} // a text, or a list of them
+	if claim := audiences[0]; claim != nil && claim.Kind == fhir.KindArray {
+		audiences = claim.Items
+	}
+	if !slices.ContainsFunc(audiences, func(aud *fhir.Value) bool { return slices.Contains(meant, aud.Str()) }) {
 		return subjectRefusal(401, "Missing or invalid 'aud' claim")
 	}
 	return nil
-}
-
-// texts are the members of a claim that is a text or a list of them.
-func texts(v *fhir.Value) []string {
-	if v == nil || v.Kind != fhir.KindArray {
-		return []string{v.Str()}
-	}
-	var all []string
-	for _, item := range v.Items {
-		all = append(all, item.Str())
-	}
-	return all
 }
 
 // Caller is the user whom the token, once it is verified, is about, in the hands of the

@@ -15,11 +15,6 @@ const (
 	scopeAnyPatient  = "urn:nhsd:apim:user-nhs-login:"
 )
 
-// userScope reports whether a scope is for what an application does for a user.
-func userScope(scope string) bool {
-	return strings.HasPrefix(scope, scopeUser) || strings.HasPrefix(scope, scopeAnyPatient)
-}
-
 // Reaches reports whether the caller's token is for one of the named APIs, in the way in
 // which the caller was authenticated: an application's token for users is none for the
 // application itself.

@@ -74,16 +74,13 @@ func (l Line) Verdict(mode Mode) Verdict {
 // denied, or a permission or an activity is missing for, it does not. About whom the request
 // is remains to be looked at where the verdict is Own, and what it says where it is Asked.
 func (l Line) Admits(c Caller) bool {
-	return l.Verdict(c.Mode) != Denied && l.permits(c.Scopes) && (c.Mode != HealthcareWorker || c.May(l.Activities...))
-}
-
-func (l Line) permits(scopes []string) bool {
-	return len(l.Needs) == 0 || slices.ContainsFunc(scopes, func(scope string) bool {
+	scoped := len(l.Needs) == 0 || slices.ContainsFunc(c.Scopes, func(scope string) bool {
 		return slices.ContainsFunc(l.Needs, func(need string) bool {
 			start, all := strings.CutSuffix(need, "*")
 			return scope == need || all && strings.HasPrefix(scope, start)
 		})
 	})
+	return l.Verdict(c.Mode) != Denied && scoped && (c.Mode != HealthcareWorker || c.May(l.Activities...))
 }
 
 // Within reports whether the caller's token is for the service at all.

@@ -3,8 +3,6 @@ package alias
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io"
 	"time"
 
 	"vertebra/storage/record"
@@ -43,13 +41,6 @@ func (n Name) refusalKey(person record.Subject) record.Key {
 
 // Attempt tells one try at making a record from all others: random.
 type Attempt [16]byte
-
-func newAttempt(random io.Reader) (a Attempt, err error) {
-	if _, err := io.ReadFull(random, a[:]); err != nil {
-		return Attempt{}, fmt.Errorf("alias: no attempt drawn: %w", err)
-	}
-	return a, nil
-}
 
 // Version is the first version of what an attempt makes, never 0. It is random so
 // that a condition on a record that was deleted and made again does not hold for the

@@ -125,8 +125,10 @@ func (p *Placement) renew(now time.Time) (err error) {
 	}
 	p.refused = Attempt{}
 	p.ours = Alias{Person: p.making.Person, Until: now.Add(Hold)}
-	p.ours.Attempt, err = newAttempt(p.random)
-	return err
+	if _, err := io.ReadFull(p.random, p.ours.Attempt[:]); err != nil {
+		return fmt.Errorf("alias: no attempt drawn: %w", err)
+	}
+	return nil
 }
 
 // Next implements Procedure.

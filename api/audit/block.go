@@ -123,13 +123,6 @@ type Question struct {
 	From, To time.Time
 }
 
-// admits reports whether an access is asked for.
-func (q *Question) admits(r *Record) bool {
-	at := time.UnixMicro(r.Time)
-	return (q.Person == "" || slices.Contains(r.Subjects, q.Person)) && (q.User == "" || r.UserName() == q.User) &&
-		(q.From.IsZero() || !at.Before(q.From)) && (q.To.IsZero() || !at.After(q.To))
-}
-
 // Answers returns the accesses of a block that are asked for. Of an access to several
 // people only the one who was asked about is told.
 func (q *Question) Answers(b *Block) (answers []Record, err error) {
@@ -141,7 +134,9 @@ func (q *Question) Answers(b *Block) (answers []Record, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !q.admits(&r) {
+		at := time.UnixMicro(r.Time)
+		if q.Person != "" && !slices.Contains(r.Subjects, q.Person) || q.User != "" && r.UserName() != q.User ||
+			!q.From.IsZero() && at.Before(q.From) || !q.To.IsZero() && at.After(q.To) {
 			continue
 		}
 		if q.Person != "" {

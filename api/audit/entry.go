@@ -52,21 +52,13 @@ const (
 // ErrCorrupt: bytes that are not what this package writes.
 var ErrCorrupt = errors.New("audit: corrupt")
 
-// cut cuts a text off at maxText, without cutting a character in two.
-func cut[T ~string](s T) T {
-	if len(s) <= maxText {
-		return s
-	}
-	end := maxText
-	for end > 0 && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end]
-}
-
 // appendText appends a text, cut.
 func appendText[T ~string](b []byte, s T) []byte {
-	return record.AppendBytes(b, cut(s))
+	end := min(len(s), maxText)
+	for end > 0 && end < len(s) && !utf8.RuneStart(s[end]) { // no character is cut in two
+		end--
+	}
+	return record.AppendBytes(b, s[:end])
 }
 
 // The texts of an entry, and where among them those are that it is found by.

@@ -81,13 +81,19 @@ func EventID(log string, number uint64) string {
 
 // AppendEvent appends a record as a FHIR R4 AuditEvent in JSON, without a line's end.
 func AppendEvent(b []byte, r *Record) ([]byte, error) {
+	outcome := "0" // success, minor failure, serious failure (audit-event-outcome)
+	if r.Status >= 500 {
+		outcome = "8"
+	} else if r.Status >= 400 || r.Status == 0 {
+		outcome = "4"
+	}
 	e := event{
 		ResourceType: "AuditEvent", ID: EventID(r.Log, r.Number),
 		Type:     coding{"http://terminology.hl7.org/CodeSystem/audit-event-type", "rest", "RESTful Operation"},
 		Subtype:  []coding{{System: systemOperation, Code: r.Service + "/" + r.Operation}},
 		Action:   "R",
 		Recorded: time.UnixMicro(r.Time).UTC().Format("2006-01-02T15:04:05.000000Z"),
-		Outcome:  outcome(r.Status), OutcomeDesc: strings.TrimSpace(strconv.Itoa(r.Status) + " " + r.Code),
+		Outcome:  outcome, OutcomeDesc: strings.TrimSpace(strconv.Itoa(r.Status) + " " + r.Code),
 		Agent:  agents(r),
 		Source: source{reference{Display: r.Log}},
 	}
@@ -135,15 +141,4 @@ func agents(r *Record) []agent {
 		all[0].Network = &network{r.Source, "2"}
 	}
 	return all
-}
-
-// outcome is success, minor failure, serious failure (audit-event-outcome).
-func outcome(status int) string {
-	switch {
-	case status >= 500:
-		return "8"
-	case status >= 400 || status == 0:
-		return "4"
-	}
-	return "0"
 }

@@ -83,15 +83,6 @@ func userName[T ~string | ~[]byte](user, patient, application T) T {
 	return application
 }
 
-// appendLine appends a line as it is kept in memory, and in blocks before 2026-12-19: its
-// number, counted from another, its time, and its entry with its length.
-func appendLine(b []byte, l Line, from uint64) []byte {
-	b = binary.AppendUvarint(b, l.Number-from)
-	b = binary.AppendVarint(b, l.Time)
-	b = binary.AppendUvarint(b, uint64(len(l.entry)))
-	return append(b, l.entry...)
-}
-
 // cutLine reads what appendLine wrote. The line aliases it.
 func cutLine(c *record.Cutter, from uint64) Line {
 	return Line{Number: from + c.Uvarint(), Time: c.Varint(), entry: c.Bytes()}

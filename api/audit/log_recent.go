@@ -1,6 +1,10 @@
 package audit
 
-import "vertebra/storage/record"
+import (
+	"encoding/binary"
+
+	"vertebra/storage/record"
+)
 
 // recentBytes bounds what is remembered: some seconds of a busy node.
 const recentBytes = 4 << 20
@@ -19,7 +23,9 @@ func (r *recent) note(l Line) {
 	if len(r.data)+len(l.entry) > recentBytes {
 		r.data, r.after = r.data[:0], r.last
 	}
-	r.data, r.last = appendLine(r.data, l, 0), l.Number
+	// Its number, its time, and its entry with its length.
+	r.data = binary.AppendVarint(binary.AppendUvarint(r.data, l.Number), l.Time)
+	r.data, r.last = record.AppendBytes(r.data, l.entry), l.Number
 }
 
 // giveUp forgets what is above a number: it did not get into the file.

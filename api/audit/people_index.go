@@ -170,7 +170,7 @@ func Admit(block record.Write, indexed record.Record) (writes []record.Write, er
 	// A log that lost its end gives numbers again, so the name stands before blocks that were taken up. Taking those up
 	// again does no harm.
 	heed.Taken = maps.Clone(heed.Taken)
-	heed.Taken[log] = justBefore(block.Key.Rest)
+	heed.Taken[log] = strings.TrimRight(block.Key.Rest, "0123456789abcdef") // before this block, behind all earlier ones
 	attributes, err := json.Marshal(heed)
 	return append(writes, record.Write{
 		Key: indexed.Key, Version: indexed.Version + 1, Attributes: attributes, Body: indexed.Body,
@@ -412,9 +412,6 @@ func (m *runMaker) finish() error {
 	m.places = m.places[:0]
 	return nil
 }
-
-// justBefore stands before the rest of a block's key, and behind all that are before it.
-func justBefore(rest string) string { return strings.TrimRight(rest, "0123456789abcdef") }
 
 // placeWriter writes pieces, some together.
 type placeWriter struct {

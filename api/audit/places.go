@@ -129,7 +129,10 @@ func encodePlaces(places []Place) (records [][]byte) {
 				t.after[at], t.time = min(t.after[at], p.After), min(t.time, p.Time)
 			}
 			table = t
-			body = table.appendTo([]byte{placesVersion, 0})
+			body = binary.AppendUvarint(binary.AppendVarint([]byte{placesVersion, 0}, table.time), uint64(len(table.logs)))
+			for i, log := range table.logs {
+				body = binary.AppendUvarint(appendText(body, log), table.after[i])
+			}
 		}
 		body = table.appendPerson(body, slices.Compact(places[:n]))
 		if places = places[n:]; len(body) >= chunkBytes || len(places) == 0 {
@@ -148,15 +151,6 @@ type placeTable struct {
 	after []uint64 // the lowest of each log
 	time  int64    // the lowest
 	mark  uint32   // of the person before
-}
-
-func (t *placeTable) appendTo(b []byte) []byte {
-	b = binary.AppendVarint(b, t.time)
-	b = binary.AppendUvarint(b, uint64(len(t.logs)))
-	for i, log := range t.logs {
-		b = binary.AppendUvarint(appendText(b, log), t.after[i])
-	}
-	return b
 }
 
 // appendPerson appends the places of one person.

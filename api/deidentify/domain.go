@@ -155,7 +155,7 @@ func (d *Domain) Reidentify(t Type, pseudonym string) (string, bool) {
 	if !ok {
 		return "", false
 	}
-	return t.canonical(unpadded(plain))
+	return t.canonical(strings.TrimSuffix(strings.TrimRight(string(plain), "\x00"), "\x80")) // without what padded added
 }
 
 // People are those whom the pseudonyms of a request stand for; none where they are not of NHS

@@ -63,8 +63,3 @@ func padded(dst []byte, value string) []byte {
 	}
 	return dst
 }
-
-// unpadded is the opposite of padded.
-func unpadded(text []byte) string {
-	return strings.TrimSuffix(strings.TrimRight(string(text), "\x00"), "\x80")
-}

@@ -3,6 +3,8 @@ package demographics
 import (
 	"fmt"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 	"vertebra/api/people"
 	"vertebra/storage/record"
@@ -40,7 +42,14 @@ func Attributes(body []byte, status people.Status) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("demographics: outline of a Patient: %w", err)
 	}
-	a.Security = securityIn(fhir.MemberOf(body, a.Outline, "meta"))
+	switch gjson.GetBytes(fhir.MemberOf(body, a.Outline, "meta"), "security.0.code").Str {
+	case "U", "":
+		a.Security = people.Unrestricted
+	case "R":
+		a.Security = people.Restricted
+	default: // a code that this service does not know counts as the strictest
+		a.Security = people.VeryRestricted
+	}
 	return a.Bytes()
 }
 

@@ -168,7 +168,13 @@ func (f form) checkMembers() error {
 	}
 	var unknown []string
 	for _, p := range f.patient.Properties {
-		if !patientMember(strings.TrimPrefix(p.Name, "_")) {
+		switch strings.TrimPrefix(p.Name, "_") {
+		case "resourceType", "id", "meta", "implicitRules", "language", "text", "contained", "extension",
+			"modifierExtension", "identifier", "active", "name", "telecom", "gender", "birthDate",
+			"deceasedBoolean", "deceasedDateTime", "address", "maritalStatus", "multipleBirthBoolean",
+			"multipleBirthInteger", "photo", "contact", "communication", "generalPractitioner",
+			"managingOrganization", "link": // those of FHIR's Patient
+		default:
 			unknown = append(unknown, fhir.Shortened(p.Name))
 		}
 	}
@@ -176,17 +182,4 @@ func (f form) checkMembers() error {
 		return issues.AdditionalProperties(unknown[:min(len(unknown), maxListItems)]...)
 	}
 	return nil
-}
-
-// patientMember reports whether FHIR's Patient has that member.
-func patientMember(name string) bool {
-	switch name {
-	case "resourceType", "id", "meta", "implicitRules", "language", "text", "contained", "extension",
-		"modifierExtension", "identifier", "active", "name", "telecom", "gender", "birthDate",
-		"deceasedBoolean", "deceasedDateTime", "address", "maritalStatus", "multipleBirthBoolean",
-		"multipleBirthInteger", "photo", "contact", "communication", "generalPractitioner",
-		"managingOrganization", "link":
-		return true
-	}
-	return false
 }

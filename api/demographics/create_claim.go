@@ -155,25 +155,20 @@ func readClaim(r record.Reader, subject record.Subject) (c Claim, version uint64
 
 func writeClaim(subject record.Subject, c Claim, version uint64) fhir.Decision {
 	key := record.Key{Subject: subject, Table: record.Claims}
+	until := int64(0)
+	if !c.Until.IsZero() {
+		until = c.Until.UnixMicro()
+	}
+	body := binary.BigEndian.AppendUint64(append(make([]byte, 0, claimBytes), c.Request[:]...), uint64(until))
 	return fhir.Decision{Mutation: record.Mutation{
 		Subject: subject,
 		Reads:   []record.Read{{Key: key, Version: version}},
-		Writes:  []record.Write{{Key: key, Version: version + 1, Body: encodeClaim(c)}},
+		Writes:  []record.Write{{Key: key, Version: version + 1, Body: append(body, c.Number...)}},
 	}}
 }
 
 // claimBytes is the length of a stored claim: request, end in microseconds, number.
 const claimBytes = len(record.RequestID{}) + 8 + 10
-
-func encodeClaim(c Claim) []byte {
-	b := append(make([]byte, 0, claimBytes), c.Request[:]...)
-	until := int64(0)
-	if !c.Until.IsZero() {
-		until = c.Until.UnixMicro()
-	}
-	b = binary.BigEndian.AppendUint64(b, uint64(until))
-	return append(b, c.Number...)
-}
 
 func decodeClaim(b []byte) (Claim, error) {
 	var c Claim

@@ -186,7 +186,7 @@ func (f form) checkName() error {
 // all are right. Blank ones are dropped when the name is stored.
 func badNameText(name *fhir.Value, member string) *fhir.Value {
 	for _, text := range name.Get(member).List() {
-		if !nameText(text) || member == "suffix" && !absent(text) && !startsWithCapital(text.Text) {
+		if !nameText(text) || member == "suffix" && !absent(text) && (text.Text[0] < 'A' || text.Text[0] > 'Z') {
 			return text
 		}
 	}
@@ -195,18 +195,15 @@ func badNameText(name *fhir.Value, member string) *fhir.Value {
 
 func nameText(v *fhir.Value) bool {
 	return isString(v) && utf8.RuneCountInString(v.Text) <= maxNameCharacters &&
-		!strings.ContainsFunc(v.Text, func(r rune) bool { return !nameCharacter(r) })
-}
-
-// nameCharacter reports whether a name may hold r: the code points of contract 1.9.3.
-func nameCharacter(r rune) bool {
-	switch {
-	case r == ' ', r == '\'', r == '-', r == '.',
-		'0' <= r && r <= '9', 'A' <= r && r <= 'Z', 'a' <= r && r <= 'z',
-		192 <= r && r <= 214, 216 <= r && r <= 246, 248 <= r && r <= 383:
-		return true
-	}
-	return false
+		!strings.ContainsFunc(v.Text, func(r rune) bool { // the code points of contract 1.9.3
+			switch {
+			case r == ' ', r == '\'', r == '-', r == '.',
+				'0' <= r && r <= '9', 'A' <= r && r <= 'Z', 'a' <= r && r <= 'z',
+				192 <= r && r <= 214, 216 <= r && r <= 246, 248 <= r && r <= 383:
+				return false
+			}
+			return true
+		})
 }
 
 // checkPeriod reads a period: a start, and an end not before it. A start that is

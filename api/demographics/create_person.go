@@ -188,18 +188,13 @@ func (f form) keptExtension(e *fhir.Value) *fhir.Value {
 		return nil
 	}
 	e = e.Clone()
-	keepMembers(e.Get("valueAddress"), "city", "district", "country") // of a place of birth (1.8)
+	if place := e.Get("valueAddress"); place != nil { // of birth (1.8)
+		place.Properties = slices.DeleteFunc(place.Properties, func(p fhir.Property) bool { return p.Name != "city" && p.Name != "district" && p.Name != "country" })
+	}
 	if e = cleanValue(e); len(e.Properties) < 2 {
 		return nil
 	}
 	return e
-}
-
-// keepMembers takes all other members away from v, which may be nil.
-func keepMembers(v *fhir.Value, members ...string) {
-	if v != nil {
-		v.Properties = slices.DeleteFunc(v.Properties, func(p fhir.Property) bool { return !slices.Contains(members, p.Name) })
-	}
 }
 
 // maxDuplicates bounds whom a create is compared with. Two would do for the answer, but each number that
@@ -220,7 +215,11 @@ func (n Newcomer) DuplicateQuery() index.Query {
 		s.fuzzy = true
 		any = newMatcher(s).fuzzyCandidates()
 	}
-	return index.Query{Profile: Profile(), Any: any, Check: n.duplicateCheck(), Limit: maxDuplicates, Name: QueryName, Args: n.args()}
+	// The newcomer's identity is all that duplicates are found by.
+	args := index.Document{}.With(argAsks, asksDuplicates).With(argFamily, n.family).With(argGiven, n.given).
+		With(argGender, n.gender).With(argBirthLow, n.birth).With(argPostcode, n.postcode).
+		With(argNewborn, onOff(n.newborn)).With(argIgnorePotential, onOff(n.ignorePotential))
+	return index.Query{Profile: Profile(), Any: any, Check: n.duplicateCheck(), Limit: maxDuplicates, Name: QueryName, Args: args}
 }
 
 func (n Newcomer) duplicateCheck() func(index.Document) (index.Match, bool) {
@@ -242,24 +241,17 @@ func (n Newcomer) duplicateCheck() func(index.Document) (index.Match, bool) {
 // names are the same too, since twins share all the rest, and never while there are none; what
 // is like a birth otherwise, or sounds alike, is a potential match that a caller may ignore.
 func (n Newcomer) potentialFit(d index.Document, family string, asked *sounded) float64 {
+	calledSo := false // as far as a travelling query has the given names
+	for given := range d.Values(fieldGiven) {
+		calledSo = calledSo || n.given != "" && clip(given) == n.given
+	}
 	switch {
-	case sameFamily(family, n.family) && (!n.newborn || n.given != "" && n.isCalledSo(d)):
+	case sameFamily(family, n.family) && (!n.newborn || calledSo):
 		return 1
 	case !n.newborn || n.ignorePotential:
 		return 0
 	}
 	return min(asked.fits(family, index.Fold(family)), fitFolded)
-}
-
-// isCalledSo reports whether the person of a document has the newcomer's given names, as far as a
-// travelling query has them.
-func (n Newcomer) isCalledSo(d index.Document) bool {
-	for given := range d.Values(fieldGiven) {
-		if clip(given) == n.given {
-			return true
-		}
-	}
-	return false
 }
 
 // livesWhere reports whether the person of a document lives where the newcomer does. Of a

@@ -25,20 +25,16 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 			events = append(events, fact.Fact{Kind: kind, Of: of, Version: version}.Event())
 		}
 	}
-	tell(fact.AddressChange, !sameHome(before, after))
+	left, home := homeOf(before), homeOf(after)
+	tell(fact.AddressChange, plainPostcode(left.Get("postalCode").Str()) != plainPostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
 	tell(fact.GPChange, practiceOf(before) != practiceOf(after))
-	tell(fact.Death, !sameDeath(before, after))
+	tell(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
+		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
 	tell(fact.FlagsChange, securityOf(before) != securityOf(after))
 	if is.State != people.Live && was != is {
 		events = append(events, fact.Fact{Kind: fact.NumberChange, Of: of, Version: version, Related: string(is.MergedInto)}.Event())
 	}
 	return append(events, fact.Fact{Kind: fact.RecordChange, Of: of, Version: version}.Event())
-}
-
-// sameHome reports whether the person lives where the person lived.
-func sameHome(before, after *fhir.Value) bool {
-	a, b := homeOf(before), homeOf(after)
-	return plainPostcode(a.Get("postalCode").Str()) == plainPostcode(b.Get("postalCode").Str()) && fhir.Equal(a.Get("line"), b.Get("line"))
 }
 
 // homeOf is the address of use home, else the first; nil when there is none.
@@ -54,11 +50,6 @@ func homeOf(patient *fhir.Value) *fhir.Value {
 
 func practiceOf(patient *fhir.Value) string {
 	return strings.ToUpper(patient.Get("generalPractitioner").At(0).Get("identifier").Get("value").Str())
-}
-
-func sameDeath(before, after *fhir.Value) bool {
-	return fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) &&
-		fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath))
 }
 
 // securityOf is the code of a person's confidentiality; none means unrestricted.

@@ -141,7 +141,9 @@ func Merge(r record.Reader, s Seed) (fhir.Decision, error) {
 	if err != nil {
 		return fhir.Decision{}, err
 	}
-	if by, is := people.SupersededBy(old); is && by == s.status.MergedInto && !s.restricts(old) {
+	standing, unread := people.StandingOf(old)
+	restricts := unread == nil && standing.Security.Stricter(s.security) != standing.Security
+	if by, is := people.SupersededBy(old); is && by == s.status.MergedInto && !restricts {
 		return Load(r, s)
 	}
 	note, err := people.NoteOf(r, s.number)

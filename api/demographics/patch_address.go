@@ -1,6 +1,7 @@
 package demographics
 
 import (
+	"strings"
 	"unicode/utf8"
 
 	"vertebra/api/fhir"
@@ -102,7 +103,8 @@ func (c *change) checkAddressKeys() error {
 		switch {
 		case kind.Str() != "PAF" && kind.Str() != "UPRN":
 			return invalidOrMissing(kind, at+"/extension/type")
-		case !isDigits(value.Str(), map[string]int{"PAF": 8, "UPRN": 12}[kind.Str()]):
+		case value.Str() == "", strings.Trim(value.Str(), "0123456789") != "", len(value.Str()) > map[string]int{"PAF": 8, "UPRN": 12}[kind.Str()]:
+			// Fewer digits are no error: the contract's own example has seven of the eight.
 			return invalidOrMissing(value, at+"/extension/value")
 		case seen[kind.Str()]:
 			return issues.InvalidUpdate("multiple address keys of type " + kind.Str() + " cannot be added")
@@ -118,15 +120,4 @@ func invalidOrMissing(v *fhir.Value, at string) error {
 		return issues.MissingValue(at)
 	}
 	return issues.InvalidValue(valueText(v), at)
-}
-
-// isDigits: the contract's own example has a postal address key of seven digits of
-// the eight, so fewer are no error.
-func isDigits(s string, most int) bool {
-	for i := range len(s) {
-		if s[i] < '0' || s[i] > '9' {
-			return false
-		}
-	}
-	return s != "" && len(s) <= most
 }

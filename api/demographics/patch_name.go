@@ -57,8 +57,6 @@ func typedName(name *fhir.Value) {
 	}
 }
 
-func startsWithCapital(s string) bool { return s[0] >= 'A' && s[0] <= 'Z' }
-
 // tidyTexts drops what is blank from a list of texts, and a list of which nothing
 // is left.
 func tidyTexts(item *fhir.Value, member string) {

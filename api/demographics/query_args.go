@@ -56,9 +56,14 @@ const (
 // DecodeQuery makes a travelled query again: an index.QueryMaker. It returns
 // ErrBadQuery for arguments that no query of this package ever had.
 func DecodeQuery(args []byte) (*index.Query, error) {
-	d := index.Document(slices.Clone(args)) // its values alias it, and args stay the caller's
-	if len(args) > MaxQueryArgs || !narrow(d) {
+	d := index.Document(slices.Clone(args))                                           // its values alias it, and args stay the caller's
+	if len(args) > MaxQueryArgs || d.First(argBirthLow)+d.First(argBirthHigh) == "" { // every query names a birth date
 		return nil, ErrBadQuery
+	}
+	for _, text := range d.All() {
+		if len(text) > maxValueBytes { // comparing names costs the square of their length
+			return nil, ErrBadQuery
+		}
 	}
 	var q index.Query
 	switch d.First(argAsks) {
@@ -79,17 +84,6 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 		return nil, ErrBadQuery
 	}
 	return &q, nil
-}
-
-// narrow reports whether the arguments name a birth date, as every query does, and no
-// text that is longer than any search's: comparing names costs the square of it.
-func narrow(d index.Document) bool {
-	for _, text := range d.All() {
-		if len(text) > maxValueBytes {
-			return false
-		}
-	}
-	return d.First(argBirthLow)+d.First(argBirthHigh) != ""
 }
 
 // args is what the search is made again from. The caller stays behind: what may be
@@ -128,13 +122,6 @@ func searchFrom(d index.Document) Search {
 		s.limit = n
 	}
 	return s
-}
-
-// args is the newcomer's identity, which is all that duplicates are found by.
-func (n Newcomer) args() []byte {
-	return index.Document{}.With(argAsks, asksDuplicates).With(argFamily, n.family).With(argGiven, n.given).
-		With(argGender, n.gender).With(argBirthLow, n.birth).With(argPostcode, n.postcode).
-		With(argNewborn, onOff(n.newborn)).With(argIgnorePotential, onOff(n.ignorePotential))
 }
 
 func onOff(on bool) string {

@@ -34,7 +34,8 @@ func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Answer, er
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if !seen[h.Match.Of] && s.mayShow(a) {
+		// The record itself is asked again: the hit may be of a document that it has superseded, with another confidentiality.
+		if !seen[h.Match.Of] && a.Status.State == people.Live && !s.wouldTell(a.Security) {
 			seen[h.Match.Of] = true
 			shown = append(shown, h)
 		}
@@ -53,12 +54,6 @@ func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Answer, er
 		})
 	}
 	return fhir.Answer{Status: 200, Body: set.JSON()}, nil
-}
-
-// mayShow is asked again of the record itself: a hit may have come from a document
-// that was superseded by it, with another confidentiality.
-func (s Search) mayShow(a attributes) bool {
-	return a.Status.State == people.Live && !s.wouldTell(a.Security)
 }
 
 // wouldTell reports whether finding a person of that confidentiality tells the caller what

@@ -94,7 +94,8 @@ func newMatcher(s Search) *matcher {
 
 func (m *matcher) check(d index.Document) (index.Match, bool) {
 	var total score
-	if !m.allowed(d) || !m.filters(d, &total) {
+	// Whatever else matches, a restricted person is no match where that would tell something of them (1.6.3).
+	if d.First(fieldOf) == "" || m.wouldTell(documentSecurity(d)) || !m.filters(d, &total) {
 		return index.Match{}, false
 	}
 	names, place := m.exactNames, m.exactPlace
@@ -110,12 +111,6 @@ func (m *matcher) check(d index.Document) (index.Match, bool) {
 		return index.Match{}, false
 	}
 	return index.Match{Of: d.First(fieldOf), Score: value}, true
-}
-
-// allowed refuses documents of nobody, and restricted people when the match would tell
-// something of them: whatever else matches (1.6.3).
-func (m *matcher) allowed(d index.Document) bool {
-	return d.First(fieldOf) != "" && !m.wouldTell(documentSecurity(d))
 }
 
 // documentSecurity is the confidentiality of a document's person.

@@ -124,7 +124,11 @@ func checkNames(p params) error {
 	}
 	var unknown []string
 	for name := range p.values {
-		if !knownParam(name) {
+		switch name {
+		case paramFamily, paramGiven, paramGender, paramBirth, paramDeath, paramPostcode, paramPostcodeOld,
+			paramPractice, paramOrganisation, paramEmail, paramPhone, paramFuzzy, paramExact, paramHistory,
+			paramMaxResults, paramNoise:
+		default:
 			unknown = append(unknown, name)
 		}
 	}
@@ -133,16 +137,6 @@ func checkNames(p params) error {
 	}
 	slices.Sort(unknown)
 	return issues.AdditionalProperties(unknown...)
-}
-
-func knownParam(name string) bool {
-	switch name {
-	case paramFamily, paramGiven, paramGender, paramBirth, paramDeath, paramPostcode, paramPostcodeOld,
-		paramPractice, paramOrganisation, paramEmail, paramPhone, paramFuzzy, paramExact, paramHistory,
-		paramMaxResults, paramNoise:
-		return true
-	}
-	return false
 }
 
 // parseDates reads both kinds of date before it misses a birth date: a malformed

@@ -3,8 +3,6 @@ package demographics
 import (
 	"fmt"
 
-	"github.com/tidwall/gjson"
-
 	"vertebra/api/fhir"
 	"vertebra/api/people"
 	"vertebra/api/service"
@@ -45,18 +43,6 @@ func securityLabel(s people.Security) *fhir.Value {
 	}
 	return fhir.NewArray(fhir.NewObject(text("system", "http://terminology.hl7.org/CodeSystem/v3-Confidentiality"),
 		text("code", string(rune(s))), text("display", display)))
-}
-
-// securityIn reads the confidentiality in a Patient's meta. None means unrestricted; a code
-// that this service does not know is treated as the strictest.
-func securityIn(meta []byte) people.Security {
-	switch gjson.GetBytes(meta, "security.0.code").Str {
-	case "U", "":
-		return people.Unrestricted
-	case "R":
-		return people.Restricted
-	}
-	return people.VeryRestricted
 }
 
 // secure returns the seed with the confidentiality that the person is to have, old being the stored record: what the
@@ -162,10 +148,4 @@ func Restrict(r record.Reader, n fhir.Number, as people.Security) (m record.Muta
 	}
 	_, err = rewrite(r, &m, rec, rec.Version+1, relabelled(standing.Security, as))
 	return m, err
-}
-
-// restricts reports whether the seed is stricter than the stored record that it replaces.
-func (s Seed) restricts(old record.Record) bool {
-	standing, err := people.StandingOf(old)
-	return err == nil && standing.Security.Stricter(s.security) != standing.Security
 }

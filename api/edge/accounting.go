@@ -1,7 +1,6 @@
 package edge
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -109,14 +108,6 @@ func (x *Exchange) sentWith() *Exchange {
 	return x
 }
 
-// within is the context in which what is looked at is noted for the call.
-func (x *Exchange) within(ctx context.Context) context.Context {
-	if at, ok := ctx.Value(exchangeKey{}).(*Exchange); ok && at == x || x.batched {
-		return ctx
-	}
-	return withExchange(ctx, x)
-}
-
 // source is the address that the call came from, without its port.
 func (x *Exchange) source() string {
 	if x.remote == "" {
@@ -160,20 +151,14 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 // answeredWith is the status of a call's answer, and what its failure is called.
 func answeredWith(x *Exchange, failed *Failure) (status int, code string) {
 	switch {
+	case failed != nil && failed.Issue != nil && failed.Issue.Coding.Code != "":
+		return failed.Status, failed.Issue.Coding.Code
 	case failed != nil:
-		return failed.Status, failureCodeOf(failed)
+		return failed.Status, failed.Name
 	case x.status != 0:
 		return x.status, ""
 	}
 	return http.StatusOK, ""
-}
-
-// failureCodeOf is what a failure is called.
-func failureCodeOf(f *Failure) string {
-	if f.Issue != nil && f.Issue.Coding.Code != "" {
-		return f.Issue.Coding.Code
-	}
-	return f.Name
 }
 
 // accounted writes a call down that is about to be answered. A call of a batch is written

@@ -9,7 +9,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/encoding"
-	protobuf "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
@@ -92,8 +91,6 @@ func newStreamRoom(bytes int) *streamRoom {
 	return s
 }
 
-func (s *streamRoom) hasRoom() bool { return s.bytes.Load() > 0 }
-
 // answer is one answer's part of that memory. Its methods are safe for concurrent use.
 type answer struct {
 	in     *answers
@@ -121,7 +118,7 @@ func (a *answer) hasRoom() bool {
 }
 
 func (a *answer) roomy() bool {
-	return (a.stream == nil || a.hasTurn || a.stream.hasRoom()) && (a.finishes || a.in.room.free(a.whose))
+	return (a.stream == nil || a.hasTurn || a.stream.bytes.Load() > 0) && (a.finishes || a.in.room.free(a.whose))
 }
 
 // await returns when there is. The node's turn is only for a batch that has its stream's: it must not wait any more.
@@ -235,8 +232,6 @@ func (a *answer) Put(buffer *[]byte) {
 // answerCodec is gRPC's codec for messages, but for answers that are accounted for.
 type answerCodec struct{ encoding.CodecV2 }
 
-func newAnswerCodec() answerCodec { return answerCodec{encoding.GetCodecV2(protobuf.Name)} }
-
 // Marshal implements encoding.CodecV2.
 func (c answerCodec) Marshal(v any) (mem.BufferSlice, error) {
 	a, ok := v.(*answer)
@@ -289,7 +284,12 @@ func (e *Edge) sending(ctx context.Context, x *Exchange, reply any) (any, error)
 	if err := e.hold(x, size); err != nil {
 		return nil, err
 	}
-	x.held.message, x.held.size, x.held.conn = message, size, connOf(ctx)
+	x.held.message, x.held.size, x.held.conn = message, size, nil // none where the server does not listen by Edge.Listener
+	if from, ok := peer.FromContext(ctx); ok {
+		if addr, ok := from.Addr.(clientAddr); ok {
+			x.held.conn = addr.conn
+		}
+	}
 	return x.held, nil
 }
 
@@ -308,16 +308,6 @@ type clientConn struct {
 type clientAddr struct {
 	net.Addr
 	conn *clientConn
-}
-
-// connOf is the connection of a gRPC call; nil where the server does not listen by Edge.Listener.
-func connOf(ctx context.Context) *clientConn {
-	if from, ok := peer.FromContext(ctx); ok {
-		if addr, ok := from.Addr.(clientAddr); ok {
-			return addr.conn
-		}
-	}
-	return nil
 }
 
 // Listener is a port for native gRPC, whose connections give back the memory of their answers when they end.

@@ -23,13 +23,11 @@ func (c *crew) run(work func()) {
 	select {
 	case c.work <- work:
 	default:
-		go c.serve(work)
-	}
-}
-
-func (c *crew) serve(work func()) {
-	for ; work != nil; work = c.next() {
-		work()
+		go func() {
+			for ; work != nil; work = c.next() {
+				work()
+			}
+		}()
 	}
 }
 

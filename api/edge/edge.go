@@ -108,7 +108,9 @@ func New(c Config) *Edge {
 		c.CoreWait = newCoreWait().since
 	}
 	e.gate = newGate(e.limits, c.CoreWait, e.metrics.adjusted)
-	e.known, e.rates, e.answers = newKnown(), newRates(e, c.Quotas), newAnswers(e.limits, e.metrics.answerBytes)
+	e.known, e.answers = newKnown(), newAnswers(e.limits, e.metrics.answerBytes)
+	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*dated[ownRate]{}}
+	e.rates.limits.Store(&dated[quota.Limits]{})
 	e.gate.weightOf = e.rates.weight
 	return e
 }
@@ -132,7 +134,13 @@ func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	if metrics == nil {
 		return nil
 	}
-	return e.metrics.register(metrics)
+	m := e.metrics
+	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes} {
+		if err := metrics.Register(c); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // On is the edge as a service has it, which may do from then on what the service declares.
@@ -216,7 +224,9 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 	done := e.metrics.begin(op)
 	ctx, span := e.tracing.start(ctx, op)
 	if e.audit != nil {
-		ctx = x.within(ctx)
+		if at, _ := ctx.Value(exchangeKey{}).(*Exchange); at != x && !x.batched {
+			ctx = withExchange(ctx, x) // in which what is looked at is noted for the call
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncWait(x.header(headerSyncWait), e.limits.Wait))
 	return ctx, func(panicking any, failure *Failure) *Failure {
@@ -268,7 +278,12 @@ func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *
 		x.answer("Retry-After", ageSeconds(after))
 	}
 	if failure.Status == http.StatusUnauthorized {
-		x.answer("WWW-Authenticate", challenge(err))
+		// A 401 says how to identify oneself (RFC 9110, section 15.5.2), and whether it was the token that was refused (RFC 6750, section 3).
+		challenge := "Bearer"
+		if refusal, ok := errors.AsType[*access.Refusal](err); ok && *refusal == *access.InvalidToken() {
+			challenge = `Bearer error="invalid_token"`
+		}
+		x.answer("WWW-Authenticate", challenge)
 	}
 	x.answer(headerCacheControl, "private, no-store")
 	e.inWords(failure, x)
@@ -284,16 +299,6 @@ func (e *Edge) logged(ctx context.Context, op operation, err error) *Failure {
 			slog.String("operation", op.name), slog.String("error", describe(failure.Cause)))
 	}
 	return failure
-}
-
-// challenge says how to identify oneself, which a 401 must (RFC 9110, section 15.5.2), and whether
-// it was the token that was refused (RFC 6750, section 3).
-func challenge(why error) string {
-	var refusal *access.Refusal
-	if errors.As(why, &refusal) && *refusal == *access.InvalidToken() {
-		return `Bearer error="invalid_token"`
-	}
-	return "Bearer"
 }
 
 // describe is what may be logged of a fault: the types in its chain and our own

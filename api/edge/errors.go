@@ -258,7 +258,11 @@ func (f *failer) fail(err error) *Failure {
 func (f *failer) failure(r service.Row, err error) *Failure {
 	failure := &Failure{Name: r.Name, Code: r.Code, RetryAfter: r.Retry, Cause: err, Fault: r.Fault}
 	if r.Fault {
-		failure.MessageID = f.newMessageID()
+		var id [8]byte
+		failure.MessageID = "none" // the answer counts for more than its id
+		if _, err := io.ReadFull(f.random, id[:]); err == nil {
+			failure.MessageID = hex.EncodeToString(id[:])
+		}
 		failure.Issue = issues.UnknownError(failure.MessageID)
 	} else {
 		failure.Issue = r.Issue(err)
@@ -280,15 +284,6 @@ func (f *failer) failure(r service.Row, err error) *Failure {
 		failure.RetryAfter = retry.After
 	}
 	return failure
-}
-
-// newMessageID returns what the log line of a fault and its answer share.
-func (f *failer) newMessageID() string {
-	var id [8]byte
-	if _, err := io.ReadFull(f.random, id[:]); err != nil {
-		return "none" // the answer counts for more than its id
-	}
-	return hex.EncodeToString(id[:])
 }
 
 // codeOf is the gRPC code that says what an HTTP status says.

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"net/http"
-	"strings"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 	"google.golang.org/grpc"
@@ -184,9 +183,3 @@ const (
 
 // maxObject bounds what a line of the access log says of an operator's call.
 const maxObject = 1000
-
-// concerns notes what an operator's call changes.
-func (x *Exchange) concerns(object ...string) {
-	x.object = strings.ToValidUTF8(strings.Join(object, " "), "")
-	x.object = strings.ToValidUTF8(x.object[:min(len(x.object), maxObject)], "")
-}

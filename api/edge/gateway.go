@@ -228,7 +228,11 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadC
 	if g.edge.gate.full(classWrite) { // before the body takes memory: serve would refuse it after
 		return nil, ErrTooManyCalls
 	}
-	data, err := io.ReadAll(http.MaxBytesReader(w, arriving, int64(g.bodyBytes(r.URL.Path))))
+	most := g.edge.limits.BodyBytes
+	if s, rest := g.edge.services.At(r.URL.Path); s != nil {
+		most = max(most, s.Large[rest])
+	}
+	data, err := io.ReadAll(http.MaxBytesReader(w, arriving, int64(most)))
 	var over *http.MaxBytesError
 	switch {
 	case errors.As(err, &over):
@@ -275,14 +279,6 @@ func (a *arrivingBody) introduced(n int) bool {
 	a.all.leave("", a.bytes)
 	a.whose = whose
 	return true
-}
-
-// bodyBytes bounds the body of a request that is read whole.
-func (g *gateway) bodyBytes(path string) int {
-	if s, rest := g.edge.services.At(path); s != nil {
-		return max(g.edge.limits.BodyBytes, s.Large[rest])
-	}
-	return g.edge.limits.BodyBytes
 }
 
 // refuse answers what did not become a call.

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"maps"
 	"net/url"
 	"slices"
 
@@ -25,7 +26,7 @@ func (queryParser) Parse(message proto.Message, values url.Values, filled *utili
 	m := message.ProtoReflect()
 	fields := m.Descriptor().Fields()
 	further := fields.ByName("further")
-	for _, name := range sortedNames(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) { // so that messages name several in one order
 		rest := values[name]
 		if name == "" { // without a value either it is a blank row of a program's form
 			rest = slices.DeleteFunc(slices.Clone(rest), func(value string) bool { return value == "" })
@@ -43,16 +44,6 @@ func (queryParser) Parse(message proto.Message, values url.Values, filled *utili
 		}
 	}
 	return nil
-}
-
-// sortedNames gives messages that name several parameters one order.
-func sortedNames(values url.Values) []string {
-	names := make([]string, 0, len(values))
-	for name := range values {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }
 
 // setText sets a text field and returns the values that it has no room for.

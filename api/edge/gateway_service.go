@@ -46,21 +46,14 @@ func (e *Edge) inWords(f *Failure, x *Exchange) {
 	case s.Service.Say != nil:
 		f.in(&s.Service)
 	case s.Service.Words != (fhir.Words{}):
-		inSpineWords(f, s.Service.Words)
+		// A failure from before the request was the service's is not in its words.
+		if !errors.As(f.Cause, new(*fhir.Issue)) && f.Issue.Coding.System != s.Words.System {
+			f.Issue = s.Words.InOwnWords(f.Issue, false)
+		}
 	}
 	if _, plain := x.carrier.(httpCarrier); plain && s.Service.Form != nil {
 		if body, contentType := s.Service.Form(x.said(), f.outcome()); contentType != "" {
 			f.Body, f.ContentType = body, contentType
 		}
 	}
-}
-
-// inSpineWords says a failure in the words of a service that has no others: one from
-// before the request was the service's is not in them.
-func inSpineWords(f *Failure, w fhir.Words) {
-	var own *fhir.Issue
-	if errors.As(f.Cause, &own) || f.Issue.Coding.System == w.System {
-		return
-	}
-	f.Issue = w.InOwnWords(f.Issue, false)
 }

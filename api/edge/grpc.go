@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	protobuf "google.golang.org/grpc/encoding/proto"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
@@ -58,7 +60,7 @@ func (e *Edge) ServerOptions() []grpc.ServerOption {
 		grpc.InitialWindowSize(windowBytes),
 		grpc.InitialConnWindowSize(windowBytes),
 		grpc.NumStreamWorkers(callWorkers),
-		grpc.ForceServerCodecV2(newAnswerCodec()),
+		grpc.ForceServerCodecV2(answerCodec{encoding.GetCodecV2(protobuf.Name)}),
 		grpc.InTapHandle(receipts.begin),
 		grpc.UnaryInterceptor(receipts.unary),
 		grpc.StreamInterceptor(receipts.stream),

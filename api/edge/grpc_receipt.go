@@ -116,7 +116,7 @@ func (r *receipts) sweep() {
 		switch age := time.Since(one.began); {
 		case one.Err() != nil: // the client has gone
 			delete(r.coming, one)
-		case age >= r.patience() || age >= receiptSweep && r.whose(one.header) == "":
+		case age >= r.within/3 || age >= receiptSweep && r.whose(one.header) == "": // a known caller has longer
 			slow = append(slow, one)
 		}
 	}
@@ -132,9 +132,6 @@ func (r *receipts) sweep() {
 		time.AfterFunc(receiptSweep, r.sweep)
 	}
 }
-
-// patience is how long a message of who is known may take before it counts among those that are slow.
-func (r *receipts) patience() time.Duration { return r.within / 3 }
 
 // unary is a grpc.UnaryServerInterceptor, which is called when the message is here. It makes the call's
 // exchange, as the gateway does for a request over HTTP, and accounts for the answer.

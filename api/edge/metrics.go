@@ -59,15 +59,6 @@ func newMetrics() *metrics {
 	}
 }
 
-func (m *metrics) register(r prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes} {
-		if err := r.Register(c); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // adjusted notes what the gate has set.
 func (m *metrics) adjusted(limit int, wait time.Duration) {
 	m.limit.Set(float64(limit))

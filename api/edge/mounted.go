@@ -80,7 +80,8 @@ func MountBatches[S any](e *Edge, s service.Service, serve func(service.Batches)
 func MountHTTP(e *Edge, s service.Service, serve func(service.Edge) service.HTTPServer) Mounted {
 	on := e.on(s)
 	server := serve(on)
-	return Mounted{Service: s, streams: newStreamed(on, server), Calls: func(grpc.ServiceRegistrar) {},
+	streams := &streamed{on, server, server.Routes(), newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
+	return Mounted{Service: s, streams: streams, Calls: func(grpc.ServiceRegistrar) {},
 		Routes: func(context.Context, *runtime.ServeMux) error { return nil }}.has(server)
 }
 

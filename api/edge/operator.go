@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"vertebra/api/access"
 	"vertebra/api/operator"
@@ -41,7 +42,10 @@ type operatorLine struct {
 func (l operatorLine) About(subject record.Subject) { l.x.about(subject) }
 
 // Concerns implements service.OperatorLine.
-func (l operatorLine) Concerns(object ...string) { l.x.concerns(object...) }
+func (l operatorLine) Concerns(object ...string) {
+	text := strings.ToValidUTF8(strings.Join(object, " "), "")
+	l.x.object = strings.ToValidUTF8(text[:min(len(text), maxObject)], "")
+}
 
 // Identify implements service.OperatorLine.
 func (l operatorLine) Identify(ctx context.Context) (access.Caller, error) {

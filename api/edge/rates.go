@@ -58,12 +58,6 @@ func (d *dated[T]) old(now time.Time) bool {
 	return now.Sub(d.read) > ratesAge && d.again.CompareAndSwap(false, true)
 }
 
-func newRates(e *Edge, ledger *quota.Ledger) *rates {
-	r := &rates{edge: e, ledger: ledger, owns: map[string]*dated[ownRate]{}}
-	r.limits.Store(&dated[quota.Limits]{})
-	return r
-}
-
 // take counts a call, sets the headers that say what is left, and returns a
 // *quota.Refusal when the call is one too many.
 func (r *rates) take(ctx context.Context, x *Exchange, op operation, application string) error {

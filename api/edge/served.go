@@ -1,11 +1,11 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
-	"mime"
 	"net/http"
 	"slices"
 	"strings"
@@ -149,23 +149,13 @@ func (s *served) admitted(o service.Operation, header access.Headers, identify f
 	if caller.Mode == access.HealthcareWorker && strings.Trim(role, "0123456789") != "" {
 		return access.Caller{}, s.Words.InvalidValue(role, "NHSD-Session-URID")
 	}
-	if o.Body != nil && !s.takes(o.Body.GetContentType(), header) {
-		return access.Caller{}, s.Words.UnsupportedType(s.Types[0])
+	if o.Body != nil {
+		contentType := cmp.Or(o.Body.GetContentType(), header.Get(headerContentType)) // over gRPC the body says its own
+		if untyped := contentType == "" && s.Untyped; !untyped && !slices.Contains(s.Types, fhir.MediaType(contentType)) {
+			return access.Caller{}, s.Words.UnsupportedType(s.Types[0])
+		}
 	}
 	return caller, nil
-}
-
-// takes reports whether a body's content type is one of the service's, of whatever version and charset. Over gRPC the body
-// says its own.
-func (s *served) takes(contentType string, header access.Headers) bool {
-	if contentType == "" {
-		contentType = header.Get(headerContentType)
-	}
-	if contentType == "" {
-		return s.Untyped
-	}
-	kind, _, err := mime.ParseMediaType(contentType)
-	return (err == nil || errors.Is(err, mime.ErrInvalidMediaParameter)) && slices.Contains(s.Types, kind)
 }
 
 // inOwnWords is an error of an operation as the service's clients are told of it.
@@ -369,7 +359,9 @@ func methodsAt(path string) []string {
 	})
 	for _, fit := range [...]func(pattern string) bool{
 		func(pattern string) bool { return pattern == path },
-		func(pattern string) bool { return fits(pattern, path) },
+		func(pattern string) bool { // in which {name} stands for any part
+			return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(path, "/"), func(want, have string) bool { return want == have || strings.HasPrefix(want, "{") })
+		},
 	} {
 		var methods []string
 		for _, method := range [...]string{"GET", "POST", "PUT", "DELETE", "PATCH"} {
@@ -384,28 +376,17 @@ func methodsAt(path string) []string {
 	return nil
 }
 
-// fits reports whether a path is one of a route's pattern, in which {name} stands for any part.
-func fits(pattern, path string) bool {
-	want, have := strings.Split(pattern, "/"), strings.Split(path, "/")
-	return slices.EqualFunc(want, have, func(want, have string) bool { return want == have || strings.HasPrefix(want, "{") })
-}
-
 // allows reports, as an error, that the tables do not let the caller come to an operation.
 // The services' own rules have been asked by then and say so in their words; a rule that
 // was forgotten, or an operation that no table has, ends here.
 func (e *Edge) allows(op operation, caller access.Caller) error {
 	line := e.rules[op.service].Line(op.name)
-	if line.Without != "" || (line.Late && caller.Mode.Known() || line.Admits(caller)) && e.within(line, caller) {
+	// Where a gateway in front, or the sandbox, identifies the caller, it was for that to see whether the token is for the service.
+	_, strict := e.access.(access.Strict)
+	if line.Without != "" || (line.Late && caller.Mode.Known() || line.Admits(caller)) && (!strict || line.Within(caller)) {
 		return nil
 	}
 	return ErrNoAccess
-}
-
-// within reports whether the caller's token is for the service. Where a gateway in front,
-// or the sandbox, says who calls, the scopes of the token were its to look at.
-func (e *Edge) within(line access.Line, caller access.Caller) bool {
-	_, strict := e.access.(access.Strict)
-	return !strict || line.Within(caller)
 }
 
 // spineCaller identifies the caller, with a refusal in the service's words.

@@ -39,10 +39,6 @@ type streamed struct {
 	uploads, downloads *shares
 }
 
-func newStreamed(on *served, server service.HTTPServer) *streamed {
-	return &streamed{on, server, server.Routes(), newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
-}
-
 // ServeHTTP implements http.Handler.
 func (s *streamed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := exchangeOf(r.Context())

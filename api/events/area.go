@@ -2,7 +2,6 @@ package events
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 	"sync"
 
@@ -27,10 +26,6 @@ const (
 	channelIslands = "L93000001"
 	isleOfMan      = "M83000003"
 )
-
-func isCountry(code string) bool {
-	return slices.Contains([]string{england, wales, scotland, ulster, channelIslands, isleOfMan}, code)
-}
 
 // countryOf is the country of a postcode by the letters that it begins with, "" where it is in none of
 // them. Postcodes of a border are told apart by the Areas that an operator loads.
@@ -81,17 +76,13 @@ const inwardLength = 3 // a digit and two letters
 func parsePostcode(text string) postcode {
 	parts := strings.Fields(strings.ToUpper(text))
 	plain := strings.Join(parts, "")
-	if cut := len(plain) - inwardLength; cut >= 2 && isInward(plain[cut:]) {
+	if cut := len(plain) - inwardLength; cut >= 2 && strings.IndexByte(figures, plain[cut]) >= 0 && strings.Trim(plain[cut+1:], letters) == "" {
 		return postcode{plain[:cut], plain[cut:]}
 	}
 	if len(parts) == 2 {
 		return postcode{parts[0], parts[1]}
 	}
 	return postcode{outward: plain}
-}
-
-func isInward(s string) bool {
-	return strings.IndexByte(figures, s[0]) >= 0 && strings.Trim(s[1:], letters) == ""
 }
 
 // key is the postcode's name in the table: without its blank, but where a sector such as E1 7 would

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -278,7 +279,7 @@ func (b *bundle) death() (focus string) {
 	if status := deathStatus(p); status != "" {
 		members = append(members, "extension", fhir.NewArray(object("url", text(careExtension+"DeathNotificationStatus-1"),
 			"extension", fhir.NewArray(object("url", text("deathNotificationStatus"), "valueCodeableConcept",
-				concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-DeathNotificationStatus-1", status, deathDisplay(status))))))))
+				concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-DeathNotificationStatus-1", status, cmp.Or(map[string]string{"1": "Informal", "2": "Formal"}[status], "Removed"))))))))
 	}
 	b.patient(patient, p, members...)
 	b.organisation(body, "X26", "NHS DIGITAL")
@@ -298,16 +299,6 @@ func deathStatus(p person) (code string) {
 		return "U"
 	}
 	return code
-}
-
-func deathDisplay(code string) string {
-	switch code {
-	case "1":
-		return "Informal"
-	case "2":
-		return "Formal"
-	}
-	return "Removed"
 }
 
 // recordChange: who it is, and who changed it. Of a superseded number it is that one.

@@ -23,31 +23,30 @@ func (b *bundle) birth() (focus string) {
 	if mother.known() {
 		b.add(relation, "RelatedPerson", "patient", reference(child),
 			"relationship", concept(coding(spineCodes+"PersonRelationshipType-1", "12", "")))
+		var practice *fhir.Value
+		if mother.practice != "" {
+			practice = fhir.NewArray(object("reference", text(directoryPrefix+mother.practice)))
+		}
 		b.patient(woman, mother, "link", fhir.NewArray(object("other", reference(relation), "type", text("seealso"))),
-			"generalPractitioner", registeredWith(mother))
+			"generalPractitioner", practice)
 	}
 	b.episode(child, "delivery-place", "Delivery Place", b.uuid(), n.Place, n.PlaceName)
 	b.episode(child, "registering-authority", "Registering Authority", authority, cmp.Or(n.Authority, "X26"), "")
-	b.measurements(child, cmp.Or(b.ifKnown(woman), child))
+	b.observation(child, "364589006", "Birth weight", quantity(n.WeightGrams, "gram", "g"))
+	b.observation(child, "412726003", "Length of gestation at birth", quantity(n.Gestation, "week", "wk"))
+	delivered := child
+	if b.o.mother.known() {
+		delivered = woman
+	}
+	b.observation(delivered, "382341000000101", "Total number of registerable births at delivery", quantity(n.Births, "", ""))
+	b.observation(child, "237364002", "Stillbirth", coded("EMS-PDS-StillBornIndicator-1", n.Stillbirth))
+	b.observation(child, "1097291000000101", "Suspected congenital abnormality (situation)",
+		coded("EMS-PDS-SuspectedCongenitalAbnormalityIndicator-1", n.Abnormality))
 	if n.NotifierName != "" {
 		b.add(b.uuid(), "Practitioner", "name", fhir.NewArray(object("family", text(n.NotifierName))))
 	}
 	b.service("urn:uuid:" + authority)
 	return focus
-}
-
-func (b *bundle) ifKnown(mother string) string {
-	if b.o.mother.known() {
-		return mother
-	}
-	return ""
-}
-
-func registeredWith(p person) *fhir.Value {
-	if p.practice == "" {
-		return nil
-	}
-	return fhir.NewArray(object("reference", text(directoryPrefix+p.practice)))
 }
 
 // babyExtensions are the place of birth and the ethnic category.
@@ -82,17 +81,6 @@ func (b *bundle) episode(child, code, display, organisation, ods, name string) {
 	b.organisation(organisation, ods, name)
 }
 
-// measurements are the observations of the notification.
-func (b *bundle) measurements(child, mother string) {
-	n := b.o.notification
-	b.observation(child, "364589006", "Birth weight", quantity(n.WeightGrams, "gram", "g"))
-	b.observation(child, "412726003", "Length of gestation at birth", quantity(n.Gestation, "week", "wk"))
-	b.observation(mother, "382341000000101", "Total number of registerable births at delivery", quantity(n.Births, "", ""))
-	b.observation(child, "237364002", "Stillbirth", coded("EMS-PDS-StillBornIndicator-1", n.Stillbirth))
-	b.observation(child, "1097291000000101", "Suspected congenital abnormality (situation)",
-		coded("EMS-PDS-SuspectedCongenitalAbnormalityIndicator-1", n.Abnormality))
-}
-
 // measured is the value of an observation: the member's name and what it is.
 type measured struct {
 	member string
@@ -100,7 +88,7 @@ type measured struct {
 }
 
 func quantity(value, unit, code string) measured {
-	if !isNumber(value) {
+	if v, err := fhir.ParseJSON([]byte(value)); err != nil || v.Kind != fhir.KindNumber {
 		return measured{}
 	}
 	v := object("value", &fhir.Value{Kind: fhir.KindNumber, Text: value})
@@ -108,11 +96,6 @@ func quantity(value, unit, code string) measured {
 		v.Properties = append(v.Properties, object("unit", text(unit), "system", text("http://unitsofmeasure.org"), "code", text(code)).Properties...)
 	}
 	return measured{"valueQuantity", v}
-}
-
-func isNumber(s string) bool {
-	v, err := fhir.ParseJSON([]byte(s))
-	return err == nil && v.Kind == fhir.KindNumber
 }
 
 func coded(system, code string) measured {

@@ -2,6 +2,7 @@ package events
 
 import (
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -245,7 +246,7 @@ func (p *criteriaParser) whole() error {
 		return badCriteria("Organization.identifier must come exactly once")
 	case len(p.criteria.Events) != 1:
 		return badCriteria("MessageHeader.event must come exactly once in a generic subscription")
-	case p.criteria.Rule == ByCountry && !isCountry(p.criteria.Organisation):
+	case p.criteria.Rule == ByCountry && !slices.Contains([]string{england, wales, scotland, ulster, channelIslands, isleOfMan}, p.criteria.Organisation):
 		return badCriteria("Organization.identifier is not the code of a country")
 	}
 	return nil

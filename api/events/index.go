@@ -63,7 +63,12 @@ func (x *Index) Put(key record.Key, body []byte) {
 	defer x.mu.Unlock()
 	x.drop(key.Rest)
 	if ok {
-		x.put(c)
+		x.byID[c.ID] = c
+		for _, key := range c.keys {
+			at, _ := slices.BinarySearchFunc(x.byKey[key], c.ID, func(o *compiled, id string) int { return strings.Compare(o.ID, id) })
+			x.byKey[key] = slices.Insert(x.byKey[key], at, c)
+			x.count(key, 1)
+		}
 	}
 }
 
@@ -95,15 +100,6 @@ func compile(s Subscription) (c *compiled, ok bool) {
 
 // attributePrefix tells attributes from rules in an indexKey.
 const attributePrefix = "attribute:"
-
-func (x *Index) put(c *compiled) {
-	x.byID[c.ID] = c
-	for _, key := range c.keys {
-		at, _ := slices.BinarySearchFunc(x.byKey[key], c.ID, func(o *compiled, id string) int { return strings.Compare(o.ID, id) })
-		x.byKey[key] = slices.Insert(x.byKey[key], at, c)
-		x.count(key, 1)
-	}
-}
 
 func (x *Index) drop(id string) {
 	c, ok := x.byID[id]

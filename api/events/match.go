@@ -248,17 +248,16 @@ func (b *Book) copies(o *occasion, matching []*compiled) []Notice {
 	}
 	notices := make([]Notice, 0, len(order))
 	for _, of := range order {
-		n := Notice{ID: uuidOf(o.event.ID, of.mailbox, of.event), Mailbox: of.mailbox, Workflow: workflowOf(of.event),
+		t, _ := messageType(of.event)
+		workflow := t.Workflow + "_" + of.event[strings.LastIndexByte(of.event, '-')+1:] // CHANGEOFGP_1
+		n := Notice{ID: uuidOf(o.event.ID, of.mailbox, of.event), Mailbox: of.mailbox, Workflow: workflow,
 			Partner: partner(subscriptions[of]), ContentType: FormJSON}
-		o.tell(&n, of.event, formFor(subscriptions[of]))
+		// The one copy for a mailbox has the form that its newest subscription asks for.
+		newest := slices.MaxFunc(subscriptions[of], func(a, b *compiled) int { return cmp.Compare(a.Created, b.Created) })
+		o.tell(&n, of.event, newest.Payload)
 		notices = append(notices, n)
 	}
 	return notices
-}
-
-// formFor is the form of the one copy for a mailbox: that of the newest subscription.
-func formFor(subscriptions []*compiled) string {
-	return slices.MaxFunc(subscriptions, func(a, b *compiled) int { return cmp.Compare(a.Created, b.Created) }).Payload
 }
 
 // rendering is a message as mailboxes get it.
@@ -324,12 +323,6 @@ func (n Notice) Open(packed []byte) (body []byte, form string, err error) {
 	}
 	body, form = InForm(n.Form, json)
 	return body, form, nil
-}
-
-// workflowOf is the workflow of the messages of an event, under which receivers have their mailboxes: CHANGEOFGP_1.
-func workflowOf(event string) string {
-	t, _ := messageType(event)
-	return t.Workflow + "_" + event[strings.LastIndexByte(event, '-')+1:]
 }
 
 // maxPartnerBytes bounds the header that names the subscriptions.

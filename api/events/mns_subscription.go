@@ -85,7 +85,8 @@ func checkSignalChannel(f *faults, c *fhir.Value) {
 	f.check(c.Get("type").Str() == "message", "channel.type", "Please provide a valid channel type")
 	endpoint := c.Get("endpoint").Str()
 	f.check(len(endpoint) <= maxCriteriaBytes && endpointForm.MatchString(endpoint), "channel.endpoint", "Please provide a valid endpoint")
-	f.check(isPayload(c.Get("payload").Str()), "channel.payload", "Please provide a valid payload")
+	payload := c.Get("payload").Str()
+	f.check(payload == payloadEvent || payload == payloadBundle, "channel.payload", "Please provide a valid payload")
 }
 
 // The content types in which a signal can be had.
@@ -93,8 +94,6 @@ const (
 	payloadEvent  = contentTypeJSON
 	payloadBundle = "application/fhir+json"
 )
-
-func isPayload(s string) bool { return s == payloadEvent || s == payloadBundle }
 
 func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString }
 

@@ -44,9 +44,13 @@ func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 	if err := checkRequest(v); err != nil {
 		return Request{}, err
 	}
-	end, err := endOf(v.Get("end"))
-	if err != nil {
-		return Request{}, err
+	var end int64 // none means for ever, and so 1970 is a moment later
+	if given := v.Get("end"); given != nil {
+		at, err := time.Parse(time.RFC3339, given.Str())
+		if err != nil {
+			return Request{}, invalid("end must be a date and time with a zone")
+		}
+		end = cmp.Or(microseconds(at), 1)
 	}
 	criteria, err := ParseCriteria(v.Get("criteria").Str())
 	return Request{Criteria: criteria, resource: v, owner: caller.Organisation, end: end}, err
@@ -96,18 +100,6 @@ func checkContact(contacts *fhir.Value) error {
 	return nil
 }
 
-// endOf reads the end as Subscription has it: none means for ever, and so 1970 is a moment later.
-func endOf(end *fhir.Value) (int64, error) {
-	if end == nil {
-		return 0, nil
-	}
-	at, err := time.Parse(time.RFC3339, end.Str())
-	if err != nil {
-		return 0, invalid("end must be a date and time with a zone")
-	}
-	return cmp.Or(microseconds(at), 1), nil
-}
-
 // Mailbox is where the messages go.
 func (q Request) Mailbox() string { return q.resource.Get("channel").Get("endpoint").Str() }
 
@@ -148,8 +140,12 @@ func Subscribe(r record.Reader, q Request, id, base string, request record.Reque
 	if err != nil {
 		return fhir.Decision{}, err
 	}
+	form := FormXML
+	if payload := q.resource.Get("channel").Get("payload").Str(); FormNamed(payload) == FormJSON || payload == contentTypeJSON {
+		form = FormJSON
+	}
 	s := Subscription{ID: id, Service: Messages, Owner: q.owner, Created: microseconds(now), End: q.end,
-		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: q.form(), Resource: q.kept(id, now)}
+		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: form, Resource: q.kept(id, now)}
 	m, err := create(r, s, q.Criteria.subject())
 	if err != nil {
 		return fhir.Decision{}, err
@@ -169,15 +165,6 @@ func ReplaySubscribe(o record.Outcome, base string) fhir.Answer {
 
 func subscribed(base, id string, warning []byte) fhir.Answer {
 	return fhir.Answer{Status: 201, Header: map[string]string{"Location": base + "/Subscription/" + id}, Body: warning}
-}
-
-// form is in which form the messages are wanted.
-func (q Request) form() string {
-	payload := q.resource.Get("channel").Get("payload").Str()
-	if FormNamed(payload) == FormJSON || payload == contentTypeJSON {
-		return FormJSON
-	}
-	return FormXML
 }
 
 // allowed looks at where the events are in their lives.

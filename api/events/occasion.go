@@ -60,7 +60,14 @@ func newOccasion(r record.Reader, e Event, links string) (o occasion, ok bool, e
 	if o.fact, err = fact.Parse(e.Event); err != nil {
 		return o, false, nil // nobody can be told of it: the outbox must go on
 	}
-	if err := o.readPeople(r); err != nil {
+	// A newborn whose mother has a number is told of in the mother's shard, and comes with the fact.
+	if o.fact.Kind != fact.TestSignal {
+		o.people, err = readHistory(r, o.fact.Of, o.fact.Version)
+	}
+	if o.people.before.sensitive() {
+		o.people.before = person{} // where a person was hidden is never told afterwards
+	}
+	if err != nil {
 		return o, false, err
 	}
 	return o, o.describe(), nil
@@ -73,19 +80,6 @@ func isFact(kind string) bool {
 		return true
 	}
 	return false
-}
-
-// readPeople reads whom the fact is about. A newborn whose mother has a number is told
-// of in the mother's shard, and comes with the fact.
-func (o *occasion) readPeople(r record.Reader) (err error) {
-	if o.fact.Kind == fact.TestSignal {
-		return nil
-	}
-	o.people, err = readHistory(r, o.fact.Of, o.fact.Version)
-	if o.people.before.sensitive() {
-		o.people.before = person{} // where somebody was hidden is told to nobody afterwards
-	}
-	return err
 }
 
 // describe says how the fact is told.

@@ -54,7 +54,7 @@ func ParseCloudEvent(body []byte) (CloudEvent, error) {
 	e.Time, untimely = time.Parse(time.RFC3339, v.Get("time").Str())
 	f.check(untimely == nil, "time", "Please provide a valid time")
 	for _, name := range [...]string{"subject", "versionid"} {
-		f.check(optionalWord(v.Get(name)), name, "Please provide a valid "+name)
+		f.check(v.Get(name) == nil || isWord(v.Get(name).Str()), name, "Please provide a valid "+name)
 	}
 	f.check(v.Get("dataref") == nil || isReference(e.DataRef), "dataref", "Please provide a valid dataref")
 	var ok bool
@@ -67,8 +67,6 @@ func ParseCloudEvent(body []byte) (CloudEvent, error) {
 func isWord(s string) bool {
 	return s != "" && len(s) <= maxTextBytes && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
-
-func optionalWord(v *fhir.Value) bool { return v == nil || isWord(v.Str()) }
 
 func isReference(s string) bool {
 	u, err := url.Parse(s)

@@ -27,19 +27,14 @@ func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
 		if id := formatUUID(bits, 0xa0); aliasSubject(id).Slot() == person.Slot() {
 			return id, nil
 		}
-		next(&bits)
-	}
-	return "", fmt.Errorf("events: no id in the person's slot in %d draws", maxDraws)
-}
-
-// next counts on in the bits that are no mark of the format: random bits for each try
-// would cost more than all the rest.
-func next(bits *[16]byte) {
-	for i := 15; i > 8; i-- {
-		if bits[i]++; bits[i] != 0 {
-			return
+		// Count on in the bits that are no mark of the format: random bits for each try would cost more than all the rest.
+		for i := 15; i > 8; i-- {
+			if bits[i]++; bits[i] != 0 {
+				break
+			}
 		}
 	}
+	return "", fmt.Errorf("events: no id in the person's slot in %d draws", maxDraws)
 }
 
 // NewOrganisationID draws an id of an organisation's subscription.
@@ -75,7 +70,7 @@ func isUUID4(id string) bool {
 		return false
 	}
 	for i, c := range []byte(id) {
-		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (c == '-') || !dash && !isHex(c) {
+		if dash := i == 8 || i == 13 || i == 18 || i == 23; dash != (c == '-') || !dash && strings.IndexByte("0123456789abcdefABCDEF", c) < 0 {
 			return false
 		}
 	}
@@ -84,10 +79,6 @@ func isUUID4(id string) bool {
 		return true
 	}
 	return false
-}
-
-func isHex(c byte) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'f' || c >= 'A' && c <= 'F'
 }
 
 // Personal reports whether the id is of a subscription about a person.

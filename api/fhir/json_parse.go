@@ -50,7 +50,8 @@ func ParseJSON(body []byte) (*Value, error) {
 	var members [16]Property
 	var items [8]*Value
 	p := parser{body: body, text: string(body), members: members[:0], items: items[:0]}
-	v, err := p.value(0)
+	v := p.newValue()
+	err := p.into(v, 0)
 	if err == nil {
 		p.space()
 		if p.at < len(body) {
@@ -139,14 +140,6 @@ func (p *parser) next() byte {
 		return 0
 	}
 	return p.body[p.at]
-}
-
-func (p *parser) value(depth int) (*Value, error) {
-	v := p.newValue()
-	if e := p.into(v, depth); e != nil {
-		return nil, e
-	}
-	return v, nil
 }
 
 func (p *parser) into(v *Value, depth int) *SyntaxError {

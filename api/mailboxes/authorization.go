@@ -46,15 +46,9 @@ func ParseAuthorization(header string) (a Authorization, ok bool) {
 		return Authorization{}, false
 	}
 	a = Authorization{Mailbox: parts[0], Nonce: parts[1], Count: parts[2], stamp: parts[3], sum: sum}
-	return a, IsID(a.Mailbox) && isNonce(a.Nonce) && isCount(a.Count) && len(a.stamp) == len(stampLayout)
-}
-
-func isNonce(s string) bool {
-	return s != "" && len(s) <= maxNonce && strings.IndexFunc(s, func(r rune) bool { return r <= ' ' || r > '~' }) < 0
-}
-
-func isCount(s string) bool {
-	return s != "" && len(s) <= maxCount && strings.Trim(s, "0123456789") == ""
+	isCount := a.Count != "" && len(a.Count) <= maxCount && strings.Trim(a.Count, "0123456789") == ""
+	isNonce := a.Nonce != "" && len(a.Nonce) <= maxNonce && !strings.ContainsFunc(a.Nonce, func(r rune) bool { return r <= ' ' || r > '~' })
+	return a, IsID(a.Mailbox) && isNonce && isCount && len(a.stamp) == len(stampLayout)
 }
 
 // Sign makes the header's value for a request of a mailbox's owner.

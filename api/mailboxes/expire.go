@@ -1,6 +1,8 @@
 package mailboxes
 
 import (
+	"encoding/binary"
+	"slices"
 	"time"
 
 	"vertebra/storage/record"
@@ -61,7 +63,10 @@ func (h *held) clean(v record.Reader, m *record.Mutation, now time.Time) error {
 		if err := decode(found.Body, &c.chunk); err != nil {
 			return err
 		}
-		n := chunkNumber(found.Key)
+		n := 0
+		if len(found.Key.Rest) == 4 {
+			n = int(binary.BigEndian.Uint32([]byte(found.Key.Rest)))
+		}
 		for _, attempt := range c.Open {
 			Upload{h.Message, n, attempt}.deletePieces(m, maxPieces)
 		}
@@ -69,19 +74,12 @@ func (h *held) clean(v record.Reader, m *record.Mutation, now time.Time) error {
 		remove(m, found)
 	}
 	h.Content = ""
-	h.write(m, nil, latest(h.until(), now.Add(atOnce)))
+	h.write(m, nil, slices.MaxFunc([]time.Time{h.until(), now.Add(atOnce)}, time.Time.Compare))
 	return nil
 }
 
 // until is how long the message can be followed.
 func (h *held) until() time.Time { return time.UnixMicro(max(h.Sent, h.Arrived)).Add(KeepTime) }
-
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
 
 // SentDue is the timer of table SentMessages: the sender can no longer follow the message.
 func SentDue(v record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {

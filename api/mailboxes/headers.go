@@ -30,12 +30,6 @@ const (
 // maxHeader bounds one header of a message.
 const maxHeader = 1000
 
-// isLink reports whether a header holds what nobody may put into one: whoever reads it
-// might follow it.
-func isLink(s string) bool {
-	return strings.Contains(s, "://") || strings.Contains(strings.ToLower(s), "www.")
-}
-
 // Headers are a request's headers by the names of net/http.
 type Headers map[string][]string
 
@@ -57,7 +51,8 @@ func CheckHeaders(h Headers) error {
 			return malformedControl(strings.ToLower(name))
 		}
 		for _, value := range values {
-			if len(value) > maxHeader || !utf8.ValidString(value) || strings.IndexFunc(value, unicode.IsControl) >= 0 || isLink(value) {
+			isLink := strings.Contains(value, "://") || strings.Contains(strings.ToLower(value), "www.") // which a reader might follow
+			if len(value) > maxHeader || !utf8.ValidString(value) || strings.IndexFunc(value, unicode.IsControl) >= 0 || isLink {
 				return malformedControl(strings.ToLower(name))
 			}
 		}

@@ -32,7 +32,11 @@ type Listing struct {
 
 // ParseListing reads the parameters of a list; each may be empty.
 func ParseListing(maxResults, continueFrom, workflowFilter string) (Listing, error) {
-	l := Listing{Most: standardResults, filter: parseFilter(workflowFilter)}
+	f := filter{all: workflowFilter == ""}
+	f.text, f.not = strings.CutPrefix(workflowFilter, "!")
+	f.text, f.ahead = strings.CutPrefix(f.text, "*")
+	f.text, f.behind = strings.CutSuffix(f.text, "*")
+	l := Listing{Most: standardResults, filter: f}
 	if maxResults != "" {
 		n, err := strconv.Atoi(maxResults)
 		if err != nil || n < leastResults || n > mostResults {
@@ -139,14 +143,6 @@ type filter struct {
 	all, not      bool
 	ahead, behind bool // anything may stand ahead of the text, behind it
 	text          string
-}
-
-func parseFilter(s string) filter {
-	f := filter{all: s == ""}
-	s, f.not = strings.CutPrefix(s, "!")
-	s, f.ahead = strings.CutPrefix(s, "*")
-	f.text, f.behind = strings.CutSuffix(s, "*")
-	return f
 }
 
 func (f filter) fits(workflow string) bool {

@@ -92,14 +92,6 @@ func UnknownRecipient() *Issue {
 	return &Issue{Status: 417, Event: eventSend, Code: "12", Text: "Unregistered to address"}
 }
 
-func senderNotAllowed() *Issue {
-	return &Issue{Status: 417, Event: eventSend, Code: "16", Text: "The sender may not send this workflow"}
-}
-
-func workflowNotRegistered() *Issue {
-	return &Issue{Status: 417, Event: eventSend, Code: "17", Text: "The recipient is not registered for this workflow"}
-}
-
 // EmptyBody refuses a message or chunk without content.
 func EmptyBody() *Issue {
 	return &Issue{Status: 417, Event: eventSend, Code: "02", Text: "Data file is missing, inaccessible or empty"}
@@ -108,11 +100,6 @@ func EmptyBody() *Issue {
 // BadChunkRange refuses a chunk that is not of its message, or no chunk at all.
 func BadChunkRange() *Issue {
 	return &Issue{Status: 417, Event: eventSend, Text: "Invalid chunk range"}
-}
-
-// otherChunk refuses a chunk whose number another one has, which was taken.
-func otherChunk(id string) *Issue {
-	return (&Issue{Status: 409, Event: eventSend, Text: "The chunk was sent before with other content"}).of(id)
 }
 
 // BadEncoding refuses content that is not plain and not compressed by gzip.
@@ -143,9 +130,4 @@ func Gone(id string) *Issue {
 
 func notSent(id string) *Issue {
 	return (&Issue{Status: 404, Event: eventTracking, Code: "20", Text: "Message does not exist"}).of(id)
-}
-
-// severalSent: a local id that the sender gave to several messages.
-func severalSent() *Issue {
-	return &Issue{Status: 300, Event: eventTracking, Text: "Several messages have this local id"}
 }

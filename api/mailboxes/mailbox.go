@@ -257,9 +257,9 @@ func Addresses(v record.Reader, behind Address) ([]Address, error) {
 func MayTravel(workflow string, from, to Mailbox) error {
 	switch {
 	case to.Strict && !slices.Contains(to.Receives, workflow) && !slices.Contains(to.Receives, "*"):
-		return workflowNotRegistered()
+		return &Issue{Status: 417, Event: eventSend, Code: "17", Text: "The recipient is not registered for this workflow"}
 	case from.Strict && !slices.Contains(from.Sends, workflow) && !slices.Contains(from.Sends, "*"):
-		return senderNotAllowed()
+		return &Issue{Status: 417, Event: eventSend, Code: "16", Text: "The sender may not send this workflow"}
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package mailboxes
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"strings"
 	"time"
 
@@ -24,14 +23,6 @@ func localIDPrefix(localID string) string {
 
 func localIDKey(sender record.Subject, localID, id string) record.Key {
 	return record.Key{Subject: sender, Table: record.SentLocalIDs, Rest: localIDPrefix(localID) + id}
-}
-
-// chunkNumber is the number of the chunk that a key of table MessageChunks names.
-func chunkNumber(key record.Key) int {
-	if len(key.Rest) != 4 {
-		return 0
-	}
-	return int(binary.BigEndian.Uint32([]byte(key.Rest)))
 }
 
 // Note keeps what a sender needs to follow a message, unless it is kept. It is decided
@@ -77,7 +68,7 @@ func FindSentLocal(v record.Reader, sender, localID string) (Message, error) {
 			break
 		}
 		if id != "" {
-			return Message{}, severalSent()
+			return Message{}, &Issue{Status: 300, Event: eventTracking, Text: "Several messages have this local id"}
 		}
 		id = found
 	}

@@ -209,7 +209,7 @@ func (u Upload) Repeats(v record.Reader, sum Sum) error {
 	if err != nil || len(c.Sum) == 0 || bytes.Equal(c.Sum, sum[:]) {
 		return err
 	}
-	return otherChunk(u.Message.ID)
+	return (&Issue{Status: 409, Event: eventSend, Text: "The chunk was sent before with other content"}).of(u.Message.ID)
 }
 
 // Discard ends the try and deletes its pieces, unless they are what counts. A message of

@@ -73,7 +73,9 @@ func (x *cutting) cut(v *fhir.Value) {
 		}
 		eachObject(o.Get("signature"), func(signature *fhir.Value) {
 			if signature.Delete("data") {
-				signature.Set("_data", masked())
+				signature.Set("_data", fhir.NewObject(fhir.Property{Name: "extension", Value: fhir.NewArray(fhir.NewObject(
+					fhir.Property{Name: "url", Value: fhir.NewString("http://hl7.org/fhir/StructureDefinition/data-absent-reason")},
+					fhir.Property{Name: "valueCode", Value: fhir.NewString("masked")}))}))
 			}
 		})
 	})
@@ -96,13 +98,6 @@ func bareReference(v *fhir.Value) {
 		return p.Name != "reference" && p.Name != "type" && p.Name != "identifier"
 	})
 	numbersOnly(v)
-}
-
-// masked says in FHIR that a value is there and not told.
-func masked() *fhir.Value {
-	return fhir.NewObject(fhir.Property{Name: "extension", Value: fhir.NewArray(fhir.NewObject(
-		fhir.Property{Name: "url", Value: fhir.NewString("http://hl7.org/fhir/StructureDefinition/data-absent-reason")},
-		fhir.Property{Name: "valueCode", Value: fhir.NewString("masked")}))})
 }
 
 // refersToPerson reports whether an object is a reference to a Patient or a RelatedPerson.

@@ -142,7 +142,13 @@ func codingKey(concept *fhir.Value) string {
 
 // authorise is what follows validation in contract 2.5, but for relatesTo.
 func (d Draft) authorise(q Requester) error {
-	category := snomed + "|" + categoryOf(d.kind)
+	category := snomed + "|"
+	for _, t := range knownTypes {
+		if t.Key() == d.kind {
+			category += t.Category
+			break
+		}
+	}
 	switch {
 	case d.custodian != q.Organisation():
 		return badRequest("The custodian of the provided DocumentReference does not match the expected ODS code for this organisation",

@@ -54,7 +54,8 @@ func ParseRequester(header access.Headers) (Requester, error) {
 		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, "The NHSD-Correlation-Id header is missing or invalid")
 	}
 	q, ok := parseConnection(header.Get(headerConnection))
-	if !ok || !isClient(header.Get(headerClient)) {
+	client, err := fhir.ParseJSON([]byte(header.Get(headerClient)))
+	if !ok || err != nil || strings.TrimSpace(client.Get("developer.app.name").Str()) == "" || client.Get("developer.app.id").Str() == "" {
 		return Requester{}, refuse(401, "invalid", CodeInvalidHeader,
 			"Unable to parse metadata about the requesting application. Contact the onboarding team.")
 	}
@@ -120,7 +121,8 @@ func parseConnection(text string) (q Requester, ok bool) {
 		return Requester{}, false
 	}
 	q = Requester{Application: v.Get("nrl.app-id").Str(), ODS: v.Get("nrl.ods-code").Str(), Extension: v.Get("nrl.ods-code-extension").Str()}
-	if q.Application == "" || !q.isNamed() || !isTextOrNone(v.Get("nrl.ods-code-extension")) {
+	extension := v.Get("nrl.ods-code-extension")
+	if q.Application == "" || !q.isNamed() || extension != nil && extension.Kind != fhir.KindNull && extension.Kind != fhir.KindString {
 		return Requester{}, false
 	}
 	flags := v.Get("nrl.permissions")
@@ -158,10 +160,6 @@ func (q *Requester) allow(flag string) {
 	}
 }
 
-func isTextOrNone(v *fhir.Value) bool {
-	return v == nil || v.Kind == fhir.KindNull || v.Kind == fhir.KindString
-}
-
 // maxOrganisationBytes leaves a server's id its UUID (contract 2.4).
 const maxOrganisationBytes = 27
 
@@ -174,12 +172,6 @@ func (q Requester) isNamed() bool {
 		}
 	}
 	return q.ODS != "" && len(q.Organisation()) <= maxOrganisationBytes
-}
-
-// isClient reports whether NHSD-Client-RP-Details has both its members.
-func isClient(text string) bool {
-	v, err := fhir.ParseJSON([]byte(text))
-	return err == nil && strings.TrimSpace(v.Get("developer.app.name").Str()) != "" && v.Get("developer.app.id").Str() != ""
 }
 
 // mayNothing is answered to an organisation without any permitted type.

@@ -188,31 +188,20 @@ func (s *shaper) primitive(v *fhir.Value, kind string) {
 		}
 	default:
 		if v.Kind != fhir.KindString {
-			s.fail(s.stringRank(), "Input should be a valid string")
+			rank := rankType
+			if s.member == "status" || s.member == "resourceType" { // these count with those that are missing
+				rank = rankMissing
+			}
+			s.fail(rank, "Input should be a valid string")
 			return
 		}
-		s.text(v.Text, kind)
-	}
-}
-
-// stringRank: a status that is no text counts with those that are missing.
-func (s *shaper) stringRank() int {
-	if s.member == "status" || s.member == "resourceType" {
-		return rankMissing
-	}
-	return rankType
-}
-
-// text checks a string against its kind's pattern.
-func (s *shaper) text(text, kind string) {
-	if kind == "resourceType" {
-		if text != "DocumentReference" {
-			s.fail(rankMissing, "Input should be 'DocumentReference'")
+		if kind == "resourceType" {
+			if v.Text != "DocumentReference" {
+				s.fail(rankMissing, "Input should be 'DocumentReference'")
+			}
+		} else if pattern, ok := primitivePattern(v.Text, kind); !ok {
+			s.fail(rankPattern, mismatch(pattern))
 		}
-		return
-	}
-	if pattern, ok := primitivePattern(text, kind); !ok {
-		s.fail(rankPattern, mismatch(pattern))
 	}
 }
 

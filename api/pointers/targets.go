@@ -2,6 +2,7 @@ package pointers
 
 import (
 	"fmt"
+	"slices"
 
 	"vertebra/api/alias"
 	"vertebra/storage/record"
@@ -44,7 +45,7 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		case related.code != "replaces":
 		case !found:
 			t.elsewhere = append(t.elsewhere, id)
-		case !t.has(id):
+		case !slices.ContainsFunc(t.replaced, func(p stored) bool { return p.record.Key.Rest == string(id) }):
 			t.replaced = append(t.replaced, p)
 		}
 	}
@@ -57,15 +58,6 @@ func (t targets) result() result {
 		return superseded
 	}
 	return created
-}
-
-func (t targets) has(id ID) bool {
-	for _, p := range t.replaced {
-		if p.record.Key.Rest == string(id) {
-			return true
-		}
-	}
-	return false
 }
 
 // target checks one entry.

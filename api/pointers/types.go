@@ -53,19 +53,6 @@ func KnownTypes() []string {
 	return keys
 }
 
-// knownSystem reports whether any type has the system.
-func knownSystem(system string) bool { return system == snomed || system == nicip }
-
-// categoryOf is the category of a type, or "" of one that is not known.
-func categoryOf(key string) string {
-	for _, t := range knownTypes {
-		if t.Key() == key {
-			return t.Category
-		}
-	}
-	return ""
-}
-
 // categoryDisplay is what a category is called, or "" for a code that is none.
 func categoryDisplay(code string) string {
 	switch code {

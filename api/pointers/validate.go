@@ -2,6 +2,7 @@ package pointers
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -39,7 +40,19 @@ func (v *validator) refusal() error {
 // is not. Rules 1 and the first part of 3 end the examination.
 func validate(document *fhir.Value) error {
 	v := &validator{document: document}
-	if !v.required() || !v.identified() {
+	// Rule 1. An empty list is as missing as none.
+	for _, name := range [...]string{"custodian", "id", "type", "status", "subject", "category"} {
+		if have := document.Get(name); have == nil || have.Kind == fhir.KindArray && len(have.Items) == 0 {
+			v.add("required", CodeInvalidResource, "The required field '"+name+"' is missing", name)
+		}
+	}
+	// The first part of rule 3.
+	for _, r := range [...]struct{ name, title string }{{"custodian", "Custodian"}, {"subject", "Subject"}} {
+		if len(v.issues) == 0 && document.Get(r.name).Get("identifier") == nil {
+			v.add("required", CodeInvalidResource, r.title+" must have an identifier", r.name+".identifier")
+		}
+	}
+	if len(v.issues) > 0 {
 		return v.refusal()
 	}
 	if v.document.Get("custodian").Get("identifier").Get("system").Str() != odsSystem {
@@ -58,27 +71,6 @@ func validate(document *fhir.Value) error {
 		v.stored() // where the public service would have answered with something else, so does this one
 	}
 	return v.refusal()
-}
-
-// required is rule 1. An empty list is as missing as none.
-func (v *validator) required() bool {
-	for _, name := range [...]string{"custodian", "id", "type", "status", "subject", "category"} {
-		if have := v.document.Get(name); have == nil || have.Kind == fhir.KindArray && len(have.Items) == 0 {
-			v.add("required", CodeInvalidResource, "The required field '"+name+"' is missing", name)
-		}
-	}
-	return len(v.issues) == 0
-}
-
-// identified is the first part of rule 3.
-func (v *validator) identified() bool {
-	for _, r := range [...]struct{ name, title string }{{"custodian", "Custodian"}, {"subject", "Subject"}} {
-		if v.document.Get(r.name).Get("identifier") == nil {
-			v.add("required", CodeInvalidResource, r.title+" must have an identifier", r.name+".identifier")
-			return false
-		}
-	}
-	return true
 }
 
 // relatesTo is rule 4.
@@ -230,7 +222,7 @@ func (v *validator) stored() {
 	case len(codings) != 1:
 		v.add("invalid", CodeInvalidResource,
 			fmt.Sprintf("Invalid type coding length: %d Type Coding must only contain a single value", len(codings)), "type.coding")
-	case !knownSystem(codings[0].Get("system").Str()):
+	case !slices.Contains([]string{snomed, nicip}, codings[0].Get("system").Str()):
 		v.add("code-invalid", CodeInvalidCodeSystem, "Invalid type system: "+quoted(codings[0].Get("system"))+
 			" Type system must be '"+snomed+"' or '"+nicip+"'", "type.coding[0].system")
 	}

@@ -1,9 +1,6 @@
 package pointers
 
 import (
-	"errors"
-	"mime"
-
 	"vertebra/api/fhir"
 )
 
@@ -46,8 +43,7 @@ func CheckContentType(header string) error {
 	if header == "" {
 		return nil
 	}
-	kind, _, err := mime.ParseMediaType(header)
-	if err != nil && !errors.Is(err, mime.ErrInvalidMediaParameter) || kind != "application/fhir+json" && kind != "application/json" {
+	if kind := fhir.MediaType(header); kind != "application/fhir+json" && kind != "application/json" {
 		return UnsupportedType()
 	}
 	return nil

@@ -88,15 +88,6 @@ func OptedOut(r record.Reader, person fhir.Number) (bool, error) {
 	return optedOut, err
 }
 
-// personOf is whose preference is of a subject: of an id's, where there is one of that id, or the person's own.
-func personOf(r record.Reader, subject record.Subject) (fhir.Number, error) {
-	if !strings.HasPrefix(string(subject), idPrefix) {
-		return fhir.Number(subject), nil
-	}
-	alias, _, err := r.Get(record.Key{Subject: subject, Table: record.PreferenceIDs})
-	return fhir.Number(alias.Body), err
-}
-
 // locate returns the person's preference of an id. r is a view of ID.Subject.
 func locate(r record.Reader, id ID) (record.Record, error) {
 	alias, found, err := r.Get(id.key())

@@ -2,6 +2,7 @@ package preferences
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -107,9 +108,15 @@ func read(ctx context.Context, c service.Call, subject record.Subject, rule func
 
 // conceal notes what an answer must not tell about the person of a preference. Its text may be anything.
 func conceal(ctx context.Context, c service.Call, r record.Reader, subject record.Subject) error {
-	person, err := personOf(r, subject)
-	if err != nil || person == "" {
-		return err
+	person := fhir.Number(subject)
+	if strings.HasPrefix(string(subject), idPrefix) { // a preference's id
+		alias, _, err := r.Get(record.Key{Subject: subject, Table: record.PreferenceIDs})
+		if person = fhir.Number(alias.Body); err != nil {
+			return err
+		}
+	}
+	if person == "" {
+		return nil
 	}
 	holder, err := people.Shards(c.Look).Having(r, person).Retained(ctx, person)
 	c.Conceal(holder)

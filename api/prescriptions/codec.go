@@ -41,7 +41,11 @@ func encode(describe func(*coder)) ([]byte, error) {
 	}
 	head := binary.AppendUvarint([]byte{codecFormat}, uint64(len(c.texts)))
 	for _, text := range c.texts {
-		head = appendText(head, text)
+		if raw, form := packUUID(text); form != formPlain {
+			head = append(binary.AppendUvarint(head, uint64(len(raw)*forms+form)), raw...)
+		} else {
+			head = append(binary.AppendUvarint(head, uint64(len(text)*forms+formPlain)), text...)
+		}
 	}
 	return append(head, c.data...), nil
 }
@@ -87,13 +91,6 @@ const (
 	formUpper
 	forms
 )
-
-func appendText(b []byte, text string) []byte {
-	if raw, form := packUUID(text); form != formPlain {
-		return append(binary.AppendUvarint(b, uint64(len(raw)*forms+form)), raw...)
-	}
-	return append(binary.AppendUvarint(b, uint64(len(text)*forms+formPlain)), text...)
-}
 
 func (c *coder) cutText() string {
 	head := c.uvarint(MaxText * forms)

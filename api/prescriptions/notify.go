@@ -183,7 +183,10 @@ func withdraw(r record.Reader, p *Prescription, w *Withdraw, now time.Time) (Dec
 		statuses[k] = before.items[k].status
 	}
 	if d.take(place, EventWithdraw, before.status, statuses) {
-		issue.restore(before)
+		issue.Status, issue.Completed = before.status, before.completed
+		for k, was := range before.items[:min(len(issue.Items), len(before.items))] {
+			issue.Items[k].Status, issue.Items[k].Dispensed, issue.Items[k].Reason = was.status, was.dispensed, was.reason
+		}
 		issue.Notifications = issue.Notifications[:len(issue.Notifications)-1]
 		d.settle(place)
 	}

@@ -237,13 +237,6 @@ func (i *Issue) snapshot() snapshot {
 	return s
 }
 
-func (i *Issue) restore(s snapshot) {
-	i.Status, i.Completed = s.status, s.completed
-	for k := range min(len(i.Items), len(s.items)) {
-		i.Items[k].Status, i.Items[k].Dispensed, i.Items[k].Reason = s.items[k].status, s.items[k].dispensed, s.items[k].reason
-	}
-}
-
 // said returns the change that a message made, nil when it is not known. A message
 // counts as the same only for the same kind of event: ids of one sender's orders and
 // claims are not told apart by anybody else.

@@ -46,16 +46,13 @@ func ParseRate(text string) (Rate, error) {
 			}
 			i, err := strconv.ParseUint(count, 10, 32)
 			r := Rate{n, min(time.Duration(i), maxInterval) * unit.length}
-			if err == nil && i <= uint64(maxInterval/unit.length) && r.valid() {
+			within := r.Requests > 0 && r.Requests <= maxRequests && r.Interval >= time.Second && r.Interval <= maxInterval && r.Interval%time.Second == 0
+			if err == nil && i <= uint64(maxInterval/unit.length) && within {
 				return r, nil
 			}
 		}
 	}
 	return Rate{}, fmt.Errorf("%w: %.40q is not requests/interval, such as 300/1m", ErrBadRate, text)
-}
-
-func (r Rate) valid() bool {
-	return r.Requests > 0 && r.Requests <= maxRequests && r.Interval >= time.Second && r.Interval <= maxInterval && r.Interval%time.Second == 0
 }
 
 // String is the rate as ParseRate reads it.

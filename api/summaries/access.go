@@ -3,7 +3,6 @@ package summaries
 import (
 	"cmp"
 	"errors"
-	"mime"
 	"slices"
 	"strings"
 
@@ -57,7 +56,7 @@ func Admit(operation string, body *httpbody.HttpBody) service.Admission {
 		if err := checkSessionRole(operation, caller, header.Get("NHSD-Session-URID")); err != nil {
 			return access.Caller{}, err
 		}
-		if body != nil && !isFHIR(cmp.Or(body.GetContentType(), header.Get("Content-Type"))) {
+		if body != nil && fhir.MediaType(cmp.Or(body.GetContentType(), header.Get("Content-Type"))) != contentType {
 			return access.Caller{}, UnsupportedType()
 		}
 		return caller, nil
@@ -95,12 +94,6 @@ func CheckRole(caller access.Caller, role string) error {
 		return badValue("Unable to determine Job Role Code for the given RoleID via the SDS Service: " + shortened(role))
 	}
 	return nil
-}
-
-// isFHIR reports whether a Content-Type is FHIR JSON, of whatever version and charset.
-func isFHIR(header string) bool {
-	kind, _, err := mime.ParseMediaType(header)
-	return (err == nil || errors.Is(err, mime.ErrInvalidMediaParameter)) && kind == contentType
 }
 
 // Unrouted answers a request that no operation fits: 404 for a path that is not the service's; else the caller decides. An

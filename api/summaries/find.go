@@ -1,6 +1,7 @@
 package summaries
 
 import (
+	"cmp"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -57,7 +58,7 @@ func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	b = fhir.AppendString(append(b, `,"masterIdentifier":{"system":"`+masterSystem+`","value":`...), s.Current)
 	b = append(b, `},"status":"current","type":`+documentType+`,"subject":{"reference":`...)
 	b = fhir.AppendString(b, "Patient/"+s.Patient)
-	b = append(b, `},"securityLabel":[{"coding":[{"system":"`+permissionSystem+`","code":"`+string(s.shown())+`"}]}]`...)
+	b = append(b, `},"securityLabel":[{"coding":[{"system":"`+permissionSystem+`","code":"`+string(cmp.Or(s.Permission, Ask))+`"}]}]`...)
 	b = append(b, `,"content":[{"attachment":{"url":`...)
 	b = fhir.AppendString(b, base+"/Bundle?composition.identifier="+s.Current+
 		"&composition.subject:Patient.identifier="+numberSystem+"|"+string(n))

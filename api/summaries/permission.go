@@ -109,7 +109,7 @@ func permissionCode(parts []*fhir.Value) (Permission, error) {
 	case 0:
 		return "", badValue(named + " not found")
 	case 1:
-		if code := Permission(found[0].Str()); code.known() {
+		if code := Permission(found[0].Str()); code == Ask || code == Yes || code == No {
 			return code, nil
 		}
 		return "", InvalidValue(quoted(found[0]), "valueCoding.code")

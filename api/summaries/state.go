@@ -24,8 +24,6 @@ const (
 	No  Permission = "No"
 )
 
-func (p Permission) known() bool { return p == Ask || p == Yes || p == No }
-
 // state is what is known of a person's summary without reading it: a find, and every
 // refusal, reads a hundred bytes and not fifty thousand.
 type state struct {
@@ -35,14 +33,6 @@ type state struct {
 	Current string `json:"current,omitempty"`
 	// Patient is the id of the Patient in it.
 	Patient string `json:"patient,omitempty"`
-}
-
-// shown is the permission as clients see it.
-func (s state) shown() Permission {
-	if s.Permission == "" {
-		return Ask
-	}
-	return s.Permission
 }
 
 // refused reports whether the person's summary may be neither seen nor added to. An

@@ -92,7 +92,11 @@ func (f *failover) populate(ctx context.Context) error {
 	defer w.Close()
 	limit := 20 * probedPerShard * f.load.config.Shards
 	for range limit {
-		if len(f.shards) == f.load.config.Shards && f.fewest() >= probedPerShard {
+		short := false
+		for _, probes := range f.shards {
+			short = short || len(probes) < probedPerShard
+		}
+		if len(f.shards) == f.load.config.Shards && !short {
 			return nil
 		}
 		s, ok := w.create(ctx)
@@ -106,16 +110,6 @@ func (f *failover) populate(ctx context.Context) error {
 		f.shards[shard] = append(f.shards[shard], &probe{subject: s})
 	}
 	return fmt.Errorf("faults: %d subjects do not fill %d shards", limit, f.load.config.Shards)
-}
-
-func (f *failover) fewest() int {
-	fewest := -1
-	for _, probes := range f.shards {
-		if fewest < 0 || len(probes) < fewest {
-			fewest = len(probes)
-		}
-	}
-	return fewest
 }
 
 // shardOf says which shard a write's position is of.
@@ -189,7 +183,11 @@ func (f *failover) firstWrite(ctx context.Context, victim *node, probes []*probe
 	defer cancel()
 	acknowledged := make(chan time.Time, 1)
 	for next := 0; ; next++ {
-		p, through := probes[next%len(probes)], f.survivor(victim, dice)
+		p, nodes := probes[next%len(probes)], f.load.lab.nodes
+		through := nodes[dice.IntN(len(nodes))]
+		for through == victim && len(nodes) > 1 {
+			through = nodes[dice.IntN(len(nodes))]
+		}
 		trying.Go(func() {
 			if p.try(ctx, f.load, through) {
 				select {
@@ -206,16 +204,6 @@ func (f *failover) firstWrite(ctx context.Context, victim *node, probes []*probe
 		case <-pause.C:
 		case <-ctx.Done():
 			return at, false
-		}
-	}
-}
-
-// survivor draws a node that was not lost.
-func (f *failover) survivor(victim *node, dice *rand.Rand) *node {
-	nodes := f.load.lab.nodes
-	for {
-		if n := nodes[dice.IntN(len(nodes))]; n != victim || len(nodes) == 1 {
-			return n
 		}
 	}
 }

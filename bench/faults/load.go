@@ -171,7 +171,12 @@ func (w *worker) finishRead(ctx context.Context, s *subject, o operation, r call
 	switch {
 	case a.Status == http.StatusOK:
 		o.Outcome, o.Version, o.Got = succeeded, a.Version(), familyOf(a.Body)
-		w.checkAge(s, &o, a.Age())
+		if age := a.Age(); o.Kind == kindBounded && age != call.NoAge {
+			if age > o.MaxAge {
+				w.load.find(boundExceeded, s, "%s answered with Age %v to a max-age of %v", o.Node, age, o.MaxAge)
+			}
+			o.MaxAge = min(o.MaxAge, age) // an answer that says it is younger is held to that
+		}
 		s.learn(knowledge{o.Version, o.Got, positionOf(a)})
 	case a.Status == http.StatusNotFound:
 		o.Outcome = succeeded
@@ -183,18 +188,6 @@ func (w *worker) finishRead(ctx context.Context, s *subject, o operation, r call
 }
 
 func positionOf(a call.Answer) string { return a.Header.Get("Vertebra-Position") }
-
-// checkAge compares the Age with what was asked for. An answer that says it is younger
-// than it might have been is held to that.
-func (w *worker) checkAge(s *subject, o *operation, age time.Duration) {
-	if o.Kind != kindBounded || age == call.NoAge {
-		return
-	}
-	if age > o.MaxAge {
-		w.load.find(boundExceeded, s, "%s answered with Age %v to a max-age of %v", o.Node, age, o.MaxAge)
-	}
-	o.MaxAge = min(o.MaxAge, age)
-}
 
 // withWildcard leaves four letters out of a name. It may have a wildcard from the third
 // letter on.

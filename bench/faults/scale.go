@@ -81,7 +81,17 @@ func (s *scaling) grow(ctx context.Context) error {
 		{"settled", s.steady},
 		{"drain and remove " + first.id, func(ctx context.Context) error { return s.lab.retire(ctx, first, s.growth.Patience) }},
 		{"settled", s.steady},
-		{"rolling restart", func(ctx context.Context) error { return s.restartAll(ctx, first) }},
+		{"rolling restart", func(ctx context.Context) error { // each when all is well again; afterwards all run the newer binary
+			for _, n := range s.lab.nodes {
+				if n == first { // it is gone
+					continue
+				}
+				if err := s.restart(ctx, n); err != nil {
+					return err
+				}
+			}
+			return nil
+		}},
 		{"after", s.steady},
 	}
 	if err := s.steady(ctx); err != nil {
@@ -117,20 +127,6 @@ func (s *scaling) addTwo(ctx context.Context) error {
 		s.traffic.reach(s.calling, n)
 	}
 	return s.lab.waitWell(ctx, s.growth.Patience)
-}
-
-// restartAll restarts one node after the other, but for the one that is gone, each when
-// all is well again. Afterwards all run the newer binary.
-func (s *scaling) restartAll(ctx context.Context, gone *node) error {
-	for _, n := range s.lab.nodes {
-		if n == gone {
-			continue
-		}
-		if err := s.restart(ctx, n); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // restart stops a node in order, starts it again with the newer binary, and waits until

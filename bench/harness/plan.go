@@ -48,8 +48,12 @@ type Node struct {
 
 // settings are the plan's, as a file has them.
 func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
+	client := string(p.Crowd.Protocol)
+	if p.Crowd.Protocol == bench.Unary {
+		client = "unary" // as the command line has it
+	}
 	s := outcome.Settings{
-		System: system, Workload: p.Crowd.Mix.Name, Client: clientName(p.Crowd.Protocol), Clients: p.Crowd.Clients, Rate: p.Rate,
+		System: system, Workload: p.Crowd.Mix.Name, Client: client, Clients: p.Crowd.Clients, Rate: p.Rate,
 		People: p.Crowd.People, Seed: p.Crowd.Seed, Nodes: len(nodes), WarmUp: p.WarmUp.Seconds(), Measure: p.Measure.Seconds(),
 		Freshness: "linearizable", Links: p.Links, Command: p.Command,
 	}
@@ -70,12 +74,4 @@ func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
 	}
 	s.Faults = strings.Join(faults, ", ")
 	return s
-}
-
-// clientName is what the command line calls a protocol.
-func clientName(p bench.Protocol) string {
-	if p == bench.Unary {
-		return "unary"
-	}
-	return string(p)
 }

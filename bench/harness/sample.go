@@ -20,12 +20,6 @@ type samples struct {
 	cores [][]float64
 }
 
-func sampleEverySecond(servers func() []meter.Server, began time.Time) *samples {
-	s := &samples{servers: servers, end: make(chan struct{}), cores: make([][]float64, len(servers()))}
-	s.done.Go(func() { s.sample(began) })
-	return s
-}
-
 // sample reads at each full second of the timeline.
 func (s *samples) sample(began time.Time) {
 	last, at := s.read(), time.Now()

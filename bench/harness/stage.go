@@ -49,7 +49,8 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 		return s, err
 	}
 	s.run = outcome.Run{Environment: p.Environment, Settings: p.settings("vertebra", targets)}
-	s.samples = sampleEverySecond(s.servers, s.began)
+	s.samples = &samples{servers: s.servers, end: make(chan struct{}), cores: make([][]float64, len(s.servers()))}
+	s.samples.done.Go(func() { s.samples.sample(s.began) })
 	return s, nil
 }
 

@@ -52,10 +52,10 @@ func (s Server) Read(ctx context.Context) (u Usage) {
 		u.CPUBefore, u.CPU = before, after
 	}
 	if u.Memory == 0 {
-		u.Memory = residentMemory(s.Process)
+		u.Memory = procNumber(s.Process, "status", "VmRSS:") << 10
 	}
 	if s.Admin == "" {
-		u.Written = writtenBytes(s.Process)
+		u.Written = procNumber(s.Process, "io", "write_bytes:")
 	}
 	return u
 }

@@ -22,14 +22,8 @@ func processCPU(pid int) (time.Duration, bool) {
 	return time.Duration(t.Nano()), failed == 0
 }
 
-// residentMemory is VmRSS; 0 where it cannot be told.
-func residentMemory(pid int) int64 { return procNumber(pid, "status", "VmRSS:") << 10 }
-
 // PeakMemory is the largest resident set that a process has had; 0 where it cannot be told.
 func PeakMemory(pid int) int64 { return procNumber(pid, "status", "VmHWM:") << 10 }
-
-// writtenBytes is what the process caused to be written.
-func writtenBytes(pid int) int64 { return procNumber(pid, "io", "write_bytes:") }
 
 // procNumber returns the first number behind a name in a file of /proc.
 func procNumber(pid int, file, name string) int64 {

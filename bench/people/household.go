@@ -72,7 +72,10 @@ func (g *Generator) household(d dice, children bool) household {
 	h.culture = g.culture(&d)
 	h.surname = g.surname(h.culture, &d)
 	h.address = g.address(&d)
-	h.practice, h.pharmacy = organisations(h.address.postcode, &d)
+	// The practice and the pharmacy: about thirty of each to an area.
+	area := int(h.address.postcode[0])*31 + int(h.address.postcode[1])
+	h.practice = string("ABCDEFGHJKLMNPY"[area%15]) + padded(81000+area%9*100+d.below(30), 5)
+	h.pharmacy = "F" + string(inwardLetters[area%20]) + padded(area%7*100+d.below(30), 3)
 	h.headGender = d.below(2)
 	h.headYear = d.between(1962, 2001)
 	switch old := d.chance(4500); {
@@ -88,19 +91,6 @@ func (g *Generator) household(d dice, children bool) household {
 	}
 	h.phone = "01632" + padded(d.below(1_000_000), 6)
 	return h
-}
-
-// organisations draws the practice and the pharmacy of people around a postcode:
-// about thirty of each to an area.
-func organisations(postcode string, d *dice) (practice, pharmacy string) {
-	base := 0
-	for _, c := range []byte(postcode[:2]) {
-		base = base*31 + int(c)
-	}
-	letter := string("ABCDEFGHJKLMNPY"[base%15])
-	practice = letter + padded(81000+base%9*100+d.below(30), 5)
-	pharmacy = "F" + string(inwardLetters[base%20]) + padded(base%7*100+d.below(30), 3)
-	return practice, pharmacy
 }
 
 func (g *Generator) address(d *dice) address {

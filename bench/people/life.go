@@ -91,7 +91,13 @@ func inFeminine(surname string) string {
 // drawLife draws what happened to the person.
 func (l *life) drawLife(g *Generator, d *dice) {
 	age := thisYear - l.born.year
-	if d.chance(deathChance(age)) && age > 0 {
+	dead := 2500 + 100*(age-75) // of 10,000 of an age: a register keeps them for years
+	if age < 50 {
+		dead = 30
+	} else if age < 75 {
+		dead = 400
+	}
+	if d.chance(dead) && age > 0 {
 		l.died = someDay(d, d.between(max(l.born.year+1, 2010), thisYear))
 	}
 	if l.formerName != "" {
@@ -131,16 +137,4 @@ func mailName(name string) string {
 		}
 		return -1
 	}, name)
-}
-
-// deathChance is how many of 10,000 of an age are recorded as dead: a register keeps
-// them for years.
-func deathChance(age int) int {
-	switch {
-	case age < 50:
-		return 30
-	case age < 75:
-		return 400
-	}
-	return 2500 + 100*(age-75)
 }

@@ -88,22 +88,16 @@ func (l *life) appendName(b []byte, family string, since, until date) []byte {
 		b = append(append(append(b, '"'), given...), '"')
 	}
 	b = append(append(append(b, `],"family":"`...), family...), '"')
-	if title := l.title(); title != "" {
+	if l.born.year <= thisYear-18 {
+		title := "Ms"
+		if l.gender == male {
+			title = "Mr"
+		} else if l.formerName != "" {
+			title = "Mrs"
+		}
 		b = append(append(append(b, `,"prefix":["`...), title...), `"]`...)
 	}
 	return append(b, '}')
-}
-
-func (l *life) title() string {
-	switch {
-	case l.born.year > thisYear-18:
-		return ""
-	case l.gender == male:
-		return "Mr"
-	case l.formerName != "":
-		return "Mrs"
-	}
-	return "Ms"
 }
 
 // appendAddresses appends the addresses; somebody very restricted has them too, they

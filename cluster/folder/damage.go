@@ -243,19 +243,6 @@ func (f *Folder) openSoundIndex(o index.Options) (err error) {
 // scrubEvery is how long a node rests between two readings of all that it has on disk.
 const scrubEvery = 24 * time.Hour
 
-// scrubLoop reads everything on disk now and then: what nobody asks for would otherwise be
-// found to be damaged when it is needed, on several nodes at once.
-func (f *Folder) scrubLoop(ctx context.Context) {
-	for {
-		f.Scrub(ctx)
-		select {
-		case <-f.Clock.Base.After(scrubEvery):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // Scrub reads everything on disk, and notes what is not what was written.
 func (f *Folder) Scrub(ctx context.Context) {
 	began := f.Clock.Base.Now()

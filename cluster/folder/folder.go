@@ -76,7 +76,16 @@ func (f *Folder) Open(profiles []*index.Profile, persisted func(shard uint16, up
 
 // Tend begins what goes on until the node closes. changed is told when the cluster version may be another one.
 func (f *Folder) Tend(changed <-chan struct{}, version func() int) {
-	f.Run(func() { f.scrubLoop(f.Ctx) })
+	f.Run(func() { // what is never read would otherwise be found damaged when it is needed, on several nodes at once
+		for {
+			f.Scrub(f.Ctx)
+			select {
+			case <-f.Clock.Base.After(scrubEvery):
+			case <-f.Ctx.Done():
+				return
+			}
+		}
+	})
 	f.Run(func() { f.formatLoop(f.Ctx, changed, version) })
 	f.Run(func() { f.placeLoop(f.Ctx) })
 	if f.sealed != nil {

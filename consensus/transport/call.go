@@ -59,7 +59,10 @@ func (s *session) call(ctx context.Context, as kind, span []byte, kind byte, bod
 	}
 	result := make(chan callResult, 1)
 	id, err := s.request(urgent, as, 0, timeout,
-		func(b []byte) []byte { return encodeCall(append(b, span...), kind, timeout, body) },
+		func(b []byte) []byte { // span | kind, 1 byte | milliseconds left | the caller's bytes
+			b = binary.AppendUvarint(append(append(b, span...), kind), uint64(max(timeout.Milliseconds(), 1)))
+			return append(b, body...)
+		},
 		func(f frame, err error) {
 			err = f.answered(kindCallAnswer, err)
 			result <- callResult{append([]byte(nil), f.body...), err}
@@ -98,12 +101,6 @@ func cutSpan(data []byte) (span trace.SpanContext, rest []byte, err error) {
 		TraceID: trace.TraceID(data[:16]), SpanID: trace.SpanID(data[16:24]),
 		TraceFlags: trace.TraceFlags(data[24]), Remote: true,
 	}), data[spanSize:], nil
-}
-
-// A call's body: kind, 1 byte | milliseconds left | the caller's bytes.
-func encodeCall(buf []byte, kind byte, timeout time.Duration, payload []byte) []byte {
-	buf = binary.AppendUvarint(append(buf, kind), uint64(max(timeout.Milliseconds(), 1)))
-	return append(buf, payload...)
 }
 
 func decodeCall(data []byte) (kind byte, timeout time.Duration, payload []byte, err error) {

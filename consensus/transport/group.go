@@ -244,7 +244,9 @@ func (g *Group) sendBeat(s *session, args *raft.AppendEntriesRequest, resp *raft
 	}
 	s.node.count.beats.Add(1)
 	if err := s.queue.beat(g.id, id, args.Term, uint64(args.ProtocolVersion)); err != nil {
-		s.calls.fail(id, err)
+		if w, ok := s.calls.remove(id); ok {
+			w.finish(frame{}, err)
+		}
 	}
 	return g.await(s, id, result)
 }

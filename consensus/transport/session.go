@@ -226,12 +226,6 @@ func (c *calls) finish(f frame) {
 	}
 }
 
-func (c *calls) fail(id uint64, err error) {
-	if w, ok := c.remove(id); ok {
-		w.finish(frame{}, err)
-	}
-}
-
 // release lets a request end once the peer is silent and its caller can ask another.
 func (c *calls) release(id uint64, elsewhere func() bool) {
 	c.mu.Lock()

@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"cmp"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -16,11 +18,6 @@ type Visible struct {
 // smallestVisible is what one takes at least on the wire.
 const smallestVisible = 5
 
-// newer tells whether v replaces another of its group.
-func (v Visible) newer(than Visible) bool {
-	return v.Term > than.Term || v.Term == than.Term && (v.Index > than.Index || v.Index == than.Index && v.PrevIndex > than.PrevIndex)
-}
-
 // Spread tells a peer what is visible, ahead of everything but other frames with
 // priority. Of several for one group that wait, only the newest goes; all groups' go in
 // one frame. It never waits. What waits while there is no connection goes with the next;
@@ -31,7 +28,7 @@ func (n *Node) Spread(to raft.ServerID, v Visible) error {
 		return err
 	}
 	p.visibleMu.Lock()
-	if before, ok := p.visible[v.Group]; !ok || v.newer(before) {
+	if before, ok := p.visible[v.Group]; !ok || cmp.Or(cmp.Compare(v.Term, before.Term), cmp.Compare(v.Index, before.Index), cmp.Compare(v.PrevIndex, before.PrevIndex)) > 0 {
 		p.visible[v.Group] = v
 	}
 	p.visibleMu.Unlock()

@@ -230,18 +230,6 @@ func (f File) names(end, node string) bool {
 	return end == Any || end == node || end == f.Nodes[node].DataCentre
 }
 
-// presetDelays are one way, in milliseconds, between the first and second of three
-// places, the first and third, the second and third.
-func presetDelays(name string) (delays [3]int, ok bool) {
-	switch name {
-	case "uk":
-		return [3]int{10, 20, 35}, true
-	case "wide":
-		return [3]int{40, 75, 120}, true
-	}
-	return delays, false
-}
-
 // nearDelay is between data centres of one place: there are three places.
 const nearDelay = time.Millisecond
 
@@ -249,7 +237,8 @@ const nearDelay = time.Millisecond
 // and 35 ms one way) or "wide" (40, 75 and 120 ms), each with a tenth of jitter. Of
 // more than three the fourth stands beside the first, and so on.
 func Preset(name string, dataCentres []string) (f File, err error) {
-	delays, ok := presetDelays(name)
+	// One way, in milliseconds, between the first and second of three places, the first and third, the second and third.
+	delays, ok := map[string][3]int{"uk": {10, 20, 35}, "wide": {40, 75, 120}}[name]
 	if !ok {
 		return f, fmt.Errorf("%w: no conditions are called %.20q: want uk or wide", ErrFile, name)
 	}

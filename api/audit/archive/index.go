@@ -53,16 +53,6 @@ type Indexer struct {
 	begun bool
 }
 
-// rest returns how long to rest after a step that took so long.
-func (x *Indexer) rest(took time.Duration) time.Duration {
-	waited := x.CoreWait()
-	if first := !x.begun; first || waited > indexWait {
-		x.begun = true // the first wait is of all the time before
-		return took
-	}
-	return took / indexRest
-}
-
 // Due is the cluster.TimerTask of record.AuditIndexes.
 func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
 	if !x.mu.TryLock() {
@@ -73,7 +63,11 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 		began := time.Now()
 		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.UsualSteps, x.Log)
 		if err == nil && step.More {
-			step.Rest = x.rest(time.Since(began))
+			step.Rest = time.Since(began) // as long as the step took, and less where cores are free
+			if waited := x.CoreWait(); x.begun && waited <= indexWait {
+				step.Rest /= indexRest
+			}
+			x.begun = true // the first wait is of all the time before
 		}
 		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
 			if err != nil {

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"syscall"
@@ -196,15 +195,6 @@ func (d *Deliverer) hookEnded(id string) bool {
 	return err == nil && !found
 }
 
-// hostOf is what may be logged of a URL.
-func hostOf(endpoint string) string {
-	to, err := url.Parse(endpoint)
-	if err != nil {
-		return ""
-	}
-	return to.Scheme + "://" + to.Host
-}
-
 // whyNoAnswer says why a request had no answer. Nothing of the error's own text is in it that the other side could
 // have written, nor the URL.
 func whyNoAnswer(err error) string {
@@ -240,13 +230,4 @@ func whyNoAnswer(err error) string {
 		return "no connection over TLS"
 	}
 	return "the answer is not HTTP"
-}
-
-// whyRefused says what an answer was that did not take a signal.
-func whyRefused(code int) string {
-	text := strings.TrimSpace(fmt.Sprintf("answered %d %s", code, http.StatusText(code)))
-	if code/100 == 3 {
-		text += ": redirects are not followed"
-	}
-	return text
 }

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"vertebra/api/backend"
@@ -101,7 +104,9 @@ func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
 		try.inside = err != nil
 		return
 	}
-	try.host = hostOf(hook.Endpoint)
+	if to, err := url.Parse(hook.Endpoint); err == nil {
+		try.host = to.Scheme + "://" + to.Host // all that may be logged of it
+	}
 	if hidden, err := d.hides(ctx, n); err != nil || hidden {
 		try.inside = err != nil
 		return
@@ -132,9 +137,12 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	defer answer.Body.Close()
 	_, _ = io.CopyN(io.Discard, answer.Body, 4<<10) // so that the connection can be used again
 	if answer.StatusCode/100 != 2 {
-		return whyRefused(answer.StatusCode)
+		why = strings.TrimSpace(fmt.Sprintf("answered %d %s", answer.StatusCode, http.StatusText(answer.StatusCode)))
 	}
-	return ""
+	if answer.StatusCode/100 == 3 {
+		why += ": redirects are not followed"
+	}
+	return why
 }
 
 // newHookClient sends webhooks. It follows nobody elsewhere: an operator named one URL.

@@ -1,9 +1,9 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"mime"
 	"slices"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -102,15 +102,7 @@ func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func
 
 // typeOf is the type of a body, of whatever charset. Over gRPC the body says its own.
 func typeOf(body *httpbody.HttpBody, header func(string) string) string {
-	named := body.GetContentType()
-	if named == "" {
-		named = header("Content-Type")
-	}
-	kind, _, err := mime.ParseMediaType(named)
-	if err != nil && !errors.Is(err, mime.ErrInvalidMediaParameter) {
-		return ""
-	}
-	return kind
+	return fhir.MediaType(cmp.Or(body.GetContentType(), header("Content-Type")))
 }
 
 // decide has a decision made. A repeated request is answered as the first was.

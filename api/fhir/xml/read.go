@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -169,7 +170,7 @@ func (r *reader) resource(start xml.StartElement, depth int) (*fhir.Value, *fhir
 
 // contained reads the resource that an element has in it.
 func (r *reader) contained(start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
-	if attributes(start) > 0 {
+	if slices.ContainsFunc(start.Attr, func(a xml.Attr) bool { return !isDeclaration(a) }) {
 		return nil, r.fail("an attribute that is not one of its type")
 	}
 	inner, e := r.start()
@@ -187,16 +188,6 @@ func (r *reader) contained(start xml.StartElement, depth int) (*fhir.Value, *fhi
 		return nil, r.fail("more than one resource in it")
 	}
 	return found, nil
-}
-
-// attributes counts those that are no declarations of namespaces.
-func attributes(start xml.StartElement) (n int) {
-	for _, a := range start.Attr {
-		if !isDeclaration(a) {
-			n++
-		}
-	}
-	return n
 }
 
 func isDeclaration(a xml.Attr) bool {

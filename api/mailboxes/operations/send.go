@@ -269,9 +269,11 @@ func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(r
 
 // uploadPiece writes one piece when it is its turn on this node.
 func (s *Server) uploadPiece(ctx context.Context, u mailboxes.Upload, piece int, body []byte) (bool, error) {
-	if err := s.pieces.wait(ctx); err != nil {
-		return false, err
+	select {
+	case s.pieces <- struct{}{}:
+	case <-ctx.Done():
+		return false, ctx.Err()
 	}
-	defer s.pieces.leave()
+	defer func() { <-s.pieces }()
 	return s.uploadStep(ctx, u, func(r record.Reader) (record.Mutation, bool, error) { return u.Piece(r, piece, body) })
 }

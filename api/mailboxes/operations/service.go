@@ -105,18 +105,6 @@ const piecesAtOnce = 4
 // places are so many of something that may be had at once.
 type places chan struct{}
 
-// wait takes a place as soon as there is one.
-func (p places) wait(ctx context.Context) error {
-	select {
-	case p <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (p places) leave() { <-p }
-
 // route is one operation. The first "*" of its path is the mailbox, unless it is open.
 type route struct {
 	service.Route

@@ -3,7 +3,6 @@ package message
 import (
 	"cmp"
 	"errors"
-	"mime"
 	"slices"
 	"strings"
 
@@ -136,20 +135,11 @@ func Admit(h Headers, identify func() (access.Caller, error)) (access.Caller, er
 		return access.Caller{}, err
 	case strings.Trim(h.SessionRole, "0123456789") != "", caller.Roleless:
 		return access.Caller{}, badValue("Invalid value in header 'NHSD-Session-URID'")
-	case h.HasBody && !isJSON(h.ContentType):
+	case h.HasBody && h.ContentType != "" && !slices.Contains([]string{"application/fhir+json", "application/json"}, fhir.MediaType(h.ContentType)):
+		// A body that does not say what it is shows it when it is read.
 		return access.Caller{}, &fhir.Issue{Status: 415, Severity: "error", Type: "not-supported", Diagnostics: "The content type must be application/fhir+json"}
 	}
 	return caller, nil
-}
-
-// isJSON reports whether a Content-Type is JSON, FHIR's or any, of whatever version and charset. A
-// body that does not say what it is shows it when it is read.
-func isJSON(header string) bool {
-	if header == "" {
-		return true
-	}
-	kind, _, err := mime.ParseMediaType(header)
-	return (err == nil || errors.Is(err, mime.ErrInvalidMediaParameter)) && (kind == "application/fhir+json" || kind == "application/json")
 }
 
 // The headers in which a client of the clinical tracker says where its user acts, and as what.

@@ -19,18 +19,6 @@ import (
 	"vertebra/storage/record"
 )
 
-func (p *prescribing) order(ctx context.Context, b *message.Bundle) (fhir.Answer, error) {
-	var result prescriptions.Result
-	order, err := message.ParseOrder(b, p.on.signatures, p.on.edge.Now())
-	if err == nil {
-		p.compare(ctx, order.By)
-		if err = p.Assigned(ctx, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
-			result, err = p.rules().Order(ctx, &order, p.request())
-		}
-	}
-	return p.done(result, err)
-}
-
 func (p *prescribing) cancel(ctx context.Context, b *message.Bundle) (fhir.Answer, error) {
 	cancel, err := message.ParseCancel(b)
 	if err != nil {

@@ -63,7 +63,15 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 		}
 		switch b.Event {
 		case message.OrderEvent:
-			return p.order(ctx, b)
+			var result prescriptions.Result
+			order, err := message.ParseOrder(b, s.signatures, s.edge.Now())
+			if err == nil {
+				p.compare(ctx, order.By)
+				if err = p.Assigned(ctx, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
+					result, err = p.rules().Order(ctx, &order, p.request())
+				}
+			}
+			return p.done(result, err)
 		case message.UpdateEvent:
 			return p.cancel(ctx, b)
 		case message.DispenseEvent:

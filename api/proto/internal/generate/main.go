@@ -40,7 +40,13 @@ func main() {
 }
 
 func generate(out string) error {
-	names, err := sources(".")
+	var names []string
+	err := fs.WalkDir(os.DirFS("."), ".", func(path string, _ fs.DirEntry, err error) error {
+		if err == nil && strings.HasSuffix(path, ".proto") {
+			names = append(names, path)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -60,18 +66,6 @@ func generate(out string) error {
 		}
 	}
 	return describe(filepath.Join(out, "vertebra", "v1", "vertebra.swagger.json"))
-}
-
-// sources returns the .proto files below dir, sorted, with slashes.
-func sources(dir string) ([]string, error) {
-	var names []string
-	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, ".proto") {
-			names = append(names, path)
-		}
-		return err
-	})
-	return names, err
 }
 
 // compile returns the descriptors of the named files and of all that they
