@@ -100,30 +100,36 @@ func (g *Control) Explain(ctx context.Context, subject record.Subject) (placemen
 
 // AddNode makes a joining or draining node active: it is given shards.
 func (g *Control) AddNode(ctx context.Context, id string) error {
-	return g.setNode(ctx, id, func(now placement.Node) (placement.Node, error) {
-		switch now.State {
-		case placement.Active:
-			return now, nil
-		case placement.Joining, placement.Draining:
-			now.State, now.Since = placement.Active, g.Now()
-			return now, nil
-		}
-		return now, refuseState(now)
-	})
+	return g.setNode(ctx, id, g.added)
+}
+
+// added is a node once it is added, or why it may not be.
+func (g *Control) added(now placement.Node) (placement.Node, error) {
+	switch now.State {
+	case placement.Active:
+		return now, nil
+	case placement.Joining, placement.Draining:
+		now.State, now.Since = placement.Active, g.Now()
+		return now, nil
+	}
+	return now, refuseState(now)
 }
 
 // DrainNode has others take what a node holds.
 func (g *Control) DrainNode(ctx context.Context, id string) error {
-	return g.setNode(ctx, id, func(now placement.Node) (placement.Node, error) {
-		switch now.State {
-		case placement.Draining:
-			return now, nil
-		case placement.Active, placement.Joining:
-			now.State, now.Since = placement.Draining, g.Now()
-			return now, nil
-		}
-		return now, refuseState(now)
-	})
+	return g.setNode(ctx, id, g.draining)
+}
+
+// draining is a node once it is told to drain, or why it may not be.
+func (g *Control) draining(now placement.Node) (placement.Node, error) {
+	switch now.State {
+	case placement.Draining:
+		return now, nil
+	case placement.Active, placement.Joining:
+		now.State, now.Since = placement.Draining, g.Now()
+		return now, nil
+	}
+	return now, refuseState(now)
 }
 
 // refuseState says why nothing can be asked of a node that is lost or removed, and what can be done.
@@ -179,15 +185,7 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 // MoveReplica begins a move. An empty to only takes the replica away, an empty from only
 // adds one; placement may then plan another, to have as many as there should be.
 func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (move placement.Move, err error) {
-	e := g.Directory.Load()
-	add, err := e.serverOf(to)
-	if err != nil {
-		return move, err
-	}
-	if of, _ := e.Node(to); to != "" && of.State != placement.Active { // placement would drop the move without a word
-		return move, refuse("node %s is %s, and only an active one is given replicas", to, of.State)
-	}
-	remove, err := e.serverOf(from)
+	remove, add, err := g.Directory.Load().ends(from, to)
 	if err != nil {
 		return move, err
 	}
@@ -202,6 +200,18 @@ func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from
 		return now, true
 	})
 	return move, errors.Join(err, refused)
+}
+
+// ends returns the servers between which a replica is to move.
+func (e *Entries) ends(from, to string) (remove, add placement.Server, err error) {
+	if add, err = e.serverOf(to); err != nil {
+		return remove, add, err
+	}
+	if of, _ := e.Node(to); to != "" && of.State != placement.Active { // placement would drop the move without a word
+		return remove, add, refuse("node %s is %s, and only an active one is given replicas", to, of.State)
+	}
+	remove, err = e.serverOf(from)
+	return remove, add, err
 }
 
 func (e *Entries) serverOf(id string) (placement.Server, error) {

@@ -66,18 +66,26 @@ func (e *Entries) KeptAt(now time.Time) map[placement.ShardID]string {
 	return kept
 }
 
-// TransferLeader has a voter lead the shard, and prefers it for leaderKept.
-func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
-	e := g.Directory.Load()
-	server, err := e.serverOf(to)
+// voter returns the server of a node, which has to vote in the shard.
+func (e *Entries) voter(of placement.ShardID, node string) (placement.Server, error) {
+	server, err := e.serverOf(node)
 	if err != nil {
-		return err
+		return server, err
 	}
 	if _, known := e.Placement.Shard(of); !known {
-		return fmt.Errorf("%w: %d", ErrNoSuchShard, of)
+		return server, fmt.Errorf("%w: %d", ErrNoSuchShard, of)
 	}
 	if !slices.Contains(e.Placement.ReplicasOf(of), placement.Replica{Shard: of, Server: server, Role: placement.Voter}) {
-		return refuse("%s is no voter of shard %d", to, of)
+		return server, refuse("%s is no voter of shard %d", node, of)
+	}
+	return server, nil
+}
+
+// TransferLeader has a voter lead the shard, and prefers it for leaderKept.
+func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
+	server, err := g.Directory.Load().voter(of, to)
+	if err != nil {
+		return err
 	}
 	if err := g.keepLeader(ctx, of, to); err != nil { // first, or the next plan would have another
 		return err

@@ -23,16 +23,8 @@ func (s Status) Text() string {
 	if s.From != "" {
 		from = ", as " + s.From + " sees it"
 	}
-	// Nodes that are removed and left nothing behind are not shown: over the years they outnumber the others.
-	nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeStatus) bool {
-		return n.State == Removed && len(s.ShardsOf(n.ID)) == 0
-	})
-	centres := map[string]bool{}
-	for _, n := range nodes {
-		centres[n.DataCentre] = true
-	}
-	fmt.Fprintf(&b, "placement %d at %s%s: %s\n%s in %s, %s, %s under way\n\n", s.Version, s.At.UTC().Format(time.DateTime), from, s.health(),
-		count(len(nodes), "node"), count(len(centres), "data centre"), count(len(s.Shards), "shard"), count(len(s.Moves), "move"))
+	nodes := s.Members()
+	fmt.Fprintf(&b, "placement %d at %s%s: %s\n%s\n\n", s.Version, s.At.UTC().Format(time.DateTime), from, s.health(), s.Census())
 	if len(s.Problems) > 0 {
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		for _, p := range s.Problems {
@@ -66,6 +58,22 @@ func (s Status) Text() string {
 		})
 	}
 	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// Members are the nodes but for those that are removed and left nothing behind: over the years these outnumber the others.
+func (s Status) Members() []NodeStatus {
+	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeStatus) bool {
+		return n.State == Removed && len(s.ShardsOf(n.ID)) == 0
+	})
+}
+
+// Census counts what the cluster is made of, in one line.
+func (s Status) Census() string {
+	nodes, centres := s.Members(), map[string]bool{}
+	for _, n := range nodes {
+		centres[n.DataCentre] = true
+	}
+	return fmt.Sprintf("%s in %s, %s, %s under way", count(len(nodes), "node"), count(len(centres), "data centre"), count(len(s.Shards), "shard"), count(len(s.Moves), "move"))
 }
 
 // NodesText renders the nodes with all that is known of each.

@@ -1,0 +1,44 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+)
+
+// Preview says which moves a change would lead to, or returns the error that the change would be refused with. It changes
+// nothing and asks no other node.
+func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
+	e, nodes := g.Directory.Load(), g.nodes()
+	var asked []placement.Move
+	var err error
+	switch at := slices.IndexFunc(nodes, func(n placement.Node) bool { return n.ID == intent.Node }); {
+	case intent.Verb == "transfer":
+		_, err = e.voter(intent.Shard, intent.To)
+		return placement.Outlook{}, err
+	case intent.Verb == "move":
+		remove, add, err := e.ends(intent.From, intent.To)
+		if err != nil {
+			return placement.Outlook{}, err
+		}
+		move, err := drawMove(e.Placement, intent.Shard, remove, add)
+		if err != nil {
+			return placement.Outlook{}, err
+		}
+		asked = append(asked, move)
+	case at < 0:
+		err = fmt.Errorf("%w: %s", shard.ErrNoSuchNode, intent.Node)
+	case intent.Verb == "add":
+		nodes[at], err = g.added(nodes[at])
+	case intent.Verb == "drain":
+		nodes[at], err = g.draining(nodes[at])
+	default:
+		err = refuse("there is no dry run of that change")
+	}
+	if err != nil {
+		return placement.Outlook{}, err
+	}
+	return placement.Foresee(e.Placement, nodes, e.Settings, g.Now(), asked...), nil
+}
