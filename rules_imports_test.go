@@ -28,7 +28,7 @@ func within(name string, parents ...string) bool {
 // services are the leaf packages under api that hold a service's rules; the folders
 // named here hold something else.
 func isService(folder string) bool {
-	return within(folder, "api") && folder != "api" && !standsBeside(folder) && !within(folder, "api/proto", "api/access", "api/openapi", "api/console", "api/sandbox", "api/apitest", "api/leaders", "api/service", "api/edge", "api/events/delivery")
+	return within(folder, "api") && folder != "api" && !standsBeside(folder) && !within(folder, "api/proto", "api/access", "api/openapi", "api/web", "api/sandbox", "api/apitest", "api/leaders", "api/service", "api/edge", "api/events/delivery")
 }
 
 // standsBeside reports whether a folder has what serves all services, over a cluster.
@@ -99,6 +99,9 @@ var forbidden = []struct {
 	{"api/edge is the way of every call: it knows services by the list that it is given, and none calls it", func(i imports) bool {
 		own := within(i.to, "api/fhir", "api/people", "api/alias", "api/audit", "api/quota")
 		return i.own && !i.test && (i.from == "api/edge" && isService(i.to) && !own || i.to == "api/edge" && (isService(i.from) || i.from == "api/service"))
+	}},
+	{"pages are clients of the HTTP interfaces, whose checks they cannot pass by: they know the nouns of callers, FHIR and placement", func(i imports) bool {
+		return i.own && within(i.from, "api/web") && !within(i.to, "api/web", "api/access", "api/fhir", "cluster/placement")
 	}},
 	{"delivery calls services about events, for the cluster: no service calls it", func(i imports) bool {
 		return i.own && i.to == "api/events/delivery" && isService(i.from)
@@ -203,6 +206,7 @@ func TestImportDiagram(t *testing.T) {
 		{"the edge and what it writes down", importing("api/edge/a.go", "vertebra/api/audit"), ""},
 		{"the edge and a service", importing("api/edge/a.go", "vertebra/api/pointers"), "the list that it is given"},
 		{"a service and the edge", importing("api/pointers/a.go", "vertebra/api/edge"), "none calls it"},
+		{"a page and a service", importing("api/web/recordview/a.go", "vertebra/api/demographics"), "clients of the HTTP interfaces"},
 		{"pebble", importing("cluster/a.go", "github.com/cockroachdb/pebble/v2/vfs"), "only storage"},
 		{"bleve", importing("storage/a_test.go", "github.com/blevesearch/bleve/v2"), "only index"},
 		{"raft", importing("storage/a.go", "github.com/hashicorp/raft"), "only consensus"},

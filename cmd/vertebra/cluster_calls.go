@@ -365,6 +365,8 @@ type clusterOperator interface {
 	MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (placement.Move, error)
 	// TransferLeader has a voter lead the shard.
 	TransferLeader(ctx context.Context, shard placement.ShardID, to string) error
+	// Preview says what a change would lead to, or why it would be refused. It changes nothing.
+	Preview(intent placement.Intent) (placement.Outlook, error)
 	// CompareReplicas compares the replicas of every shard at one log index each. It reports
 	// each shard as it goes on, one call of report at a time.
 	CompareReplicas(ctx context.Context, report func(cluster.Comparison)) error

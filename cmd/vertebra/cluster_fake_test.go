@@ -147,6 +147,10 @@ func (f *fakeCluster) DrainNode(ctx context.Context, id string) error {
 	return f.setState(id, []placement.State{placement.Active, placement.Draining}, placement.Draining)
 }
 
+func (f *fakeCluster) Preview(placement.Intent) (placement.Outlook, error) {
+	return placement.Outlook{}, nil
+}
+
 func (f *fakeCluster) RemoveNode(ctx context.Context, id string, lost bool) error {
 	defer f.mu.Unlock()
 	if err := f.enter(ctx, fmt.Sprintf("remove %s lost=%v", id, lost)); err != nil {

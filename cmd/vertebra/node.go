@@ -87,7 +87,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	}
 	ports.services.LinkTo(s.links(ports.http.Addr()))
 	return &running{
-		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(),
+		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
 		adopt: func(now settings) {
 			node.SetCopyRate(int64(now.CopyRate) << 20)
@@ -131,6 +131,8 @@ type ports struct {
 	tokens     access.Tokens
 	operator   http.Handler
 	served     chan error
+	// calls has the metrics of the edge, as a part of the node's registry.
+	calls *prometheus.Registry
 	// accesses is where accesses are written down.
 	accesses *accesses
 	// tracer makes the spans of calls and endTracing sends the last ones; nil without
@@ -148,15 +150,19 @@ func (p *ports) open(s settings, with parts) error {
 	if s.Sandbox {
 		domains = access.SandboxDomains()
 	}
+	p.calls = prometheus.NewRegistry()
 	edge, err := p.services.Open(api.Config{
 		Cluster: over, Access: who, Random: random, Domains: domains,
 		Signatures: s.signatures(with.registry),
 		Audiences:  audiences, Audit: p.accesses.log(), Quotas: p.quotas,
 		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
 		Numbers: api.Numbers(random, s.Sandbox),
-		Metrics: with.registry, Log: with.log, Tracer: p.tracer,
+		Metrics: p.calls, Log: with.log, Tracer: p.tracer,
 	})
 	if err != nil {
+		return err
+	}
+	if err := with.registry.Register(p.calls); err != nil {
 		return err
 	}
 	p.tokens = tokens
@@ -168,7 +174,7 @@ func (p *ports) open(s settings, with parts) error {
 	if s.Sandbox {
 		services = sandboxHandler(p.node, over, tokens, random, s, services)
 	}
-	return p.listen(s, with, edge, api.Pages(services, with.ready))
+	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.ready), with, p.node.Now))
 }
 
 // signatures is what is asked of prescriptions.

@@ -36,6 +36,8 @@ type parts struct {
 	operate func(clusterOperator)
 	// waits is told what a start waits for that takes long.
 	waits func(why string)
+	// admin is the address that the admin port is bound to.
+	admin string
 }
 
 // running is a started node, as startNode gives it to the command that asked.
@@ -43,6 +45,10 @@ type running struct {
 	// httpAddress and grpcAddress are what was bound, which differs from the settings
 	// where those say port 0.
 	httpAddress, grpcAddress string
+	// url is what clients reach the node by.
+	url string
+	// calls has the metrics of the API alone, which are cheap to gather. May be nil.
+	calls prometheus.Gatherer
 	// shards returns when the node serves every shard, and waits for that until ctx ends.
 	shards func(ctx context.Context) error
 	// tokens are those that the node knows; nil where it knows none.
@@ -80,12 +86,16 @@ func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, pre
 		return err
 	}
 	defer inTime(&err, adminStopTimeout, admin.stop)
-	node, err := p.startNode(ctx, s, parts{log, registry, ready.ready, admin.cluster.attach, ready.because})
+	console := s.mountConsole(admin, registry)
+	node, err := p.startNode(ctx, s, parts{log, registry, ready.ready, admin.cluster.attach, ready.because, admin.address()})
 	if err != nil {
 		return notInterrupted(ctx, fmt.Errorf("start: %w", err))
 	}
 	defer inTime(&err, nodeStopTimeout, node.stop)
 	admin.cluster.reloader.Store(&reloader{node: node, log: log, now: s})
+	if node.calls != nil {
+		defer console.Watch(node.calls, node.url)()
+	}
 	if node.operator != nil {
 		admin.mux.Handle("/admin/v1/", node.operator)
 	}

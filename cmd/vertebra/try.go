@@ -71,6 +71,8 @@ func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *
 	}
 	fmt.Fprintf(f.program.stdout, `vertebra: a sandbox of %s, %d made-up people, data %s
 
+  browse    %s
+  console   http://%s/console/
   FHIR      %s%s
   gRPC      %s
   docs      %s/docs
@@ -80,7 +82,7 @@ func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *
 Try
 
 %s
-`, nodes, s.Patients, data, base, demographicsPath, node.grpcAddress, base, base, token, admin.address(), others, strings.Join(lines, "\n\n"))
+`, nodes, s.Patients, data, base, admin.address(), base, demographicsPath, node.grpcAddress, base, base, token, admin.address(), others, strings.Join(lines, "\n\n"))
 	return nil
 }
 

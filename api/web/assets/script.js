@@ -1,0 +1,90 @@
+// Adds two things to pages that work without it: buttons that copy a command, and updates in place.
+"use strict";
+
+// Browsers offer the clipboard only over TLS and on loopback. Elsewhere a click on the command selects it.
+if (navigator.clipboard) document.documentElement.classList.add("scripted");
+
+addEventListener("click", async ({ target }) => {
+  if (!target.matches(".copy")) return;
+  const command = target.previousElementSibling;
+  try {
+    await navigator.clipboard.writeText(command.textContent);
+    target.textContent = "Copied";
+  } catch {
+    getSelection().selectAllChildren(command);
+    target.textContent = "Selected: copy it with the keyboard";
+  }
+  setTimeout(() => (target.textContent = "Copy"), 2000);
+});
+
+const clock = () => new Date().toLocaleTimeString("en-GB");
+
+// ownAttributes are set in the browser, not by the server.
+const ownAttributes = ["open", "data-changed"];
+
+// morph makes a node equal to its fresh copy and keeps the elements that are in both, so that focus, scroll
+// position and typed text stay. It reports whether any text changed.
+function morph(node, fresh) {
+  if (node.nodeName !== fresh.nodeName || node.id !== fresh.id) {
+    node.replaceWith(fresh);
+    return true;
+  }
+  if (node.nodeType !== Node.ELEMENT_NODE) {
+    if (node.data === fresh.data) return false;
+    node.data = fresh.data;
+    return true;
+  }
+  // An open call is being read or copied, and its request id and timing differ each time.
+  if (node.matches(".copy, .call[open]")) return false;
+  for (const name of node.getAttributeNames()) {
+    if (!fresh.hasAttribute(name) && !ownAttributes.includes(name)) node.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  }
+  const have = [...node.childNodes], want = [...fresh.childNodes];
+  let changed = have.length !== want.length;
+  want.forEach((child, i) => (have[i] ? (changed = morph(have[i], child) || changed) : node.append(child)));
+  have.slice(want.length).forEach((child) => child.remove());
+  if (changed && node.matches(".dated")) node.dataset.changed = clock();
+  return changed && !node.matches(".call");
+}
+
+// keepFresh fetches the page again and again while it is visible. With data-rest it stops after that many seconds
+// without a key or pointer: each fetch of a record is an access in the audit log.
+function keepFresh(main) {
+  const every = 1000 * main.dataset.every, rest = 1000 * main.dataset.rest;
+  const stale = document.getElementById("stale");
+  let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false;
+  const warn = (why) => {
+    const text = `This page is as it was at ${updated}: ${why}.`;
+    if (stale.textContent !== text) stale.textContent = text;
+  };
+  async function refresh(after) {
+    if (busy || document.hidden || Date.now() - fetched < after) return;
+    if (rest && Date.now() - active > rest) return warn("it goes on updating when you use it");
+    busy = true;
+    try {
+      const answer = await fetch(location.pathname, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(20000) });
+      // The session has ended, or the caller may no longer see this: take it off the screen.
+      if (answer.type === "opaqueredirect" || [403, 404].includes(answer.status)) return location.reload();
+      if (!answer.ok) return warn("the node cannot update it now");
+      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      for (const part of ["main", ".foot"]) morph(document.querySelector(part), page.querySelector(part));
+      document.title = page.title;
+      updated = clock();
+      stale.textContent = "";
+    } catch {
+      warn("the node does not answer");
+    } finally {
+      busy = false;
+      fetched = Date.now();
+    }
+  }
+  for (const use of ["pointermove", "pointerdown", "keydown", "scroll"]) addEventListener(use, () => (active = Date.now()), { passive: true });
+  addEventListener("focus", () => { active = Date.now(); refresh(2000); });
+  setInterval(() => refresh(every), 500);
+}
+
+const live = document.querySelector("main[data-every]");
+if (live) keepFresh(live);

@@ -1,0 +1,189 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+)
+
+// Bounds of one call.
+const (
+	maxAnswerBytes = 8 << 20
+	callTimeout    = 15 * time.Second
+)
+
+// Client calls a handler in process on behalf of a browser. The handler sees the browser's address and certificate, and none of
+// its headers.
+type Client struct {
+	Handler http.Handler
+	Browser *http.Request
+	// Header is sent with each call.
+	Header map[string]string
+	// ShowToken prints the token in curl commands, in place of $TOKEN. It is for sandboxes, where a token is no secret.
+	ShowToken bool
+}
+
+// Request is a call. Without a method it is a GET.
+type Request struct {
+	Method, Target, Body string
+	// Header is added to the client's. Empty values are not sent.
+	Header map[string]string
+}
+
+// Answer is what a call returned.
+type Answer struct {
+	Status int
+	Header http.Header
+	Body   []byte
+	// Cut says that Body is only the start: the answer was too long, or broke off.
+	Cut  bool
+	Took time.Duration
+	// Curl makes the same call from a shell.
+	Curl string
+}
+
+// Do makes a call.
+func (c Client) Do(r Request) (answer Answer) {
+	ctx, cancel := context.WithTimeout(c.Browser.Context(), callTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, r.Method, r.Target, strings.NewReader(r.Body))
+	if err != nil {
+		return Answer{Status: http.StatusBadRequest}
+	}
+	request.Host, request.RemoteAddr, request.TLS = c.Browser.Host, c.Browser.RemoteAddr, c.Browser.TLS
+	for name, value := range c.headers(r) {
+		request.Header.Set(name, value)
+	}
+	answer = Answer{Header: http.Header{}, Curl: c.Curl(r)}
+	began := time.Now()
+	defer func() {
+		// A handler breaks an answer off by panicking, and net/http is not here to recover.
+		if recover() != nil {
+			answer.Cut, answer.Status = true, cmp.Or(answer.Status, http.StatusInternalServerError)
+		}
+		answer.Status, answer.Took = cmp.Or(answer.Status, http.StatusOK), time.Since(began)
+	}()
+	c.Handler.ServeHTTP(recorder{&answer}, request)
+	return answer
+}
+
+// DoAll makes calls concurrently, and returns their answers in the same order.
+func (c Client) DoAll(requests ...Request) []Answer {
+	answers := make([]Answer, len(requests))
+	var calls sync.WaitGroup
+	for i, r := range requests {
+		calls.Go(func() { answers[i] = c.Do(r) })
+	}
+	calls.Wait()
+	return answers
+}
+
+// headers are all that a request is sent with, a new request id among them.
+func (c Client) headers(r Request) map[string]string {
+	all := map[string]string{"X-Request-ID": uuid.NewString()}
+	maps.Copy(all, c.Header)
+	maps.Copy(all, r.Header)
+	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
+	return all
+}
+
+// Curl is a request as a command line.
+func (c Client) Curl(r Request) string {
+	words := []string{"curl"}
+	if r.Method != "" {
+		words = append(words, "-X", r.Method)
+	}
+	headers := c.headers(r)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		if name == "Authorization" && !c.ShowToken {
+			words = append(words, "-H", `"Authorization: Bearer $TOKEN"`)
+		} else {
+			words = append(words, "-H", Quote(name+": "+headers[name]))
+		}
+	}
+	if r.Body != "" {
+		words = append(words, "-d", Quote(r.Body))
+	}
+	return strings.Join(append(words, Quote(Origin(c.Browser)+r.Target)), " ")
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@,+-]+$`)
+
+// Quote makes a text one word of a POSIX shell.
+func Quote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// maxTokenBytes leaves room for a token in a cookie.
+const maxTokenBytes = 2048
+
+var tokenPattern = regexp.MustCompile(`(?is)^(?:.*"access_token"\s*:|["']?(?:authorization:\s*)?bearer\s)?\s*["']?([A-Za-z0-9._~+/=-]+)(?:["'].*)?$`)
+
+// Token finds an access token as it is pasted: alone, in quotes, in a header, or in the JSON of the token endpoint. It returns
+// "" where there is none.
+func Token(pasted string) string {
+	if found := tokenPattern.FindStringSubmatch(strings.Trim(pasted, " \t\r\n\u00a0\u200b\ufeff")); found != nil && len(found[1]) <= maxTokenBytes {
+		return found[1]
+	}
+	return ""
+}
+
+// OK reports whether the call succeeded and its answer is whole.
+func (a Answer) OK() bool { return a.Status/100 == 2 && !a.Cut }
+
+// Refused reports whether the caller may not have what was asked for.
+func (a Answer) Refused() bool {
+	return a.Status == http.StatusForbidden || a.Status == http.StatusUnauthorized
+}
+
+// Get returns a value of a JSON answer by its gjson path.
+func (a Answer) Get(path string) gjson.Result { return gjson.GetBytes(a.Body, path) }
+
+// Resources returns the resources of one type in a Bundle.
+func (a Answer) Resources(resourceType string) []gjson.Result {
+	return a.Get(`entry.#(resource.resourceType=="` + resourceType + `")#.resource`).Array()
+}
+
+// Reason is what an error answer says, as a sentence.
+func (a Answer) Reason() string {
+	if a.Cut {
+		return "The answer was too long, or broke off."
+	}
+	issue := a.Get("issue.0")
+	return Sentence(cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.text").Str, issue.Get("details.coding.0.display").Str,
+		a.Get("error").Str, http.StatusText(a.Status)))
+}
+
+var errTooLong = errors.New("web: the answer is too long for a page")
+
+// recorder is the http.ResponseWriter of a call.
+type recorder struct{ answer *Answer }
+
+// Header implements http.ResponseWriter.
+func (r recorder) Header() http.Header { return r.answer.Header }
+
+// WriteHeader implements http.ResponseWriter.
+func (r recorder) WriteHeader(status int) { r.answer.Status = cmp.Or(r.answer.Status, status) }
+
+// Write implements http.ResponseWriter.
+func (r recorder) Write(b []byte) (int, error) {
+	r.WriteHeader(http.StatusOK)
+	if r.answer.Cut = r.answer.Cut || len(r.answer.Body)+len(b) > maxAnswerBytes; r.answer.Cut {
+		return 0, errTooLong
+	}
+	r.answer.Body = append(r.answer.Body, b...)
+	return len(b), nil
+}

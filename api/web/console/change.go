@@ -1,0 +1,88 @@
+package console
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"vertebra/api/web"
+	"vertebra/cluster/placement"
+)
+
+// changePage is the body of the page "change": the forms, or with an intent its dry run.
+type changePage struct {
+	placement.Status
+	placement.Intent
+	// Title says the change in words, and Subject is what has to be typed to confirm it.
+	Title, Subject, Command string
+	Outlook                 placement.Outlook
+	// Refusal is why the change cannot be made. Problem is why a confirmation did not make it.
+	Refusal, Problem string
+	// Seen stands for the outlook, so that a confirmation is of what was shown.
+	Seen string
+}
+
+// change shows the forms for a GET, the dry run for a GET with a verb, and makes the change for a POST that confirms it.
+func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Status) {
+	p := changePage{Status: s, Intent: placement.Intent{Verb: r.FormValue("verb"), Node: r.FormValue("node"), From: r.FormValue("from"), To: r.FormValue("to")}}
+	answer := func(status int) { c.pages.Render(w, status, "change", c.page(r, "Change the cluster", changePath, p)) }
+	shard, err := strconv.ParseUint(r.FormValue("shard"), 10, 16)
+	p.Intent.Shard = placement.ShardID(shard)
+	from, to := p.Intent.From, p.To
+	var target, line string
+	body := map[string]string{}
+	switch node := p.Intent.Node; {
+	case p.Verb == "":
+		answer(http.StatusOK)
+		return
+	case p.Verb == "add" || p.Verb == "drain":
+		p.Title, p.Subject = web.Capital(p.Verb)+" "+node, node
+		target, line = "nodes/"+url.PathEscape(node), web.Quote(node)+" --wait"
+	case p.Verb == "move" && err == nil:
+		p.Title, p.Subject = fmt.Sprintf("Move a replica of shard %d from %s to %s", shard, cmp.Or(from, "no node"), cmp.Or(to, "no node")), fmt.Sprint(shard)
+		target, line, body = "shards/"+p.Subject, p.Subject, map[string]string{"from": from, "to": to}
+		for _, end := range []string{"from", "to"} {
+			if body[end] != "" {
+				line += " --" + end + " " + web.Quote(body[end])
+			}
+		}
+		line += " --wait"
+	case p.Verb == "transfer" && err == nil:
+		p.Title, p.Subject = fmt.Sprintf("Have %s lead shard %d", to, shard), fmt.Sprint(shard)
+		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]string{"to": to}
+	default:
+		c.notice(w, r, http.StatusBadRequest, "There is no such change", "Choose one on the page Change.")
+		return
+	}
+	p.Command = command(r, "vertebra cluster "+p.Verb+" "+line)
+	if p.Outlook, err = c.config.Preview(p.Intent); err != nil {
+		p.Refusal = web.Sentence(err.Error())
+		answer(http.StatusConflict)
+		return
+	}
+	seen := sha256.New()
+	fmt.Fprint(seen, p.Intent, p.Outlook.Blocked)
+	for _, m := range p.Outlook.Moves {
+		fmt.Fprint(seen, m.Shard, m.Remove, m.Add)
+	}
+	switch p.Seen = fmt.Sprintf("%.8x", seen.Sum(nil)); {
+	case r.Method != http.MethodPost:
+		answer(http.StatusOK)
+	case !strings.EqualFold(strings.TrimSpace(r.PostFormValue("sure")), p.Subject):
+		p.Problem = "Nothing was changed: type " + p.Subject + " to confirm."
+		answer(http.StatusBadRequest)
+	case r.PostFormValue("seen") != p.Seen:
+		p.Problem = "Nothing was changed: the cluster is no longer as it was in the dry run. This is the new one."
+		answer(http.StatusConflict)
+	default:
+		if done := c.call(r, "/cluster/v1/"+target+"/"+p.Verb, body, nil); !done.OK() {
+			c.notice(w, r, done.Status, "The cluster did not confirm the change", done.Reason())
+			return
+		}
+		http.Redirect(w, r, Path, http.StatusSeeOther)
+	}
+}

@@ -1,0 +1,218 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/web"
+	"vertebra/cluster/placement"
+)
+
+// verdict is the state of the cluster in a heading and a sentence. Class is that of its panel.
+type verdict struct{ Class, Heading, Lead string }
+
+// finding is a problem of the status with what to do about it.
+type finding struct {
+	placement.Problem
+	Advice  []string
+	Command string
+}
+
+// nodeRow is a node with what this node's metrics know of it. Texts are empty where they know nothing.
+type nodeRow struct {
+	placement.NodeStatus
+	// Word and Class are its state.
+	Word, Class    string
+	Lag, RoundTrip string
+}
+
+// certificate is the end of one that this node uses.
+type certificate struct {
+	File, Ends string
+	DaysLeft   int
+}
+
+// clusterPage is the body of the page "cluster".
+type clusterPage struct {
+	placement.Status
+	Verdict      verdict
+	Findings     []finding
+	Map          shardMap
+	Rows         []nodeRow
+	Certificates []certificate
+	Traffic      traffic
+	Command      string
+}
+
+func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.Status) {
+	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
+	body.Rows, body.Certificates = c.measured(s)
+	var lostFor time.Duration
+	for _, n := range s.Nodes {
+		if n.State == placement.Lost {
+			lostFor = max(lostFor, s.At.Sub(n.Since))
+		}
+	}
+	body.Traffic = c.meter.traffic(time.Now(), lostFor)
+	page := c.page(r, body.Verdict.Heading, Path, body)
+	page.Every = updateEvery
+	page.Foot = fmt.Sprintf("As %s sees it at %s UTC. This page holds nothing about a person.", s.From, s.At.UTC().Format(time.TimeOnly))
+	c.pages.Render(w, http.StatusOK, "cluster", page)
+}
+
+// node shows one node, and above all whether it may be stopped.
+func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Status) {
+	rows, _ := c.measured(s)
+	at := slices.IndexFunc(rows, func(n nodeRow) bool { return n.ID == r.PathValue("id") })
+	if at < 0 {
+		c.notice(w, r, http.StatusNotFound, "There is no such node", "It was removed, or never was of this cluster.")
+		return
+	}
+	id := rows[at].ID
+	body := struct {
+		nodeRow
+		All      []nodeRow
+		Findings []finding
+		// Stops is what would take no writes without it.
+		Stops   []placement.Loss
+		Shards  []placement.ShardStatus
+		Command string
+	}{rows[at], rows, findings(r, s, id), stops(s, id), s.ShardsOf(id), command(r, "vertebra cluster shards --node "+web.Quote(id))}
+	page := c.page(r, "Node "+id, Path, body)
+	page.Every = updateEvery
+	c.pages.Render(w, http.StatusOK, "node", page)
+}
+
+// stops returns the shards that have no majority without a node.
+func stops(s placement.Status, node string) []placement.Loss {
+	return slices.DeleteFunc(s.Losses(node), func(l placement.Loss) bool { return !l.Stops })
+}
+
+func verdictOf(s placement.Status) verdict {
+	var needed []string // nodes that answer, and must go on doing so
+	missing := false
+	for _, n := range s.Members() {
+		missing = missing || !n.Up
+		if n.Up && len(stops(s, n.ID)) > 0 {
+			needed = append(needed, n.ID)
+		}
+	}
+	lead := "All shards take writes, and any one node may fail."
+	if len(needed) > 0 {
+		lead = "All shards take writes, but some would not without " + strings.Join(needed, " or ") + "."
+	}
+	switch {
+	case len(s.Shards) == 0:
+		return verdict{"down", "The cluster is not known here yet", "Start the other nodes. Do not empty a data folder."}
+	case len(s.Problems) > 0 && s.Problems[0].Severity == placement.Outage:
+		return verdict{"down", "Outage: not all shards take writes", "Bring back the nodes that do not answer. Do not stop or remove a node, and do not empty a data folder. " +
+			"If only " + s.From + " is cut off, the console of another node shows a different picture."}
+	case !s.Healthy && missing && len(needed) > 0:
+		return verdict{"at-risk", "Clients are served. Do not stop another node", lead}
+	case !s.Healthy:
+		return verdict{"at-risk", "Clients are served. Something needs attention", lead}
+	case len(s.Members()) == 1:
+		return verdict{"", "Healthy", "All shards take writes. There is one node, so there is no other copy."}
+	}
+	return verdict{"", "Healthy", lead}
+}
+
+// findings are the problems of one node, or all for "". The first about a node that does not answer says what to do.
+func findings(r *http.Request, s placement.Status, node string) (all []finding) {
+	advised := map[string]bool{}
+	for _, p := range s.Problems {
+		if node != "" && p.Node != node {
+			continue
+		}
+		f := finding{Problem: p}
+		if !slices.ContainsFunc(s.Nodes, func(n placement.NodeStatus) bool { return strings.HasPrefix(p.Text, n.ID) }) {
+			f.Text = web.Capital(p.Text)
+		}
+		if n, known := s.Node(p.Node); known && !n.Up && n.State != placement.Removed && len(p.Shards) == 0 && !advised[n.ID] {
+			advised[n.ID] = true
+			f.Advice = []string{"Start it again if its machine is up. It catches up by itself."}
+			switch {
+			case len(stops(s, n.ID)) > 0:
+				f.Advice = append(f.Advice, "Do not remove it: shards need its vote for a majority.")
+			case n.State == placement.Lost:
+				if wait := n.Replaces.Sub(s.At); wait > 0 {
+					f.Advice = append(f.Advice, fmt.Sprintf("If you do nothing, in %s its places go to other nodes, as far as there are any to take them.", wait.Truncate(time.Second)))
+				}
+				f.Advice = append(f.Advice, "Only if it will never return:")
+				f.Command = command(r, "vertebra cluster remove "+web.Quote(n.ID)+" --lost --wait")
+			}
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// measured returns the nodes, those that do not answer first, and this node's certificates, the first to end first.
+func (c *Console) measured(s placement.Status) (rows []nodeRow, certificates []certificate) {
+	lag, roundTrip := map[string]float64{}, map[string]float64{}
+	led := map[string]bool{} // a node reports a lag of 0 for shards that it does not lead
+	for _, shard := range s.Shards {
+		led[fmt.Sprint(shard.ID)] = shard.Leader == s.From
+	}
+	for _, g := range c.gauges.read(c.config.Metrics) {
+		switch peer := g.labels["peer"]; {
+		case g.name == "vertebra_cluster_follower_lag_entries" && led[g.labels["shard"]]:
+			lag[peer] = max(lag[peer], g.value)
+		case g.name == "vertebra_cluster_peer_round_trip_seconds":
+			roundTrip[peer] = g.value
+		case g.name == "vertebra_certs_end_timestamp_seconds":
+			ends := time.Unix(int64(g.value), 0).UTC()
+			certificates = append(certificates, certificate{filepath.Base(g.labels["file"]), ends.Format(time.DateOnly), int(time.Until(ends).Hours() / 24)})
+		}
+	}
+	slices.SortStableFunc(certificates, func(a, b certificate) int { return cmp.Compare(a.Ends, b.Ends) })
+	var answering []nodeRow
+	for _, n := range s.Members() {
+		row := nodeRow{NodeStatus: n, Word: "serves", Class: "well"}
+		if entries, known := lag[n.ID]; known {
+			row.Lag = web.Figure(entries)
+		}
+		if seconds := roundTrip[n.ID]; seconds > 0 && n.Up {
+			row.RoundTrip = web.Latency(seconds)
+		}
+		switch {
+		case n.State == placement.Lost:
+			row.Word, row.Class = "lost", "outage"
+		case !n.Up && n.State != placement.Removed:
+			row.Word, row.Class = "silent", "outage"
+		case n.Busy.ReadOnly:
+			row.Word, row.Class = "read-only", "risk"
+		case n.Busy.Slow:
+			row.Word, row.Class = "slow", "risk"
+		case n.State != placement.Active:
+			row.Word, row.Class = string(n.State), "note"
+		}
+		if n.Up {
+			answering = append(answering, row)
+		} else {
+			rows = append(rows, row)
+		}
+	}
+	return append(rows, answering...), certificates
+}
+
+// DiskPercent is how full the node's disk is.
+func (n nodeRow) DiskPercent() uint64 {
+	return 100 * n.Busy.DiskUsedBytes / max(n.Busy.DiskUsedBytes+n.Busy.DiskFreeBytes, 1)
+}
+
+// DiskFree is the room on it.
+func (n nodeRow) DiskFree() string { return web.Figure(float64(n.Busy.DiskFreeBytes)/(1<<30)) + " GiB" }
+
+// CPUPercent is the share of the node's cores in use.
+func (n nodeRow) CPUPercent() int { return int(100*n.Busy.CPU + 0.5) }
+
+// Lasted is for how long something has been so, by the cluster's clock.
+func (p clusterPage) Lasted(since time.Time) time.Duration {
+	return max(p.At.Sub(since), 0).Truncate(time.Second)
+}

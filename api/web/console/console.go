@@ -1,0 +1,192 @@
+package console
+
+import (
+	"embed"
+	"encoding/json"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/web"
+	"vertebra/cluster/placement"
+)
+
+//go:embed templates
+var templates embed.FS
+
+// Path is where the admin port has the console.
+const Path = "/console/"
+
+// The paths of the other pages.
+const (
+	nodesPath    = Path + "nodes/"
+	changePath   = Path + "change"
+	lettersPath  = Path + "dead-letters"
+	auditPath    = Path + "audit"
+	versionsPath = Path + "versions"
+)
+
+// updateEvery is how often an open page about the cluster is updated.
+const updateEvery = 3 * time.Second
+
+// Config is what a console is made of.
+type Config struct {
+	// Admin answers the calls of the admin port.
+	Admin http.Handler
+	// Preview is the dry run of a change.
+	Preview func(placement.Intent) (placement.Outlook, error)
+	// Metrics are all of the node's. They are gathered when a page is asked for.
+	Metrics prometheus.Gatherer
+	// Ready returns why the node takes no requests, or nil.
+	Ready func() error
+	Node  string
+	// Sandbox says that any caller gets a token, Gateway that the node knows no tokens.
+	Sandbox, Gateway bool
+}
+
+// Console serves the pages. It is safe for concurrent use.
+type Console struct {
+	http.Handler
+	config Config
+	pages  web.Templates
+	meter  meter
+	gauges gauges
+	// clients is the URL of the node's port for clients; nil until that is open.
+	clients atomic.Pointer[string]
+}
+
+// New returns a console. It has no figures of requests before Watch.
+func New(config Config) *Console {
+	c := &Console{config: config, pages: web.Parse(templates)}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", c.start)
+	mux.HandleFunc("GET "+Path+"{$}", c.withStatus(c.cluster))
+	mux.HandleFunc("GET "+nodesPath+"{id}", c.withStatus(c.node))
+	for _, method := range []string{"GET ", "POST "} {
+		mux.HandleFunc(method+changePath, c.withStatus(c.change))
+		mux.HandleFunc(method+lettersPath, c.letters)
+		mux.HandleFunc(method+auditPath, c.audit)
+		mux.HandleFunc(method+versionsPath, c.versions)
+	}
+	mux.HandleFunc("GET "+Path, func(w http.ResponseWriter, r *http.Request) {
+		c.notice(w, r, http.StatusNotFound, "There is no such page", "The bar above lists the pages of the console.")
+	})
+	c.Handler = web.Confine(mux)
+	return c
+}
+
+// Watch tells the console of the node's port for clients, and samples the metrics of its calls until stop is called.
+func (c *Console) Watch(calls prometheus.Gatherer, url string) (stop func()) {
+	c.clients.Store(&url)
+	done, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		ticker := time.NewTicker(sampleEvery)
+		defer ticker.Stop()
+		for {
+			c.meter.add(totalsOf(calls), time.Now())
+			select {
+			case <-ticker.C:
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() { close(done); <-ended }
+}
+
+// clientsURL is where the node's port for clients is, or empty.
+func (c *Console) clientsURL() string {
+	if url := c.clients.Load(); url != nil {
+		return *url
+	}
+	return ""
+}
+
+// page is the frame around a body.
+func (c *Console) page(r *http.Request, title, current string, body any) web.Page {
+	p := web.Page{Title: title, Current: current, Body: body, Place: c.config.Node, Foot: "Answered by " + c.config.Node + ". Times are UTC, as in the logs.",
+		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath}, {Text: "Dead letters", URL: lettersPath},
+			{Text: "Who looked", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
+	if url := c.clientsURL(); url != "" && !c.config.Gateway {
+		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"})
+	}
+	if c.config.Sandbox {
+		p.Place = "Sandbox: " + p.Place
+	}
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		p.User = r.TLS.PeerCertificates[0].Subject.CommonName
+	}
+	return p
+}
+
+// notice answers with a page that says why there is nothing else.
+func (c *Console) notice(w http.ResponseWriter, r *http.Request, status int, heading, text string) {
+	c.pages.Render(w, status, "notice", c.page(r, heading, "", web.Notice{Heading: heading, Text: text, Next: web.Link{Text: "See the cluster", URL: Path}}))
+}
+
+// call makes a call of the admin port: a POST if it has a body.
+func (c *Console) call(r *http.Request, target string, body any, header map[string]string) web.Answer {
+	request := web.Request{Target: target, Header: header}
+	if body != nil {
+		text, _ := json.Marshal(body) // maps of strings and times
+		request.Method, request.Body = http.MethodPost, string(text)
+	}
+	return web.Client{Handler: c.config.Admin, Browser: r}.Do(request)
+}
+
+// command completes a command line with the flags that make it reach this node.
+func command(r *http.Request, line string) string {
+	if r.Host != "127.0.0.1:7070" && r.Host != "localhost:7070" {
+		line += " --admin " + web.Quote(r.Host)
+	}
+	if r.TLS != nil {
+		line += " --certs CERTS"
+	}
+	return line
+}
+
+// status returns how the cluster stands, or why the node cannot tell.
+func (c *Console) status(r *http.Request) (s placement.Status, problem string) {
+	answer := c.call(r, "/cluster/v1/status", nil, nil)
+	if !answer.OK() || json.Unmarshal(answer.Body, &s) != nil {
+		return s, web.Capital(answer.Reason())
+	}
+	return s, ""
+}
+
+// withStatus makes a handler of a page that needs the status.
+func (c *Console) withStatus(serve func(http.ResponseWriter, *http.Request, placement.Status)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		s, problem := c.status(r)
+		if problem == "" {
+			serve(w, r, s)
+			return
+		}
+		const heading = "This node cannot tell how the cluster stands"
+		page := c.page(r, heading, Path, web.Notice{Heading: heading, Text: problem + " The console of another node may know more.", Next: web.Link{Text: "Ask again", URL: Path}})
+		if r.URL.Path != changePath { // an update would lose the form
+			page.Every = updateEvery
+		}
+		c.pages.Render(w, http.StatusServiceUnavailable, "notice", page)
+	}
+}
+
+// start says what the port is for, and how things stand in a line.
+func (c *Console) start(w http.ResponseWriter, r *http.Request) {
+	body := struct {
+		Node, Clients, Census string
+		NotReady              error
+		Verdict               verdict
+	}{Node: c.config.Node, Clients: c.clientsURL(), NotReady: c.config.Ready()}
+	if s, problem := c.status(r); problem != "" {
+		body.Verdict = verdict{"down", "The cluster is not known here yet", problem}
+	} else {
+		body.Verdict, body.Census = verdictOf(s), s.Census()
+	}
+	page := c.page(r, "Admin port", "", body)
+	page.Every = updateEvery
+	c.pages.Render(w, http.StatusOK, "start", page)
+}

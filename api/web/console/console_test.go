@@ -1,0 +1,132 @@
+package console
+
+import (
+	"encoding/json"
+	"fmt"
+	"html"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/placement"
+)
+
+// statusOf is a cluster of three data centres with a node each, of which the first ones are lost.
+func statusOf(t *testing.T, shards, lost int) placement.Status {
+	now := time.Now()
+	var nodes []placement.Node
+	for i := range 3 {
+		nodes = append(nodes, placement.Node{ID: fmt.Sprint("n", i+1), Incarnation: "a", DataCentre: fmt.Sprint("<dc", i+1, ">"), State: placement.Active})
+	}
+	all := []placement.Shard{{Low: 4096, High: 4096, Everywhere: true}}
+	for i := range shards {
+		all = append(all, placement.Shard{ID: placement.ShardID(i + 1), Low: uint16(i * 4096 / shards), High: uint16((i+1)*4096/shards - 1)})
+	}
+	p, err := placement.Initial(nodes, all, placement.Settings{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range lost {
+		nodes[i], _ = nodes[i].Witness(true, now.Add(-time.Minute))
+	}
+	var groups []placement.Group
+	for _, shard := range all {
+		groups = append(groups, placement.Group{Shard: shard.ID, Servers: p.ReplicasOf(shard.ID), Leader: nodes[2].Server()})
+	}
+	s := placement.Describe(p, nodes, groups, placement.Settings{}, now)
+	s.From = "n3"
+	return s
+}
+
+func consoleOf(s placement.Status) *Console {
+	return New(Config{Node: "n3", Metrics: prometheus.NewRegistry(), Ready: func() error { return nil },
+		Admin: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(s) })})
+}
+
+func pageOf(t *testing.T, c *Console, path string) string {
+	t.Helper()
+	w := httptest.NewRecorder()
+	c.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+	if w.Code != http.StatusOK || w.Body.Len() > 250_000 || strings.Contains(w.Body.String(), "<dc") {
+		t.Fatalf("%s: %d, %d bytes: %.3000s", path, w.Code, w.Body.Len(), w.Body)
+	}
+	return html.UnescapeString(w.Body.String())
+}
+
+func TestVerdictAndAdvice(t *testing.T) {
+	for _, c := range []struct {
+		shards, lost      int
+		want, ofNode, not string
+	}{
+		{2, 0, "any one node may fail", "Safe to stop now", "Start it again"},
+		{2, 1, "Do not stop another node", "Do not stop it now", "Do not remove it"},
+		{2, 2, "Outage", "Do not stop it now", "cluster remove"},
+		{200, 1, "vertebra cluster remove n1", "201 shards would take no writes", "Outage"},
+	} {
+		s := statusOf(t, c.shards, c.lost)
+		console := consoleOf(s)
+		page := pageOf(t, console, Path)
+		if !strings.Contains(page, c.want) || strings.Contains(page, c.not) || !strings.Contains(pageOf(t, console, nodesPath+"n3"), c.ofNode) {
+			t.Errorf("%+v: %.6000s", c, page)
+		}
+		for _, p := range s.Problems { // as the command words them
+			if !strings.Contains(strings.ToLower(page), "<h2><bdi>"+strings.ToLower(p.Text)) {
+				t.Errorf("%+v: no finding %q", c, p.Text)
+			}
+		}
+		if columns := len(mapOf(s).Columns); columns > maxColumns+1 {
+			t.Errorf("%d columns", columns)
+		}
+		pageOf(t, console, "/")
+		pageOf(t, console, changePath)
+	}
+}
+
+func TestMeter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "vertebra_api_request_seconds", Buckets: []float64{.001, .01, .1, 1}}, []string{"service", "operation"})
+		answered := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_total"}, []string{"service", "operation", "status"})
+		registry.MustRegister(seconds, answered)
+		call := func(operation, status string, took float64) {
+			seconds.WithLabelValues("people", operation).Observe(took)
+			answered.WithLabelValues("people", operation, status).Inc()
+		}
+		call("Patch", "503", 5) // before the first sample, and so of no time that is known
+		c := consoleOf(statusOf(t, 2, 1))
+		defer c.Watch(registry, "")()
+		pass := func(samples int) {
+			for range samples {
+				synctest.Wait()
+				for range 10 {
+					call("Read", "200", 0.005)
+				}
+				call("Search", "404", 0.0005)
+				<-time.After(sampleEvery)
+			}
+			synctest.Wait()
+		}
+		pass(20)
+		call("Patch", "503", 0.5)
+		pass(1)
+		got := c.meter.traffic(time.Now(), 0)
+		read, search, patch := got.Operations[0], got.Operations[1], got.Operations[2]
+		if read.Rate != 2 || math.Abs(read.P50-0.0055) > 1e-9 || search.Refused != 12 || search.Class != "search" || patch.Failed != 1 || got.Failed != 1 || got.Calls != 21*11+1 {
+			t.Errorf("%+v", got)
+		}
+		if page := pageOf(t, c, Path); !strings.Contains(page, "100 ms to 1 s") || !strings.Contains(page, `class="fault"`) || strings.Contains(page, "NaN") {
+			t.Error(page)
+		}
+		pass(int(keptFor/sampleEvery) + 1)
+		if got = c.meter.traffic(time.Now(), 0); got.Failed != 0 || len(got.Slow) != 0 || len(c.meter.points) > 721 {
+			t.Errorf("after an hour: %v failed, slow %v, %d points", got.Failed, got.Slow, len(c.meter.points))
+		}
+		pageOf(t, c, Path)
+	})
+}

@@ -1,0 +1,224 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const (
+	sampleEvery = 5 * time.Second
+	// keptFor is how far charts and slow requests go back.
+	keptFor = time.Hour
+	// slowAfter is the time, in seconds, above which a request is listed as slow, and maxSlow how many lines that list has.
+	slowAfter = 0.1
+	maxSlow   = 8
+)
+
+// kinds are the lines of the charts, by their classes in the style sheet.
+var kinds = [...]struct{ Class, Name string }{{"read", "Reads"}, {"search", "Searches"}, {"write", "Writes"}}
+
+// Metrics tell an operation's name and not its effect. Names begin with a verb, and all other verbs write.
+var (
+	readName   = regexp.MustCompile(`/(Read|Get|View|List|Describe|Download|Validate|Verify|Prepare|Pseudonymise|Reidentify|UserInfo|Leaders|refused|unrouted)`)
+	searchName = regexp.MustCompile(`/(Search|Find|Track|Count|Lookup)`)
+)
+
+func kindOf(operation string) int {
+	switch {
+	case readName.MatchString(operation):
+		return 0
+	case searchName.MatchString(operation):
+		return 1
+	}
+	return 2
+}
+
+// tally counts calls. Refused ones were answered 4xx, failed ones 5xx.
+type tally struct {
+	calls, refused, failed float64
+	// within counts, for each upper bound in seconds, the calls that took no longer. The last bound is infinite.
+	within map[float64]float64
+}
+
+// plus adds a multiple of another tally.
+func (t tally) plus(factor float64, other tally) tally {
+	sum := tally{t.calls + factor*other.calls, t.refused + factor*other.refused, t.failed + factor*other.failed, map[float64]float64{}}
+	maps.Copy(sum.within, t.within)
+	for bound, calls := range other.within {
+		sum.within[bound] += factor * calls
+	}
+	return sum
+}
+
+// quantile interpolates within a bucket, as Prometheus does, and returns that bucket's bounds too. All are 0 without calls.
+func (t tally) quantile(q float64) (seconds, low, high float64) {
+	rank, below := q*t.calls, 0.0
+	for _, high = range slices.Sorted(maps.Keys(t.within)) {
+		if calls := t.within[high]; calls >= rank && calls > below {
+			if math.IsInf(high, 1) {
+				return low, low, high
+			}
+			return low + (high-low)*(rank-below)/(calls-below), low, high
+		}
+		low, below = high, t.within[high]
+	}
+	return 0, 0, 0
+}
+
+// labelsOf returns a metric's labels by name.
+func labelsOf[Label interface {
+	GetName() string
+	GetValue() string
+}](pairs []Label) map[string]string {
+	labels := map[string]string{}
+	for _, pair := range pairs {
+		labels[pair.GetName()] = pair.GetValue()
+	}
+	return labels
+}
+
+// totalsOf reads what the API has counted since the start, by service/operation.
+func totalsOf(metrics prometheus.Gatherer) map[string]tally {
+	totals := map[string]tally{}
+	families, _ := metrics.Gather() // with an error it still returns what it could gather
+	for _, family := range families {
+		for _, metric := range family.GetMetric() {
+			labels := labelsOf(metric.GetLabel())
+			operation := labels["service"] + "/" + labels["operation"]
+			t := totals[operation]
+			switch name, status := family.GetName(), labels["status"]; {
+			case name == "vertebra_api_request_seconds":
+				t.calls = float64(metric.GetHistogram().GetSampleCount())
+				t.within = map[float64]float64{math.Inf(1): t.calls}
+				for _, bucket := range metric.GetHistogram().GetBucket() {
+					t.within[bucket.GetUpperBound()] = float64(bucket.GetCumulativeCount())
+				}
+			case name == "vertebra_api_requests_total" && status >= "500":
+				t.failed += metric.GetCounter().GetValue()
+			case name == "vertebra_api_requests_total" && status >= "400":
+				t.refused += metric.GetCounter().GetValue()
+			default:
+				continue
+			}
+			totals[operation] = t
+		}
+	}
+	return totals
+}
+
+// meter keeps an hour of this node's requests, from samples of the API's counters. It costs calls nothing, and knows no more
+// about them than the metrics do. Its size is bounded by keptFor and the number of operations.
+type meter struct {
+	mu sync.Mutex
+	// recent are the samples of the last minute and the one before, oldest first.
+	recent []sample
+	points []point
+}
+
+type sample struct {
+	at     time.Time
+	totals map[string]tally
+}
+
+// point is what happened between two samples.
+type point struct {
+	at            time.Time
+	rate, p99     [len(kinds)]float64
+	calls, failed float64
+	// slowest is the operation that took longest, if that was slow.
+	slowest slowCall
+}
+
+// slowCall says that Calls calls of an operation took between Low and High seconds, shortly before At.
+type slowCall struct {
+	Operation        string
+	At               time.Time
+	Calls, Low, High float64
+}
+
+// Unbounded reports whether it took longer than the last bucket measures.
+func (s slowCall) Unbounded() bool { return math.IsInf(s.High, 1) }
+
+func (m *meter) add(totals map[string]tally, now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := len(m.recent); n > 0 && now.After(m.recent[n-1].at) {
+		last, p := m.recent[n-1], point{at: now}
+		var byKind [len(kinds)]tally
+		for operation, total := range totals {
+			t := total.plus(-1, last.totals[operation])
+			byKind[kindOf(operation)] = byKind[kindOf(operation)].plus(1, t)
+			p.calls, p.failed = p.calls+t.calls, p.failed+t.failed
+			if _, low, high := t.quantile(1); low >= slowAfter && low > p.slowest.Low {
+				p.slowest = slowCall{operation, now, t.calls - t.within[low], low, high}
+			}
+		}
+		for i, t := range byKind {
+			p.rate[i] = t.calls / now.Sub(last.at).Seconds()
+			p.p99[i], _, _ = t.quantile(0.99)
+		}
+		m.points = append(slices.DeleteFunc(m.points, func(p point) bool { return now.Sub(p.at) > keptFor }), p)
+	}
+	m.recent = append(m.recent[max(len(m.recent)-int(time.Minute/sampleEvery), 0):], sample{now, totals})
+}
+
+// traffic is the requests of this node as the page shows them.
+type traffic struct {
+	Charts []chart
+	// Operations are those of the last minute, the most frequent first.
+	Operations []operationRow
+	// Calls and Failed are of the time that the charts cover, which Period names.
+	Calls, Failed float64
+	Period        string
+	Slow          []slowCall
+}
+
+type operationRow struct {
+	Name, Class                     string
+	Rate, P50, P99, Refused, Failed float64
+}
+
+// traffic reports up to now. The charts shade the last stretch of the length lostFor.
+func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.points) == 0 {
+		return t
+	}
+	first, last := m.recent[0], m.recent[len(m.recent)-1]
+	for operation, total := range last.totals {
+		if d := total.plus(-1, first.totals[operation]); d.calls > 0 {
+			row := operationRow{Name: operation, Class: kinds[kindOf(operation)].Class, Rate: d.calls / last.at.Sub(first.at).Seconds(), Refused: d.refused, Failed: d.failed}
+			row.P50, _, _ = d.quantile(0.5)
+			row.P99, _, _ = d.quantile(0.99)
+			t.Operations = append(t.Operations, row)
+		}
+	}
+	slices.SortFunc(t.Operations, func(a, b operationRow) int { return cmp.Or(cmp.Compare(b.Rate, a.Rate), cmp.Compare(a.Name, b.Name)) })
+	for _, p := range m.points {
+		t.Calls, t.Failed = t.Calls+p.calls, t.Failed+p.failed
+		if p.slowest.Calls > 0 {
+			t.Slow = append(t.Slow, p.slowest)
+		}
+	}
+	slices.SortFunc(t.Slow, func(a, b slowCall) int { return cmp.Or(cmp.Compare(b.Low, a.Low), b.At.Compare(a.At)) })
+	t.Slow = t.Slow[:min(len(t.Slow), maxSlow)]
+	// The charts of a young node cover less, or its lines would be a sliver.
+	window := keptFor
+	t.Period = "hour"
+	switch age := now.Sub(m.points[0].at); {
+	case age <= 4*time.Minute:
+		window, t.Period = 4*time.Minute, "4 minutes"
+	case age <= 20*time.Minute:
+		window, t.Period = 20*time.Minute, "20 minutes"
+	}
+	t.Charts = charts(m.points, now, window, lostFor)
+	return t
+}

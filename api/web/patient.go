@@ -1,0 +1,184 @@
+package web
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+)
+
+// Patient is a FHIR Patient in the words of a page, on a given day.
+type Patient struct {
+	gjson.Result
+	Now time.Time
+}
+
+// Fact is one labelled detail of a person. It has no values where none is recorded.
+type Fact struct {
+	Label  string
+	Values []string
+}
+
+// Number is the NHS number.
+func (p Patient) Number() string { return p.Get("id").Str }
+
+// Restricted reports whether the record conceals where the person is.
+func (p Patient) Restricted() bool {
+	code := p.Get("meta.security.0.code").Str
+	return code != "" && code != "U"
+}
+
+// UsualName is the HumanName that the person goes by.
+func (p Patient) UsualName() gjson.Result {
+	if usual := p.Get(`name.#(use=="usual")`); usual.Exists() {
+		return usual
+	}
+	return p.Get("name.0")
+}
+
+// Name is the usual name as banners have it: OKAFOR, Margaret Adaeze (Mrs).
+func (p Patient) Name() string {
+	if name := Name(p.UsualName()); name != "" {
+		return name
+	}
+	if p.Restricted() {
+		return "Name not shown"
+	}
+	return "No name recorded"
+}
+
+// Name writes a HumanName.
+func Name(name gjson.Result) string {
+	text := Join(", ", strings.ToUpper(name.Get("family").Str), Join(" ", Texts(name.Get("given"))...))
+	if title := Join(" ", Texts(name.Get("prefix"))...); title != "" && text != "" {
+		text += " (" + title + ")"
+	}
+	return text
+}
+
+// Address writes an Address.
+func Address(address gjson.Result) string {
+	return Join(", ", append(Texts(address.Get("line")), address.Get("city").Str, address.Get("postalCode").Str)...)
+}
+
+// Concept is the text of a CodeableConcept, or else its first display or code.
+func Concept(concept gjson.Result) string {
+	return cmp.Or(concept.Get("text").Str, concept.Get("coding.0.display").Str, concept.Get("coding.0.code").Str)
+}
+
+// Organisation is the name of what a Reference refers to, or else its code.
+func Organisation(reference gjson.Result) string {
+	return cmp.Or(reference.Get("display").Str, reference.Get("identifier.value").Str)
+}
+
+// Extension returns the extension of an element whose URL ends in the name.
+func Extension(of gjson.Result, name string) gjson.Result {
+	return of.Get(`extension.#(url%"*` + name + `")`)
+}
+
+// Texts returns the strings of a JSON array.
+func Texts(array gjson.Result) (texts []string) {
+	for _, item := range array.Array() {
+		texts = append(texts, item.Str)
+	}
+	return texts
+}
+
+// Born is the birth date.
+func (p Patient) Born() string {
+	if born := p.Get("birthDate").Str; born != "" {
+		return Date(born)
+	}
+	if p.Restricted() {
+		return "not shown"
+	}
+	return "not known"
+}
+
+// Died is the day of death, or empty.
+func (p Patient) Died() string {
+	day, _, _ := strings.Cut(Date(p.Get("deceasedDateTime").Str), ",")
+	return day
+}
+
+// Age is the age today or at death, in the unit that suits it. It is empty without whole dates.
+func (p Patient) Age() string {
+	born, err := time.Parse(time.DateOnly, p.Get("birthDate").Str)
+	until, prefix := fhir.BritishTime(p.Now), ""
+	if p.Died() != "" && err == nil {
+		until, err = time.Parse("02-Jan-2006", p.Died())
+		prefix = "died aged "
+	}
+	if err != nil || until.Before(born) {
+		return ""
+	}
+	months := 12*(until.Year()-born.Year()) + int(until.Month()-born.Month())
+	if until.Day() < born.Day() {
+		months--
+	}
+	switch days := int(until.Sub(born).Hours() / 24); {
+	case months >= 24:
+		return prefix + Count(months/12, "year")
+	case months >= 12:
+		return prefix + Count(months, "month")
+	case days >= 28:
+		return prefix + Count(days/7, "week")
+	default:
+		return prefix + Count(days, "day")
+	}
+}
+
+// Gender is the administrative gender.
+func (p Patient) Gender() string { return cmp.Or(p.Get("gender").Str, "not stated") }
+
+// Current returns the items of a list whose period has not ended.
+func (p Patient) Current(list string) (items []gjson.Result) {
+	today := fhir.BritishTime(p.Now).Format(time.DateOnly)
+	for _, item := range p.Get(list).Array() {
+		if end := item.Get("period.end").Str; end == "" || end >= today[:min(len(end), len(today))] {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// Language is the preferred language, and whether an interpreter is needed.
+func (p Patient) Language() (language string, interpreter bool) {
+	communication := Extension(p.Result, "NHSCommunication")
+	return Concept(Extension(communication, "language").Get("valueCodeableConcept")),
+		Extension(communication, "interpreterRequired").Get("valueBoolean").Bool()
+}
+
+// Facts are the details beside name, birth, gender and death: always the same labels in the same order.
+func (p Patient) Facts() []Fact {
+	fact := func(label string, items []gjson.Result, write func(gjson.Result) string) Fact {
+		f := Fact{Label: label}
+		for _, item := range items {
+			text := write(item)
+			if use := item.Get("use").Str; text != "" && use != "" && use != "home" {
+				text += " (" + use + ")"
+			}
+			if text != "" {
+				f.Values = append(f.Values, text)
+			}
+		}
+		return f
+	}
+	telecom := func(label, system string) Fact {
+		return fact(label, p.Current(`telecom.#(system=="`+system+`")#`), func(t gjson.Result) string { return t.Get("value").Str })
+	}
+	language, _ := p.Language()
+	return []Fact{
+		fact("Address", p.Current("address"), Address),
+		telecom("Phone", "phone"),
+		telecom("Email", "email"),
+		fact("In an emergency", p.Current("contact"), func(c gjson.Result) string { return Join(", ", Texts(c.Get("telecom.#.value"))...) }),
+		fact("Practice", p.Get("generalPractitioner").Array(), Organisation),
+		fact("Pharmacy", Extension(p.Result, "NominatedPharmacy").Get("valueReference").Array(), Organisation),
+		fact("Language", []gjson.Result{{}}, func(gjson.Result) string { return language }),
+		fact("Other names", p.Get(`name.#(use!="usual")#`).Array(), Name),
+	}
+}

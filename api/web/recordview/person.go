@@ -1,0 +1,175 @@
+package recordview
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/web"
+)
+
+// numberSystem begins an NHS number in the searches of the API.
+const numberSystem = "https://fhir.nhs.uk/Id/nhs-number|"
+
+// How often an open record is updated, and after how long without use that pauses. Each update is several entries in the
+// person's access record, so outside of a sandbox they are rare.
+const (
+	updateEvery        = time.Minute
+	sandboxUpdateEvery = 5 * time.Second
+	updateRest         = 5 * time.Minute
+)
+
+// personPage is the body of the page "person".
+type personPage struct {
+	web.Patient
+	Read   []web.Answer
+	Alerts []string
+	// Own says that the user is the person.
+	Own, Sandbox bool
+	Console      string
+
+	Summary       summary
+	Prescriptions panel[prescription]
+	Pointers      panel[pointer]
+	Accesses      accesses
+	Timeline      []moment
+}
+
+// panel is a list with the calls that it came from. Without calls it was not asked for.
+type panel[T any] struct {
+	Calls []web.Answer
+	Items []T
+}
+
+// Failed returns the last call if it gave no list.
+func (p panel[T]) Failed() *web.Answer {
+	if n := len(p.Calls); n > 0 && !p.Calls[n-1].OK() {
+		return &p.Calls[n-1]
+	}
+	return nil
+}
+
+// panelOf reads each resource of a type in an answer.
+func panelOf[T any](answer web.Answer, resourceType string, read func(gjson.Result) T) panel[T] {
+	p := panel[T]{Calls: []web.Answer{answer}}
+	if answer.OK() {
+		for _, resource := range answer.Resources(resourceType) {
+			p.Items = append(p.Items, read(resource))
+		}
+	}
+	return p
+}
+
+// moment is an entry of the timeline. At is a FHIR date or time.
+type moment struct{ At, What, Detail string }
+
+// person shows a record. The URL has the NHS number, and behind a blank the ground on which the summary was opened, if it was.
+func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about string) {
+	asked, ground, _ := strings.Cut(about, " ")
+	client := v.client(r, s)
+	read := client.Do(web.Request{Target: patientsPath + "/" + asked})
+	if read.Status == http.StatusUnauthorized {
+		endSession(w, r, endedURL)
+		return
+	}
+	if !read.OK() {
+		n := web.Notice{Heading: "The record could not be read just now", Text: read.Reason(), Calls: []web.Answer{read}}
+		switch {
+		case read.Get("issue.0.details.coding.0.code").Str == "INVALIDATED_RESOURCE":
+			n.Heading, n.Text = "This record was withdrawn", "The NHS number "+web.Number(asked)+" must not be used any more. Search by name and birth date."
+		case read.Status == http.StatusNotFound:
+			n.Heading, n.Text = "No person has this NHS number", web.Number(asked)+" is well formed, but is not on record. Search by name and birth date."
+		case read.Status/100 == 4 && read.Status != http.StatusTooManyRequests:
+			n.Heading = "The record is not shown to you"
+		default:
+			n.Next = web.Link{Text: "Try again", URL: r.URL.Path}
+		}
+		v.notice(w, r, max(read.Status, http.StatusBadRequest), n)
+		return
+	}
+	p := personPage{Patient: web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, Read: []web.Answer{read},
+		Own: s.Patient, Sandbox: v.Access == Sandbox, Console: v.Console}
+	p.Alerts = alerts(p.Patient, asked)
+	// Calls that are certain to be refused are not made: they would stand as refusals in the audit log. Of a restricted person
+	// the page asks for nothing in which a pharmacy or a clinic would give the place away.
+	switch subject := numberSystem + p.Number(); {
+	case p.Own:
+		p.Accesses = readAccesses(client, numberSystem+asked, v.Now())
+	case p.Restricted():
+		p.Summary = readSummary(client, client.Do(findSummary(subject)), ground, true)
+	default:
+		answers := client.DoAll(findSummary(subject),
+			web.Request{Target: "/electronic-prescriptions/FHIR/R4/Task" + query("patient:identifier", subject)},
+			web.Request{Target: "/record-locator/consumer/FHIR/R4/DocumentReference" + query("subject:identifier", subject),
+				Header: map[string]string{"NHSD-End-User-Organisation-ODS": s.Organisation}})
+		p.Summary = readSummary(client, answers[0], ground, false)
+		p.Prescriptions = panelOf(answers[1], "Task", readPrescription)
+		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
+		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
+	}
+	p.Timeline = p.timeline()
+	page := v.page(r, "A person’s record", findPath, p)
+	page.Every, page.Rest = updateEvery, updateRest
+	if p.Sandbox {
+		page.Every = sandboxUpdateEvery
+	}
+	v.pages.Render(w, http.StatusOK, "person", page)
+}
+
+// alerts are what a clinician has to know before speaking to the person, the gravest first.
+func alerts(p web.Patient, asked string) (all []string) {
+	if p.Died() != "" {
+		all = append(all, "Died "+p.Died())
+	}
+	if p.Restricted() {
+		all = append(all, "Restricted: say nothing about where this person is")
+	}
+	if p.Number() != asked {
+		all = append(all, "The number "+web.Number(asked)+" was replaced by this one")
+	}
+	if language, interpreter := p.Language(); interpreter {
+		all = append(all, web.Join(": ", "Needs an interpreter", language))
+	}
+	if removal := web.Extension(p.Result, "RemovalFromRegistration"); removal.Exists() {
+		all = append(all, web.Join(": ", "Removed from registration", web.Concept(removal.Get("extension.#.valueCodeableConcept|0"))))
+	}
+	return all
+}
+
+// timeline puts all that has a date in one list, newest first.
+func (p personPage) timeline() (all []moment) {
+	add := func(at, what, detail string) {
+		if at != "" {
+			all = append(all, moment{at, what, detail})
+		}
+	}
+	add(p.Get("deceasedDateTime").Str, "Died", "")
+	for _, one := range p.Prescriptions.Items {
+		add(one.Dispensed, "Dispensed", web.Join(", ", one.Medicines(), one.Pharmacy))
+		add(one.Written, "Prescribed", one.Medicines())
+	}
+	for _, one := range p.Pointers.Items {
+		add(one.Date, one.Type, "Held by "+one.Custodian)
+	}
+	add(p.Summary.Date, "Summary written", "")
+	born := p.Get("birthDate").Str
+	for _, practice := range p.Get("generalPractitioner").Array() {
+		add(practice.Get("identifier.period.start").Str, "Registered with a practice", web.Organisation(practice))
+	}
+	for _, address := range p.Get("address").Array() {
+		add(address.Get("period.start").Str, "New address", web.Address(address))
+	}
+	for _, name := range p.Get("name").Array() {
+		if since := name.Get("period.start").Str; since != born {
+			add(since, "New name", web.Name(name))
+		}
+	}
+	add(born, "Born", "")
+	// Dates and times order as text, but for times of one day in different zones.
+	slices.SortStableFunc(all, func(a, b moment) int { return cmp.Compare(b.At, a.At) })
+	return all
+}

@@ -1,0 +1,89 @@
+package recordview
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"path"
+	"strings"
+
+	"vertebra/api/web"
+)
+
+const (
+	cookieName = "vertebra-session"
+	// sealedBlock is the step in which sealed texts grow, so that the length of a URL tells little.
+	sealedBlock = 32
+)
+
+// session is the content of the cookie. It is not signed: the API checks the token, role and organisation in each call, and a
+// user who changes the rest misleads only their own browser.
+type session struct {
+	Token string `json:"token"`
+	// Key encrypts what URLs carry.
+	Key [16]byte `json:"key"`
+	// Role is the id of the role that the user acts in, and Organisation the code of its organisation.
+	Role         string `json:"role,omitempty"`
+	Organisation string `json:"organisation,omitempty"`
+	// User is how pages name the user. It is never an NHS number.
+	User string `json:"user"`
+	// Patient says that the token is a patient's, for their own record.
+	Patient bool `json:"patient,omitempty"`
+}
+
+func sessionOf(r *http.Request) (s session, ok bool) {
+	cookie, err := r.Cookie(cookieName)
+	if err != nil {
+		return session{}, false
+	}
+	text, err := base64.RawURLEncoding.DecodeString(cookie.Value)
+	if err != nil || json.Unmarshal(text, &s) != nil || s.Token == "" {
+		return session{}, false
+	}
+	return s, true
+}
+
+// begin gives the session a new key, and the browser its cookie, which lasts until the browser is closed.
+func (s *session) begin(w http.ResponseWriter, r *http.Request) {
+	_, _ = rand.Read(s.Key[:]) // never fails
+	text, _ := json.Marshal(s) // strings and numbers
+	setCookie(w, r, base64.RawURLEncoding.EncodeToString(text), 0)
+}
+
+// endSession deletes the cookie, which makes all URLs of the session worthless, and sends the browser on.
+func endSession(w http.ResponseWriter, r *http.Request, next string) {
+	setCookie(w, r, "", -1)
+	http.Redirect(w, r, next, http.StatusSeeOther)
+}
+
+func setCookie(w http.ResponseWriter, r *http.Request, value string, maxAge int) {
+	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: value, Path: "/", MaxAge: maxAge,
+		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: strings.HasPrefix(web.Origin(r), "https:")})
+}
+
+func (s session) cipher() cipher.AEAD {
+	block, _ := aes.NewCipher(s.Key[:]) // fails only for a key of another length
+	aead, _ := cipher.NewGCMWithRandomNonce(block)
+	return aead
+}
+
+// seal returns the URL of a page that is about a text. The page's path is authenticated with it.
+func (s session) seal(page, text string) string {
+	padded := append([]byte(text), make([]byte, sealedBlock-len(text)%sealedBlock)...)
+	return page + base64.RawURLEncoding.EncodeToString(s.cipher().Seal(nil, nil, padded, []byte(page)))
+}
+
+// open is the inverse of seal.
+func (s session) open(url string) (text string, ok bool) {
+	page, encoded := path.Split(url)
+	sealed, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || s.Token == "" {
+		return "", false
+	}
+	padded, err := s.cipher().Open(nil, nil, sealed, []byte(page))
+	return string(bytes.TrimRight(padded, "\x00")), err == nil
+}

@@ -1,0 +1,93 @@
+package recordview
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"vertebra/api/access"
+	"vertebra/api/fhir"
+	"vertebra/api/web"
+)
+
+// signInForm is the body of the page "sign-in".
+type signInForm struct {
+	Sandbox bool
+	Problem string
+	// Ended says that the last token is no longer valid.
+	Ended bool
+	// Roles are those to choose from, once a token turns out to have several.
+	Roles []access.UserRole
+}
+
+// endedURL is where a browser goes whose token the API no longer takes.
+const endedURL = signInPath + "?ended"
+
+func (v *view) askToSignIn(w http.ResponseWriter, r *http.Request, status int, form signInForm) {
+	form.Sandbox, form.Ended = v.Access == Sandbox, r.URL.Query().Has("ended")
+	v.pages.Render(w, status, "sign-in", v.page(r, "Sign in", findPath, form))
+}
+
+// signIn takes a token, the choice of a role for the session's token, or in a sandbox a person to sign in as.
+func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
+	var s session
+	switch pasted := web.Token(r.PostFormValue("token")); {
+	case v.Access == Sandbox && r.PostForm.Has("persona"):
+		var ok bool
+		if s, ok = v.persona(w, r, r.PostFormValue("persona")); !ok {
+			return
+		}
+	case r.PostForm.Has("role"):
+		s, _ = sessionOf(r)
+	case pasted != "":
+		s.Token = pasted
+	default:
+		v.askToSignIn(w, r, http.StatusBadRequest, signInForm{Problem: "That is not an access token. Paste the value of access_token."})
+		return
+	}
+	info := v.client(r, session{Token: s.Token}).Do(web.Request{Target: "/oauth2/userinfo"})
+	if !info.OK() {
+		problem := info.Reason()
+		switch info.Status {
+		case http.StatusUnauthorized:
+			problem = "The token is not known here, or has ended. Get a new one."
+		case http.StatusForbidden:
+			problem = "The token is an application's own. The record view needs that of a healthcare worker or a patient."
+		}
+		v.askToSignIn(w, r, max(info.Status, http.StatusBadRequest), signInForm{Problem: problem})
+		return
+	}
+	var roles []access.UserRole
+	_ = json.Unmarshal([]byte(info.Get("nhsid_nrbac_roles").Raw), &roles) // absent for patients and in a sandbox
+	chosen := slices.IndexFunc(roles, func(role access.UserRole) bool { return len(roles) == 1 || role.ID == r.PostFormValue("role") })
+	s.User, s.Patient = "user "+info.Get("sub").Str, info.Get("nhs_number").Exists()
+	switch {
+	case s.Patient:
+		s.User = "a patient"
+	case chosen >= 0:
+		s.Role, s.Organisation = roles[chosen].ID, roles[chosen].Organisation
+		s.User += " at " + s.Organisation
+	}
+	s.begin(w, r)
+	if chosen < 0 && len(roles) > 1 {
+		v.askToSignIn(w, r, http.StatusOK, signInForm{Roles: roles})
+		return
+	}
+	http.Redirect(w, r, findPath, http.StatusSeeOther)
+}
+
+// persona asks the sandbox for the token of a clinician, or, given an NHS number, for that of the patient. Where that fails it
+// answers the browser.
+func (v *view) persona(w http.ResponseWriter, r *http.Request, patient string) (s session, ok bool) {
+	name := "user:clinician"
+	if number, isNumber := fhir.ReadNumber(patient); isNumber {
+		name = "patient-access:" + string(number)
+	}
+	answer := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
+	if !answer.OK() {
+		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox gave no token", Text: answer.Reason(), Calls: []web.Answer{answer}})
+		return s, false
+	}
+	caller, _ := access.PersonaCaller(name)
+	return session{Token: answer.Get("access_token").Str, Organisation: caller.Organisation, User: "a clinician at " + caller.Organisation}, true
+}

@@ -1,0 +1,56 @@
+package recordview
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/web"
+)
+
+// startPage is the body of the page "start".
+type startPage struct {
+	Config
+	// NotReady is why the node takes no requests.
+	NotReady error
+	Clock    string
+	// Searches are what to type to find a made-up person, and Read, Find and Correct are requests about that person.
+	Searches            []string
+	Read, Find, Correct string
+}
+
+// start shows what this is and how the node stands. Only a sandbox shows a person.
+func (v *view) start(w http.ResponseWriter, r *http.Request) {
+	body := startPage{Config: v.Config, NotReady: v.Ready(), Clock: web.Date(v.Now().Format(time.RFC3339))}
+	if body.NotReady != nil {
+		v.pages.Render(w, http.StatusServiceUnavailable, "start", v.page(r, "Start", "/", body))
+		return
+	}
+	client := v.client(r, session{})
+	var candidates []string
+	if v.Access == Sandbox {
+		candidates = web.Texts(client.Do(web.Request{Target: "/sandbox/v1/patients?n=20"}).Get("patients.#.nhsNumber"))
+	}
+	for _, number := range candidates {
+		read := web.Request{Target: patientsPath + "/" + number}
+		answer := client.Do(read)
+		p := web.Patient{Result: gjson.ParseBytes(answer.Body), Now: v.Now()}
+		born, err := time.Parse(time.DateOnly, p.Get("birthDate").Str)
+		if p.Number() != number || p.Restricted() || p.Died() != "" || err != nil {
+			continue
+		}
+		family, given := p.UsualName().Get("family").Str, p.UsualName().Get("given.0").Str
+		body.Searches = []string{strings.ToLower(given+" "+family) + born.Format(" 2 1 06"), web.Number(number), strings.ToLower(family)}
+		body.Read = client.Curl(read)
+		body.Find = client.Curl(web.Request{Target: patientsPath + query("family", family, "birthdate", "eq"+born.Format(time.DateOnly))})
+		if !p.Get(`telecom.#(use=="temp")`).Exists() { // a second one would be refused
+			body.Correct = client.Curl(web.Request{Method: http.MethodPatch, Target: read.Target,
+				Header: map[string]string{"If-Match": answer.Header.Get("ETag"), "Content-Type": "application/json-patch+json"},
+				Body:   `{"patches":[{"op":"add","path":"/telecom/-","value":{"system":"email","use":"temp","value":"try.me@example.com"}}]}`})
+			break
+		}
+	}
+	v.pages.Render(w, http.StatusOK, "start", v.page(r, "Start", "/", body))
+}

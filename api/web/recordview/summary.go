@@ -1,0 +1,209 @@
+package recordview
+
+import (
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"vertebra/api/web"
+)
+
+const summariesPath = "/summary-care-record/FHIR/R4"
+
+// grounds are those on which a summary is opened whose person wants to be asked, with the reason that the audit log gets.
+var grounds = map[string]string{
+	"agreed":    "record view: the person agreed to the summary being viewed",
+	"emergency": "record view: emergency, the person could not be asked",
+}
+
+// summary is a person's summary record, section by section.
+type summary struct {
+	panel[section]
+	// Exists says that there is one, and MustAsk that it stays closed until the user names a ground.
+	Exists, MustAsk bool
+	Date            string
+	// Allergies are those that the summary lists. AllergyNote is what it says of them besides, such as that none are known.
+	Allergies   []string
+	AllergyNote string
+}
+
+// section is a titled narrative, reduced to paragraphs and tables of plain text.
+type section struct {
+	Title  string
+	Blocks []block
+	// Damaged says that the narrative is not well formed, and may go on behind what is shown.
+	Damaged bool
+}
+
+// block is a paragraph or a table.
+type block struct {
+	Text string
+	Head []string
+	Rows [][]string
+}
+
+var (
+	allergyTitle  = regexp.MustCompile(`(?i)allerg|adverse`)
+	medicineTitle = regexp.MustCompile(`(?i)medic(ation|ine)`)
+	// noAllergy matches only a whole statement of absence: "no known drug allergies, but latex" is an alarm.
+	noAllergy = regexp.MustCompile(`(?i)^(no known (\w+ )?allerg(y|ies)|no relevant information available( for this category)?|none( known| recorded)?)\.?$`)
+)
+
+func findSummary(subject string) web.Request {
+	return web.Request{Target: summariesPath + "/DocumentReference" + query("patient", subject)}
+}
+
+// openSummary takes the ground on which the user opens a summary.
+func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, about string) {
+	number, _, _ := strings.Cut(about, " ")
+	if ground := r.PostFormValue("ground"); grounds[ground] != "" {
+		number += " " + ground
+	}
+	http.Redirect(w, r, s.seal(personPath, number), http.StatusSeeOther)
+}
+
+// readSummary fetches the summary that findSummary found. Of a restricted person it keeps only allergies and medicines: other
+// sections name the practice.
+func readSummary(client web.Client, found web.Answer, ground string, restricted bool) (s summary) {
+	s.Calls = []web.Answer{found}
+	references := found.Resources("DocumentReference")
+	if s.Exists = len(references) > 0; !s.Exists {
+		return s
+	}
+	if s.MustAsk = references[0].Get("securityLabel.0.coding.0.code").Str == "Ask" && ground == ""; s.MustAsk {
+		return s
+	}
+	bundle := client.Do(web.Request{Header: map[string]string{"Vertebra-Reason": cmp.Or(grounds[ground], client.Header["Vertebra-Reason"])},
+		Target: summariesPath + "/Bundle" + query("composition.identifier", references[0].Get("masterIdentifier.value").Str,
+			"composition.subject:Patient.identifier", numberSystem+found.Get(`entry.#(resource.resourceType=="Patient").resource.identifier.0.value`).Str)})
+	compositions := bundle.Resources("Composition")
+	if bundle.OK() && len(compositions) == 0 { // replaced between the two calls, which must not read as "no allergies"
+		bundle.Cut = true
+	}
+	if s.Calls = append(s.Calls, bundle); !bundle.OK() {
+		return s
+	}
+	s.Date = compositions[0].Get("date").Str
+	for pending := compositions[0].Get("section").Array(); len(pending) > 0; {
+		one := pending[0]
+		pending = append(one.Get("section").Array(), pending[1:]...)
+		part := readNarrative(one.Get("text.div").Str)
+		part.Title = cmp.Or(one.Get("title").Str, "Without a title")
+		allergies := allergyTitle.MatchString(part.Title + web.Concept(one.Get("code")))
+		if allergies {
+			s.noteAllergies(part)
+		}
+		if !restricted || allergies || medicineTitle.MatchString(part.Title) {
+			s.Items = append(s.Items, part)
+		}
+	}
+	for _, allergy := range bundle.Resources("AllergyIntolerance") {
+		if status := allergy.Get("verificationStatus.coding.0.code").Str; status != "refuted" && status != "entered-in-error" {
+			s.noteAllergies(section{Blocks: []block{{Text: cmp.Or(web.Concept(allergy.Get("code")), "An allergy without a name")}}})
+		}
+	}
+	return s
+}
+
+// noteAllergies takes each paragraph of a section for an allergy, and each row of its tables by the column Description.
+func (s *summary) noteAllergies(part section) {
+	var lines []string
+	for _, b := range part.Blocks {
+		lines = append(lines, b.Text)
+		if len(b.Head) == 1 && len(b.Rows) == 0 { // a heading of nothing is the content itself
+			lines = append(lines, b.Head[0])
+		}
+		column := slices.IndexFunc(b.Head, func(head string) bool { return strings.EqualFold(head, "Description") })
+		for _, row := range b.Rows {
+			if column >= 0 && len(row) == len(b.Head) && row[column] != "" {
+				row = row[column : column+1]
+			}
+			lines = append(lines, web.Join(", ", row...))
+		}
+	}
+	if part.Damaged {
+		lines = append(lines, "There may be more: this part of the summary is damaged")
+	}
+	for _, line := range lines {
+		switch {
+		case noAllergy.MatchString(line):
+			s.AllergyNote = line
+		case line != "" && !slices.Contains(s.Allergies, line):
+			s.Allergies = append(s.Allergies, line)
+		}
+	}
+}
+
+// readNarrative reduces XHTML to paragraphs and tables. No tag or attribute of it reaches a page.
+func readNarrative(div string) (s section) {
+	decoder := xml.NewDecoder(strings.NewReader(div))
+	decoder.Strict, decoder.AutoClose, decoder.Entity = false, xml.HTMLAutoClose, xml.HTMLEntity
+	var text strings.Builder
+	var row []string
+	// depth counts open tables: one within a cell becomes that cell's text.
+	depth, headings := 0, true
+	taken := func() string {
+		defer text.Reset()
+		return strings.Join(strings.Fields(text.String()), " ")
+	}
+	paragraph := func(words string) {
+		if words != "" {
+			s.Blocks = append(s.Blocks, block{Text: words})
+		}
+	}
+	for {
+		token, err := decoder.Token()
+		if err != nil {
+			paragraph(web.Join(", ", append(row, taken())...))
+			s.Damaged = !errors.Is(err, io.EOF)
+			return s
+		}
+		var tag string
+		var ends bool
+		switch t := token.(type) {
+		case xml.CharData:
+			text.Write(t)
+			continue
+		case xml.StartElement:
+			tag = strings.ToLower(t.Name.Local)
+		case xml.EndElement:
+			tag, ends = strings.ToLower(t.Name.Local), true
+		}
+		switch {
+		case tag == "" || slices.Contains([]string{"a", "b", "i", "u", "em", "strong", "span", "small", "code"}, tag):
+		case tag == "sup" && !ends: // 10^9 must not become 109
+			text.WriteByte('^')
+		case tag == "sup", tag == "sub":
+		case tag == "table" && !ends:
+			if depth++; depth == 1 {
+				paragraph(taken())
+			}
+		case tag == "table":
+			if depth--; depth == 0 {
+				paragraph(web.Join(", ", append(row, taken())...))
+				row = nil
+			}
+		case depth == 0, depth == 1 && tag == "caption":
+			paragraph(taken())
+		case depth == 1 && ends && (tag == "td" || tag == "th"):
+			row, headings = append(row, taken()), headings && tag == "th"
+		case depth == 1 && ends && tag == "tr" && len(row) > 0:
+			if last := len(s.Blocks) - 1; headings || last < 0 || s.Blocks[last].Text != "" {
+				s.Blocks = append(s.Blocks, block{})
+			}
+			if table := &s.Blocks[len(s.Blocks)-1]; headings {
+				table.Head = row
+			} else {
+				table.Rows = append(table.Rows, row)
+			}
+			row, headings = nil, true
+		default:
+			text.WriteByte(' ')
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package recordview
+
+import (
+	"embed"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"vertebra/api/web"
+)
+
+//go:embed templates
+var templates embed.FS
+
+// The paths of the pages.
+const (
+	findPath    = "/records/"
+	foundPath   = "/records/found/"
+	personPath  = "/records/person/"
+	signInPath  = "/records/sign-in"
+	signOutPath = "/records/sign-out"
+)
+
+// patientsPath is where the API has people.
+const patientsPath = "/personal-demographics/FHIR/R4/Patient"
+
+// Access is how callers are identified at a node.
+type Access string
+
+// The kinds of access.
+const (
+	// Sandbox gives a token to any caller that asks.
+	Sandbox Access = "sandbox"
+	// Strict takes only tokens that were issued to an application.
+	Strict Access = "strict"
+	// Gateway leaves tokens to a gateway. The node cannot check one, so it has no record view.
+	Gateway Access = "gateway"
+)
+
+// Config is what the pages are made of.
+type Config struct {
+	// API answers the pages' calls, and every request that is not for a page.
+	API    http.Handler
+	Access Access
+	// Node and DataCentre say which node answers.
+	Node, DataCentre string
+	// Console is the URL of the admin port, for a sandbox; empty where visitors are not told.
+	Console string
+	// Ready returns why the node takes no requests, or nil.
+	Ready func() error
+	// Now is the cluster's time.
+	Now func() time.Time
+}
+
+type view struct {
+	Config
+	pages web.Templates
+}
+
+// Handler returns the API with the pages in front of it.
+func Handler(c Config) http.Handler {
+	v := &view{c, web.Parse(templates)}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", v.start)
+	if c.Access != Gateway {
+		mux.HandleFunc("GET "+signInPath, func(w http.ResponseWriter, r *http.Request) { v.askToSignIn(w, r, http.StatusOK, signInForm{}) })
+		mux.HandleFunc("POST "+signInPath, v.signIn)
+		mux.HandleFunc("POST "+signOutPath, func(w http.ResponseWriter, r *http.Request) { endSession(w, r, "/") })
+		mux.HandleFunc("GET "+findPath+"{$}", v.findForm)
+		mux.HandleFunc("POST "+findPath+"{$}", v.find)
+		mux.HandleFunc("GET "+foundPath+"{sealed}", v.sealed(v.found))
+		mux.HandleFunc("GET "+personPath+"{sealed}", v.sealed(v.person))
+		mux.HandleFunc("POST "+personPath+"{sealed}", v.sealed(v.openSummary))
+	}
+	mux.HandleFunc("GET "+findPath, func(w http.ResponseWriter, r *http.Request) {
+		v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "There is no such page", Text: "The start page lists what this node has.", Next: web.Link{Text: "Start", URL: "/"}})
+	})
+	pages := web.Confine(mux)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path := r.URL.Path; {
+		case path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead),
+			path == "/records", strings.HasPrefix(path, findPath), strings.HasPrefix(path, web.AssetsPath):
+			pages.ServeHTTP(w, r)
+		default:
+			c.API.ServeHTTP(w, r)
+		}
+	})
+}
+
+// page is the frame around a body.
+func (v *view) page(r *http.Request, title, current string, body any) web.Page {
+	p := web.Page{Title: title, Current: current, Body: body, Links: []web.Link{{Text: "Start", URL: "/"}},
+		Foot: "Answered by " + web.Join(" in ", v.Node, v.DataCentre) + ". Times are British."}
+	s, signedIn := sessionOf(r)
+	switch {
+	case s.Patient:
+		p.Links = append(p.Links, web.Link{Text: "My record", URL: findPath})
+	case v.Access != Gateway:
+		p.Links = append(p.Links, web.Link{Text: "Find a person", URL: findPath})
+	}
+	p.Links = append(p.Links, web.Link{Text: "API", URL: "/docs"})
+	if v.Console != "" {
+		p.Links = append(p.Links, web.Link{Text: "Console", URL: v.Console + "/console/"})
+	}
+	if v.Access == Sandbox {
+		p.Place = "Sandbox"
+	}
+	if signedIn {
+		p.User, p.SignOut = s.User, signOutPath
+	}
+	return p
+}
+
+// notice answers with a page that says why there is nothing else. Unless it says otherwise, it leads to the search.
+func (v *view) notice(w http.ResponseWriter, r *http.Request, status int, n web.Notice) {
+	if n.Next.URL == "" {
+		n.Next = web.Link{Text: "Find a person", URL: findPath}
+	}
+	v.pages.Render(w, status, "notice", v.page(r, n.Heading, "", n))
+}
+
+// client calls the API as the session's user.
+func (v *view) client(r *http.Request, s session) web.Client {
+	header := map[string]string{"NHSD-Session-URID": s.Role}
+	if s.Token != "" {
+		header["Authorization"] = "Bearer " + s.Token
+	}
+	if r.Header.Get("Vertebra-Refresh") != "" { // so that auditors can tell these from a new look
+		header["Vertebra-Reason"] = "record view: update of an open page"
+	}
+	return web.Client{Handler: v.API, Browser: r, Header: header, ShowToken: v.Access == Sandbox}
+}
+
+// sealed makes a handler of a page whose URL ends in something that the session sealed.
+func (v *view) sealed(serve func(http.ResponseWriter, *http.Request, session, string)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		s, signedIn := sessionOf(r)
+		if !signedIn && v.Access != Sandbox {
+			http.Redirect(w, r, signInPath, http.StatusSeeOther)
+			return
+		}
+		text, ok := s.open(r.URL.Path)
+		if !ok {
+			v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "This address is no longer valid",
+				Text: "The address of a record or a search works only in the session that opened it, so that it tells nothing about the person."})
+			return
+		}
+		serve(w, r, s, text)
+	}
+}
+
+// query writes parameters for a URL, from names and values in turn. Colons and slashes stay, which keeps commands legible.
+func query(pairs ...string) string {
+	var parts []string
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i+1] != "" {
+			parts = append(parts, pairs[i]+"="+url.QueryEscape(pairs[i+1]))
+		}
+	}
+	return "?" + strings.NewReplacer("%3A", ":", "%2F", "/").Replace(strings.Join(parts, "&"))
+}

@@ -1,0 +1,95 @@
+package recordview
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+)
+
+// scripted is a strict node whose API answers a user with two roles and one person, and for each path that ends in a key of
+// others that status. It returns a function that asks it with the last cookie, and the roles that the API was called in.
+func scripted(others map[string]int) (ask func(method, target, form string) *httptest.ResponseRecorder, role *string) {
+	role = new(string)
+	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for end, status := range others {
+			if strings.HasSuffix(r.URL.Path, end) {
+				w.WriteHeader(status)
+				return
+			}
+		}
+		switch {
+		case r.URL.Path == "/oauth2/userinfo":
+			fmt.Fprint(w, `{"sub":"7","nhsid_nrbac_roles":[{"person_roleid":"1","org_code":"A1"},{"person_roleid":"2","org_code":"B2"}]}`)
+		case strings.HasSuffix(r.URL.Path, "/9995000008"):
+			*role = r.Header.Get("NHSD-Session-URID")
+			fmt.Fprint(w, `{"id":"9995000008"}`)
+		case r.URL.Path == summariesPath+"/DocumentReference":
+			fmt.Fprint(w, `{"entry":[{"resource":{"resourceType":"DocumentReference"}}]}`)
+		default:
+			fmt.Fprint(w, `{"resourceType":"Bundle","total":0}`)
+		}
+	})
+	handler := Handler(Config{API: api, Access: Strict, Ready: func() error { return errors.New("it is starting") }, Now: func() time.Time { return today }})
+	var cookies []*http.Cookie
+	return func(method, target, form string) *httptest.ResponseRecorder {
+		r, w := httptest.NewRequest(method, "https://node.example"+target, strings.NewReader(form)), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		for _, c := range cookies {
+			r.AddCookie(c)
+		}
+		if handler.ServeHTTP(w, r); len(w.Result().Cookies()) > 0 {
+			cookies = w.Result().Cookies()
+		}
+		return w
+	}, role
+}
+
+func TestSignInWithSeveralRoles(t *testing.T) {
+	ask, role := scripted(nil)
+	w := ask("POST", signInPath, "token=abc")
+	if c := w.Result().Cookies()[0]; !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteStrictMode || c.MaxAge != 0 {
+		t.Errorf("cookie: %v", c)
+	}
+	if !strings.Contains(w.Body.String(), "Choose your role") {
+		t.Fatal(w.Body)
+	}
+	ask("POST", signInPath, "role=2")
+	record := ask("POST", findPath, "q=9995000008").Header().Get("Location")
+	if w = ask("GET", record, ""); *role != "2" || !strings.Contains(w.Body.String(), "user 7 at B2") {
+		t.Errorf("in role %q: %s", *role, w.Body)
+	}
+	if w = ask("GET", strings.Replace(record, personPath, foundPath, 1), ""); w.Code != http.StatusNotFound {
+		t.Errorf("what was sealed for another page: %d", w.Code)
+	}
+	if w = ask("GET", "/", ""); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "it is starting") {
+		t.Errorf("the start page of a node that is not ready: %d", w.Code)
+	}
+}
+
+// A failure or a refusal never reads as "none".
+func TestWhatCouldNotBeReadIsNotNothing(t *testing.T) {
+	for _, c := range []struct {
+		line, path string
+		status     int
+		want, not  string
+	}{
+		{"9995000008", summariesPath + "/DocumentReference", 503, "Allergies: could not be read", "no summary"},
+		{"9995000008", summariesPath + "/DocumentReference", 403, "Allergies: not shown to you", "no summary"},
+		{"9995000008", "/Bundle", 429, "Allergies: could not be read", "none listed"},
+		{"9995000008", "/nothing", 0, "Allergies: could not be read", "none listed"}, // the summary was replaced between two calls
+		{"9995000008", "/Task", 503, "Could not be read just now", "None recorded.</p>"},
+		{"9995000008", "/9995000008", 503, "could not be read just now", "No person"},
+		{"okafor", "/Patient", 503, "People may be missing", "No person"},
+	} {
+		ask, _ := scripted(map[string]int{c.path: c.status})
+		ask("POST", signInPath, "token=abc")
+		page := ask("GET", ask("POST", findPath, "q="+c.line).Header().Get("Location"), "").Body.String()
+		if !strings.Contains(page, c.want) || strings.Contains(page, c.not) {
+			t.Errorf("%d for %s: want %q and not %q in %s", c.status, c.path, c.want, c.not, page)
+		}
+	}
+}

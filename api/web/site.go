@@ -1,0 +1,124 @@
+package web
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+)
+
+//go:embed assets frame.html notice.html
+var shared embed.FS
+
+// AssetsPath is where a port serves the style sheet, the script and the icon.
+const AssetsPath = "/assets/"
+
+// policy is the content security policy of every page.
+const policy = "default-src 'none'; style-src 'self'; img-src 'self'; script-src 'self'; connect-src 'self'; " +
+	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// maxFormBytes bounds the body of a form.
+const maxFormBytes = 16 << 10
+
+// Link is a link to a page.
+type Link struct{ Text, URL string }
+
+// Page is a page's body with what the frame shows around it.
+type Page struct {
+	// Title never names a person: browsers keep titles in their history.
+	Title string
+	// Links are the navigation, and Current is the URL of the one that this page belongs to.
+	Links   []Link
+	Current string
+	// Place says which system this is, User who is signed in, and SignOut where to post to end that. Each may be empty.
+	Place, User, SignOut string
+	Foot                 string
+	// Every is how often the script updates the page; 0 is never. It pauses after Rest without use, unless that is 0.
+	Every, Rest time.Duration
+	// Body is the data of the page's template "main".
+	Body any
+}
+
+// Notice is the body of the page "notice", which says why there is nothing else to show.
+type Notice struct {
+	Heading, Text string
+	Next          Link
+	Calls         []Answer
+}
+
+// Templates are pages by the names of their files, without the extension. They are safe for concurrent use.
+type Templates map[string]*template.Template
+
+// Parse parses each file in the folder "templates" as a page; parts.html has what several of them use. It panics on an error,
+// since the files are embedded.
+func Parse(files fs.FS) Templates {
+	frame := template.Must(template.New("").Funcs(template.FuncMap{
+		"split": strings.SplitAfter, "join": strings.Join, "isOption": func(word string) bool { return strings.HasPrefix(word, "-") && len(word) < 24 },
+		"number": Number, "date": Date, "count": Count, "latency": Latency, "figure": Figure, "sentence": Sentence, "capital": Capital,
+		"list": func(items ...string) []string { return items },
+	}).ParseFS(shared, "frame.html"))
+	template.Must(frame.ParseFS(files, "templates/parts.html"))
+	pages := Templates{"notice": template.Must(template.Must(frame.Clone()).ParseFS(shared, "notice.html"))}
+	names, _ := fs.Glob(files, "templates/*.html") // fails only for a malformed pattern
+	for _, name := range names {
+		pages[strings.TrimSuffix(path.Base(name), ".html")] = template.Must(template.Must(frame.Clone()).ParseFS(files, name))
+	}
+	return pages
+}
+
+// Render answers with a page. It is rendered whole first: half a record must not look like all of it.
+func (t Templates) Render(w http.ResponseWriter, status int, name string, page Page) {
+	var b bytes.Buffer
+	if err := t[name].ExecuteTemplate(&b, "frame", page); err != nil {
+		// The error is not shown, since it may quote the data.
+		http.Error(w, "The page "+name+" could not be rendered. The API and the commands are not affected.", http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = b.WriteTo(w) // a browser that has gone needs no answer
+}
+
+// Confine adds the assets to a mux of pages, and returns it behind what every page needs: the security headers, a bound on
+// forms, and the refusal of forms from other origins.
+func Confine(mux *http.ServeMux) http.Handler {
+	entries, _ := shared.ReadDir("assets") // embedded
+	for _, entry := range entries {
+		content, _ := shared.ReadFile("assets/" + entry.Name())
+		tag := fmt.Sprintf(`"%.8x"`, sha256.Sum256(content))
+		mux.HandleFunc("GET "+AssetsPath+entry.Name(), func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Cache-Control", "no-cache")
+			w.Header().Set("ETag", tag)
+			http.ServeContent(w, r, entry.Name(), time.Time{}, bytes.NewReader(content))
+		})
+	}
+	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", policy)
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Cache-Control", "no-store")
+		// With no-referrer, browsers send "Origin: null" with forms, which the protection above refuses over plain HTTP.
+		h.Set("Referrer-Policy", "same-origin")
+		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
+		if r.Method == http.MethodPost && r.ParseForm() != nil {
+			http.Error(w, "The form is malformed, or has more than 16 KiB.", http.StatusBadRequest)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	}))
+}
+
+// Origin is the scheme and host by which the browser asked. Behind a proxy that ends TLS, the proxy's header or the origin of a
+// form tells the scheme.
+func Origin(r *http.Request) string {
+	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || strings.HasPrefix(r.Header.Get("Origin"), "https://") {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}

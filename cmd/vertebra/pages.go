@@ -1,0 +1,41 @@
+package main
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/web"
+	"vertebra/api/web/console"
+	"vertebra/api/web/recordview"
+	"vertebra/cluster/placement"
+)
+
+// recordView puts the start page and the record view in front of a node's HTTP API.
+func (s settings) recordView(api http.Handler, with parts, now func() time.Time) http.Handler {
+	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.ready, Now: now}
+	if s.Sandbox { // other nodes do not tell their clients where the admin port is
+		c.Console = "http://" + with.admin
+	}
+	return recordview.Handler(c)
+}
+
+// mountConsole adds the start page and the console to the admin port. They answer before there is a node, and say what it waits for.
+func (s settings) mountConsole(admin *adminServer, metrics prometheus.Gatherer) *console.Console {
+	c := console.New(console.Config{
+		Admin: admin.mux, Metrics: metrics, Ready: admin.cluster.ready,
+		Node: s.NodeID, Sandbox: s.Access == accessSandbox, Gateway: s.Access == accessGateway,
+		Preview: func(intent placement.Intent) (placement.Outlook, error) {
+			operator, err := admin.cluster.reached()
+			if err != nil {
+				return placement.Outlook{}, err
+			}
+			return operator.Preview(intent)
+		},
+	})
+	for _, pattern := range []string{"GET /{$}", console.Path, web.AssetsPath} {
+		admin.mux.Handle(pattern, c)
+	}
+	return c
+}

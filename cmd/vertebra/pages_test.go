@@ -1,0 +1,279 @@
+package main
+
+import (
+	"html"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/access"
+)
+
+// fillForPages gives a sandbox the people of testdata/pages.txt.
+func fillForPages(t *testing.T, node *process) *transcriptPlayer {
+	t.Helper()
+	steps, err := os.ReadFile(filepath.Join("testdata", "pages.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	player := &transcriptPlayer{base: node.base(), admin: "http://" + node.admin, seed: []byte(`{"seed":{}}`)}
+	player.play(t, string(steps))
+	return player
+}
+
+// visitor is a browser without scripts. It fails the test for a page that is not confined, or that has a person in its URL or title.
+type visitor struct {
+	*testing.T
+	client *http.Client
+	// The page that it is at: text is what a reader sees, with single blanks.
+	url        *url.URL
+	status     int
+	html, text string
+}
+
+func newVisitor(t *testing.T, at string) *visitor {
+	jar, _ := cookiejar.New(nil)
+	v := &visitor{T: t, client: &http.Client{Jar: jar, Timeout: time.Minute}, url: &url.URL{}}
+	return v.open(at)
+}
+
+var (
+	inlineTag   = regexp.MustCompile(`</?(span|bdi|b|mark|a|code)\b[^>]*>`)
+	anyTag      = regexp.MustCompile(`<[^>]*>`)
+	personInURL = regexp.MustCompile(`(?i)\d{10}|okafor|margaret|lindqvist`)
+)
+
+// open goes to a link, or with names and values in turn sends a form there.
+func (v *visitor) open(link string, form ...string) *visitor {
+	v.Helper()
+	target, err := v.url.Parse(link)
+	if err != nil {
+		v.Fatal(err)
+	}
+	values := url.Values{}
+	for i := 0; i < len(form); i += 2 {
+		values.Set(form[i], form[i+1])
+	}
+	var answer *http.Response
+	if len(form) > 0 {
+		answer, err = v.client.PostForm(target.String(), values)
+	} else {
+		answer, err = v.client.Get(target.String())
+	}
+	if err != nil {
+		v.Fatal(err)
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	if err != nil {
+		v.Fatal(err)
+	}
+	v.url, v.status, v.html = answer.Request.URL, answer.StatusCode, string(body)
+	v.text = strings.Join(strings.Fields(html.UnescapeString(anyTag.ReplaceAllString(inlineTag.ReplaceAllString(v.html, ""), " "))), " ")
+	if !strings.HasPrefix(answer.Header.Get("Content-Security-Policy"), "default-src 'none'") || answer.Header.Get("Cache-Control") != "no-store" || len(body) > 250_000 {
+		v.Errorf("%s: %d bytes with the headers %v", v.url.Path, len(body), answer.Header)
+	}
+	for _, named := range append(v.all(`(?:href|action)="([^"]*)"`), append(v.all(`<title>([^<]*)`), v.url.String())...) {
+		if personInURL.MatchString(named) {
+			v.Errorf("%s names a person in %q", v.url.Path, named)
+		}
+	}
+	return v
+}
+
+// all returns the first group of each match in the page's source.
+func (v *visitor) all(pattern string) (found []string) {
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(v.html, -1) {
+		found = append(found, html.UnescapeString(match[1]))
+	}
+	return found
+}
+
+// sees checks the status and that the page has each text, or with a ! in front has it not.
+func (v *visitor) sees(status int, texts ...string) *visitor {
+	v.Helper()
+	for _, text := range texts {
+		if absent, not := strings.CutPrefix(text, "!"); strings.Contains(v.text, absent) == not || v.status != status {
+			v.Fatalf("want %d and %q, got %d: %s", status, text, v.status, v.text)
+		}
+	}
+	return v
+}
+
+// runCommands runs the curl commands of the page in a shell. Each has to succeed.
+func (v *visitor) runCommands(least int) {
+	v.Helper()
+	if _, err := exec.LookPath("curl"); err != nil {
+		v.Log("there is no curl: the page's commands are not run")
+		return
+	}
+	commands := v.all(`<code class="run">(curl .*?)</code>`)
+	for _, command := range commands {
+		command = strings.NewReplacer(`<span class="nowrap">`, "", "</span>", "").Replace(command)
+		if out, err := exec.Command("sh", "-c", command+" --noproxy '*' -sS --fail").CombinedOutput(); err != nil {
+			v.Errorf("%s: %v: %s", command, err, out)
+		}
+	}
+	if len(commands) < least {
+		v.Errorf("%d commands, want %d", len(commands), least)
+	}
+}
+
+func TestPagesOfASandbox(t *testing.T) {
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "20")
+	player := fillForPages(t, node)
+	find := func(t *testing.T, line string) *visitor {
+		return newVisitor(t, node.base()).open("/records/", "q", line)
+	}
+
+	t.Run("what the start page offers works", func(t *testing.T) {
+		v := newVisitor(t, node.base()).sees(200, "This node is ready")
+		v.runCommands(3)
+		for _, line := range v.all(`name="q" value="([^"]+)"`) {
+			find(t, line).sees(200, "Born", "!No person")
+		}
+		for _, link := range append(v.all(`href="(/[^"]*|http[^"]*)"`), newVisitor(t, "http://"+node.admin).all(`href="(/console[^"]*)"`)...) {
+			if strings.HasPrefix(link, "/console") {
+				link = "http://" + node.admin + link
+			} else if strings.HasPrefix(link, "/") {
+				link = node.base() + link
+			}
+			if status, _ := get(t, link); status != http.StatusOK {
+				t.Errorf("%s: %d", link, status)
+			}
+		}
+	})
+
+	t.Run("searches", func(t *testing.T) {
+		for line, want := range map[string][]string{
+			"margaret okafor 14 3 62":        {"1 person matches", "999 500 0008", "close", "OKAFORE", "died 02-Nov-2024"},
+			"OKAFOR Margaret 14-Mar-1962":    {"1 person matches", "family name Okafor"},
+			"okafor":                         {"2 people match"},
+			"m okafor 1962":                  {"2 people match"},
+			"oka* zz99 4rb":                  {"1 person matches", "999 500 0024"},
+			"okafor +44 7700 900461":         {"1 person matches", "999 500 0008"},
+			"joost van der berg":             {"1 person matches", "Born 1958", "No address on record"},
+			"o’brien-featherstonehaugh 1931": {"1 person matches", "<script>alert(1)</script>"},
+			"lindqvist":                      {"1 person matches", "Address not shown", "!Secret"},
+			"lindqvist ls1 6ae":              {"No person matches", "!999 500 0032"},
+			"999 500 0009":                   {"No search was made", "last digit"},
+			"zz99 4qt":                       {"Add a family name"},
+		} {
+			find(t, line).sees(200, want...)
+		}
+		find(t, "9995000067").sees(404, "No person has this NHS number")
+		find(t, strings.Repeat("a ", 200)).sees(400, "more than 200 characters")
+	})
+
+	t.Run("a record", func(t *testing.T) {
+		v := find(t, "999 500 0008").sees(200, "OKAFOR, Margaret Adaeze (Mrs)", "Needs an interpreter: Igbo", "Ask first", "!Penicillin",
+			"Now: Ready for a pharmacy", "E725A8-A83008-E4287S", "Mental health crisis plan")
+		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin; Latex", "Warfarin 3 mg tablets", "High blood pressure, 2018")
+		v.runCommands(5)
+		if strings.Contains(v.html, "onclick") {
+			t.Error("an attribute of the summary's narrative is in the page")
+		}
+		find(t, "okafor").open(v.url.Path).sees(404, "no longer valid", "!OKAFOR")
+		v.open("/records/sign-out", "", "").open("/records/").sees(200, "!You are")
+
+		find(t, "9995000016").sees(200, "Allergies: not known, there is no summary", "Prescriptions None recorded")
+		if v = find(t, "9995000040"); strings.Contains(v.html, "<script>alert") || strings.Contains(v.html, "<img") {
+			t.Error("stored text is markup")
+		}
+		if v = find(t, "9995000032").sees(200, "This record is restricted", "Nor is it said whether there are any"); hiddenDetail(v.html) != "" {
+			t.Errorf("a restricted record tells %s", hiddenDetail(v.html))
+		}
+	})
+
+	t.Run("the audit log has the looks", func(t *testing.T) {
+		find(t, "9995000008").open("", "ground", "emergency")
+		auditor := player.token(t, "app:auditor")
+		v := newVisitor(t, "http://"+node.admin+"/console/audit")
+		for deadline := time.Now().Add(time.Minute); !strings.Contains(v.text, "could not be asked") && time.Now().Before(deadline); {
+			v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
+		}
+		v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 999 500 0008 record view: emergency")
+		v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
+		v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
+		newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "summaries", "!555254239107")
+	})
+
+	t.Run("versions", func(t *testing.T) {
+		player.goOn(t, `> POST //sandbox/v1/seed
+| {"seed":{"patients":[{"resource":{"resourceType":"Patient","id":"9995000059","name":[{"use":"usual","family":"Berg","given":["Joost"]}],"gender":"male","birthDate":"1958"}},
+| {"resource":{"resourceType":"Patient","id":"9995000032","name":[{"use":"usual","family":"Lindqvist"}],"gender":"female","birthDate":"1991-11-02"}}]}}
+< 200`)
+		v := newVisitor(t, "http://"+node.admin+"/console/versions")
+		v.open("", "number", "999 500 0059").sees(200, "2 versions", "Name was VAN DER BERG, Joost now BERG, Joost", "!Gender")
+		v.open("", "number", "9995000032").sees(200, "Address changed", "!Secret", "!01632")
+		v.open("", "number", "9995000067").sees(404, "No person has this NHS number")
+	})
+
+	t.Run("a change needs its dry run and a confirmation", func(t *testing.T) {
+		v := newVisitor(t, "http://"+node.admin+"/console/").sees(200, "Healthy", "1 node in 1 data centre, 3 shards")
+		v.open("change?verb=drain&node=n9").sees(409, "This would be refused", "!To do it")
+		v.open("change?verb=drain&node=n1").sees(200, "no node can take its place", "vertebra cluster drain n1 --wait --admin "+node.admin)
+		seen := v.all(`name="seen" value="([^"]+)"`)[0]
+		v.open("", "seen", seen, "sure", "yes").sees(400, "Nothing was changed")
+		v.open("", "seen", "another", "sure", "n1").sees(409, "Nothing was changed")
+		if _, status := get(t, "http://"+node.admin+"/cluster/v1/status"); gjson.Get(status, "nodes.0.state").Str != "active" {
+			t.Fatalf("changed without a confirmation: %s", status)
+		}
+		v.open("", "seen", seen, "sure", " N1 ").sees(200, "n1 (dc1) drains")
+		v.open("nodes/n1").sees(200, "n1 in dc1 is draining", "Do not stop it now")
+		v.open("../dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
+	})
+}
+
+func TestRecordViewWithStrictAccess(t *testing.T) {
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "3", "--access", "strict")
+	issuer, _ := startStrictProxy(t)
+	issuer.serve(t, node)
+	tokenOf := func(persona string) string {
+		caller, _ := access.PersonaCaller(persona)
+		token, err := issuer.token(caller)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return token
+	}
+	const number = "9990000026"
+	v := newVisitor(t, node.base()).sees(200, "with a token only", "!999", "!Jones")
+	v.open("/records/", "q", number).sees(200, "Sign in Access token", "!JONES", "!clinician")
+	v.open("", "persona", "clinician").sees(400, "not an access token")
+	v.open("", "token", "abc123").sees(401, "not known here")
+	v.open("", "token", tokenOf("app")).sees(403, "an application's own")
+
+	token := tokenOf("user:clinician")
+	v.open("", "token", ` {"access_token": "`+token+`", "token_type": "Bearer"}`).sees(200, "You are user 555254239107 at A83008")
+	v.open("/records/", "q", number).sees(200, "JONES", "Bearer $TOKEN", "!"+token, "Prescriptions None recorded", "Records elsewhere Not shown to you")
+	record := v.url.Path
+
+	patient := newVisitor(t, node.base()).open("/records/sign-in", "token", tokenOf("patient-access:"+number)).sees(200, "JONES", "In the last 30 days")
+	patient.open("/records/", "q", "9996799492").sees(403, "not shown to you", "!BENNETT")
+
+	if err := issuer.post(node.base()+"/sandbox/v1/clock", "application/json", []byte(`{"advance":"PT11M"}`), new(any)); err != nil {
+		t.Fatal(err)
+	}
+	v.open(record).sees(200, "Your token has ended", "!JONES", "!You are")
+}
+
+func TestGatewayNodeHasNoRecordView(t *testing.T) {
+	t.Parallel()
+	node := startServe(t, builtBinary(t), t.TempDir())
+	v := newVisitor(t, node.base()).sees(200, "This node is ready", "has no record view", "!"+node.admin)
+	v.open("/records/").sees(404, "no such page")
+	v.open("/records/sign-in").sees(404, "no such page")
+}

@@ -1,0 +1,260 @@
+// Uses every page and action in Chromium. TestPagesInABrowser starts the sandbox of four nodes, fills it from ../pages.txt and
+// runs this file. With VERTEBRA_SCREENSHOTS it also leaves a picture of each page in that folder.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { createRequire } from "node:module";
+import { after, afterEach, test } from "node:test";
+import { chromium } from "playwright-core";
+
+const { CHROMIUM, CLIENTS, ADMIN, VERTEBRA_SCREENSHOTS: screenshots } = process.env;
+const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const patients = "/personal-demographics/FHIR/R4/Patient";
+
+const browser = await chromium.launch({
+  executablePath: CHROMIUM,
+  args: ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
+});
+after(() => browser.close());
+
+// faults are what must never happen on any page.
+const faults = [];
+afterEach(async () => {
+  await Promise.all(browser.contexts().map((context) => context.close()));
+  assert.deepEqual(faults.splice(0), []);
+});
+
+async function open(url, options) {
+  const context = await browser.newContext({ viewport: { width: 1366, height: 850 }, reducedMotion: "reduce", ...options });
+  context.setDefaultTimeout(60_000);
+  context.on("request", (request) => {
+    if (![CLIENTS, ADMIN].includes(new URL(request.url()).origin)) faults.push(`a request leaves the node: ${request.url()}`);
+    if (/\d{10}|okafor|margaret/i.test(request.url())) faults.push(`a person is in a URL: ${request.url()}`);
+  });
+  const page = await context.newPage();
+  page.on("pageerror", (error) => faults.push(`script: ${error}`));
+  page.on("dialog", (dialog) => faults.push("stored text ran as a script") && dialog.dismiss());
+  page.on("console", (line) => /Content Security Policy/.test(line.text()) && faults.push(line.text()));
+  await page.goto(url);
+  return page;
+}
+
+const shows = (page, text, within = "main") => page.locator(within).getByText(text).locator("visible=true").first().waitFor();
+const press = (page, name) => page.getByRole("button", { name }).first().click();
+const follow = (page, name) => page.getByRole("link", { name }).first().click();
+
+async function find(page, line) {
+  await page.goto(CLIENTS + "/records/");
+  await page.getByRole("textbox").fill(line);
+  await Promise.all([page.waitForURL(/\/records\/./), page.keyboard.press("Enter")]);
+}
+
+// inspect holds a page to axe-core and to the width of its screen: on a desk, in the dark, and on a small phone.
+async function inspect(page, name) {
+  await page.waitForLoadState();
+  await page.evaluate(axe);
+  for (const [suffix, colorScheme, width] of [["-dark", "dark", 1366], ["-phone", "light", 320], ["", "light", 1366]]) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 850 });
+    const { violations } = await page.evaluate((dark) => window.axe.run(dark ? { runOnly: ["color-contrast"] } : {}), colorScheme === "dark");
+    for (const { id, nodes } of violations) faults.push(`${name}${suffix}: ${id}: ${nodes[0].html.slice(0, 200)}`);
+    if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.push(`${name}${suffix} scrolls sideways`);
+    if (screenshots) await page.screenshot({ path: `${screenshots}/${name}${suffix}.png`, fullPage: true });
+  }
+  const { bytes, paint } = await page.evaluate(() => ({
+    bytes: performance.getEntries().filter((e) => e.decodedBodySize && e.initiatorType !== "fetch").reduce((sum, e) => sum + e.decodedBodySize, 0),
+    paint: performance.getEntriesByName("first-contentful-paint")[0]?.startTime,
+  }));
+  if (!(bytes > 0 && bytes < 300_000)) faults.push(`${name} has ${bytes} bytes with its assets`);
+  console.log(`${name}: ${Math.round(bytes / 1000)} kB, first paint after ${Math.round(paint)} ms`);
+}
+
+// call makes a call as another system does.
+async function call(url, body, { method = "POST", ...headers } = {}) {
+  const answer = await fetch(url, { method, body: body && JSON.stringify(body), headers: { "Content-Type": "application/json", "X-Request-ID": randomUUID(), ...headers } });
+  assert.ok(answer.ok, `${method} ${url}: ${answer.status} ${await answer.clone().text()}`);
+  return answer;
+}
+const tokenOf = async (persona) => (await (await call(CLIENTS + "/sandbox/v1/token", { persona })).json()).access_token;
+
+async function change(number, patch) {
+  const url = `${CLIENTS}${patients}/${number}`;
+  const version = (await call(url, undefined, { method: "GET" })).headers.get("ETag");
+  await call(url, { patches: [patch] }, { method: "PATCH", "If-Match": version, "Content-Type": "application/json-patch+json" });
+}
+
+test("a clinician finds a person by keyboard, reads the record and sees it change", async () => {
+  const page = await open(CLIENTS, { permissions: ["clipboard-read", "clipboard-write"] });
+  await inspect(page, "start");
+  await press(page, "Copy");
+  await shows(page, "Copied");
+  assert.match(await page.evaluate(() => navigator.clipboard.readText()), /^curl -H 'X-Request-ID: \S+' http:\S+\/Patient\/\d{10}$/);
+
+  await page.reload();
+  for (const key of ["Tab", "Enter", "Tab"]) await page.keyboard.press(key); // the skip link, then the field
+  await page.keyboard.type("margaret okafor 14 3 62\n");
+  await shows(page, "1 person matches");
+  await inspect(page, "search");
+  await follow(page, "OKAFOR, Margaret Adaeze");
+  await shows(page, "Ask first.");
+  await inspect(page, "person-ask");
+  await press(page, "They agree");
+  await shows(page, "Penicillin", ".allergic");
+  assert.equal(await page.evaluate(() => document.cookie), "");
+
+  await page.locator("#details summary").click();
+  await change("9995000008", { op: "add", path: "/telecom/-", value: { system: "email", use: "home", value: "m.okafor@example.com" } });
+  await shows(page, "m.okafor@example.com");
+  assert.equal(await page.locator("#details[data-changed] details[open] summary:focus").count(), 1, "the panel says when, and keeps its fold and the focus");
+  assert.equal(await page.locator("[data-changed]").count(), 1, "no other panel claims a change");
+  await inspect(page, "person");
+
+  const record = page.url();
+  await press(page, "Sign in as this person");
+  await shows(page, "A83008", "#looked");
+  await inspect(page, "person-own");
+  await press(page, "Sign out");
+  await page.waitForURL(CLIENTS + "/");
+  await page.goto(record);
+  await shows(page, "This address is no longer valid");
+  await inspect(page, "notice");
+});
+
+test("odd and restricted records, and a pasted token", async () => {
+  const page = await open(CLIENTS + "/records/sign-in");
+  await inspect(page, "sign-in");
+  await page.getByLabel("Access token").fill("Bearer " + (await tokenOf("user:clinician")));
+  await press(page, /^Sign in$/);
+  await shows(page, "You are user 555254239107", "footer");
+  await find(page, "999 500 0040");
+  await shows(page, "<script>alert(1)</script>", "h1");
+  await inspect(page, "person-odd");
+  await find(page, "9995000032");
+  await shows(page, "This record is restricted");
+  await inspect(page, "person-restricted");
+  await find(page, "qwistgard 31 2 1980");
+  await shows(page, "is not a birth date");
+  await inspect(page, "search-problem");
+});
+
+test("without JavaScript a record is found and read, and Back works", async () => {
+  const page = await open(CLIENTS, { javaScriptEnabled: false });
+  await find(page, "Okafor, Margaret zz994qt");
+  await follow(page, "OKAFOR, Margaret Adaeze");
+  await press(page, "Emergency");
+  await shows(page, "Warfarin 3 mg tablets");
+  assert.equal(await page.getByRole("button", { name: "Copy" }).count(), 0);
+  await page.goBack();
+  await page.goBack();
+  await shows(page, "1 person matches");
+});
+
+test("an auditor asks who looked, and an operator what changed", async () => {
+  const page = await open(ADMIN);
+  await inspect(page, "admin");
+  await follow(page, "Who looked");
+  await page.getByLabel("NHS number").fill("999 500 0008");
+  await page.getByLabel("Why you ask").fill("complaint 17");
+  await page.getByLabel("Auditor’s token").fill(await tokenOf("app:auditor"));
+  await press(page, "Show accesses");
+  await shows(page, "the person agreed to the summary being viewed");
+  await inspect(page, "audit");
+  await follow(page, "Versions");
+  await page.getByLabel("NHS number").fill("9995000008");
+  await press(page, "Show versions");
+  await shows(page, "m.okafor@example.com", "ins");
+  await inspect(page, "versions");
+});
+
+test("the console follows the loss and return of a node under load", async (t) => {
+  let loading = true;
+  const load = (async () => {
+    for (let i = 0; loading; i++) {
+      await call(`${CLIENTS}${patients}${i % 5 ? "/9995000016" : "?family=Okafor&birthdate=eq1962-03-14"}`, undefined, { method: "GET" }).catch(() => {});
+      if (i % 20 === 0) await change("9995000016", { op: "replace", path: "/gender", value: i % 40 ? "female" : "unknown" }).catch(() => {});
+      await new Promise((paced) => setTimeout(paced, 20));
+    }
+  })();
+  t.after(() => ((loading = false), load));
+  const page = await open(ADMIN + "/console/");
+  await shows(page, "Healthy", "h1");
+  await shows(page, "demographics/PatchPatient");
+  await inspect(page, "console");
+  await call(CLIENTS + "/sandbox/v1/fault", { node: "n3", kind: "stop" });
+  await shows(page, "vertebra cluster remove n3");
+  await shows(page, "Do not stop another node", "h1");
+  await inspect(page, "console-lost");
+  await call(CLIENTS + "/sandbox/v1/fault", { node: "n3", kind: "start" });
+  await shows(page, "Healthy", "h1");
+  await inspect(page, "console-back");
+});
+
+test("a leader is transferred, a node drained and added, and a replica moved, each after its dry run", async () => {
+  const page = await open(ADMIN + "/console/change");
+  await inspect(page, "change");
+  const status = async () => (await fetch(ADMIN + "/cluster/v1/status")).json();
+  const confirm = async (subject) => {
+    await page.getByLabel("To do it, type").fill(subject);
+    await press(page, /now$/);
+    await page.waitForURL(ADMIN + "/console/");
+  };
+  const dryRun = async (form, choices) => {
+    await page.goto(ADMIN + "/console/change");
+    for (const [name, value] of Object.entries(choices)) await page.getByRole("form", { name: form }).locator(`[name=${name}]`).selectOption(value);
+    await press(page.getByRole("form", { name: form }), "Dry run");
+  };
+  const { leader, replicas } = (await status()).shards[1];
+  const follower = replicas.find(({ node }) => node !== leader).node;
+  await dryRun("Have another node lead", { shard: "1", to: follower });
+  await confirm("1");
+  assert.equal((await status()).shards[1].preferred, follower);
+
+  await follow(page, /^n4$/);
+  await shows(page, "Safe to stop now");
+  await inspect(page, "node");
+  await follow(page, "Show what a drain would do");
+  await shows(page, "vertebra cluster drain n4");
+  await inspect(page, "dry-run");
+  await confirm("n4");
+  await shows(page, "is drained: it may be removed");
+  await shows(page, "0 moves under way");
+
+  await dryRun("Move a replica", { shard: "1", from: "n1", to: "n4" });
+  await shows(page, "This would be refused");
+  await dryRun("Add a node", { node: "n4" });
+  await confirm("n4");
+  await shows(page, "serves", "tr:has-text('dc4')");
+  while (!(await status()).settled) await page.waitForResponse(ADMIN + "/console/");
+
+  const held = (await status()).shards[1].replicas.map(({ node }) => node);
+  const free = ["n1", "n2", "n3", "n4"].find((node) => !held.includes(node));
+  await dryRun("Move a replica", { shard: "1", from: held[2], to: free });
+  await confirm("1");
+});
+
+test("a dead letter is sent again", async (t) => {
+  let taking = false;
+  const hook = createServer((_, answer) => {
+    answer.writeHead(taking ? 200 : 503).end();
+    if (taking) hook.emit("taken");
+  }).listen(0, "127.0.0.1");
+  t.after(() => hook.close());
+  await once(hook, "listening");
+  const type = "gpreg-change-gp-req-1";
+  await call(ADMIN + "/admin/v1/events/webhook", { criteria: `eventType=${type}`, url: `http://127.0.0.1:${hook.address().port}` });
+  await call(CLIENTS + "/multicast-notification-service/events", { id: "1", source: "urn:x", specversion: "1.0", type, time: "2026-12-22T10:00:00Z" },
+    { Authorization: "Bearer " + (await tokenOf("app:publisher")), "X-Correlation-ID": randomUUID(), "Content-Type": "application/cloudevents+json" });
+  while (!(await (await fetch(ADMIN + "/admin/v1/events/dead-letters")).json()).letters) await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1H" });
+
+  const page = await open(ADMIN + "/console/dead-letters");
+  await page.getByText("Send again").click();
+  await inspect(page, "dead-letters");
+  taking = true;
+  const taken = once(hook, "taken");
+  await press(page, "Send it again now");
+  await shows(page, "0 dead letters");
+  await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1M" });
+  await taken;
+});
