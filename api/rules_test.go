@@ -26,6 +26,7 @@ var tableOf = map[string]string{
 	"Demographics": "demographics", "Summaries": "summaries", "PointerProducer": "pointers", "PointerConsumer": "pointers", "Preferences": "preferences",
 	"Safeguarding": "safeguarding", "Deidentify": "deidentify", "EventMessages": "events", "EventSignals": "events", "Prescriptions": "prescriptions",
 	"Locator": "locator", "AccessRecord": "audit",
+	"Immunisations": "immunisations",
 }
 
 // TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
@@ -204,6 +205,13 @@ func samples() []sample {
 		{"prescriptions", "TrackPrescriptions", "GET", eps + "/Task?patient:identifier=" + system + self, "", "W", "", "fhir-dispensing", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},
 		{"prescriptions", "FindPrescriptions", "GET", tracker + "?patient.identifier=" + system + self, "", "W", "", "clinical-prescription-tracker", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},
 		{"prescriptions", "ViewPrescription", "GET", tracker + "/x", "", "W", "", "fhir-prescribing", "", "B0401 B0570 B0572 B0420 B0058 B0278 B0068"},
+		{"immunisations", "CreateImmunization", "POST", imms, "{}", "AP", "imms:FLU.C", "immunisation-fhir-api", "", ""},
+		{"immunisations", "ReadImmunization", "GET", imms + anID, "", "WAPS", "imms:FLU.R", "immunisation-fhir-api", "", ""},
+		{"immunisations", "UpdateImmunization", "PUT", imms + anID, "{}", "AP", "imms:FLU.U", "immunisation-fhir-api", "", ""},
+		{"immunisations", "DeleteImmunization", "DELETE", imms + anID, "", "AP", "imms:FLU.D", "immunisation-fhir-api", "", ""},
+		{"immunisations", "SearchImmunizations", "GET", imms + "?-immunization.target=FLU&patient.identifier=" + system + self, "", "WAPS", "imms:FLU.S", "immunisation-fhir-api", "", ""},
+		{"immunisations", "SearchImmunizations", "GET", imms + "?-immunization.target=FLU&patient.identifier=" + system + someone, "", "WAP", "imms:*.S", "immunisation-fhir-api", "", ""},
+		{"immunisations", "SearchImmunizationsByForm", "POST", imms + "/_search", "identifier=a|b", "WAPS", "imms:FLU.S", "immunisation-fhir-api", "Content-Type: application/x-www-form-urlencoded", ""},
 		{"audit", "FindAccesses", "GET", "/access-record/FHIR/R4/AuditEvent?patient=" + system + self, "", "S", "", "access-record", "", ""},
 		{"audit", "FindAccesses", "GET", "/access-record/FHIR/R4/AuditEvent?patient=" + system + someone, "", "", "", "access-record", "", ""},
 		{"access", "UserInfo", "GET", "/oauth2/userinfo", "", "WS", "", "", "", ""},

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/audit"
+	"vertebra/api/backend"
 	"vertebra/api/deidentify"
 	"vertebra/api/demographics"
 	"vertebra/api/edge"
@@ -18,6 +19,7 @@ import (
 	"vertebra/api/events/delivery"
 	events "vertebra/api/events/operations"
 	"vertebra/api/fhir"
+	"vertebra/api/immunisations"
 	"vertebra/api/locator"
 	"vertebra/api/mailboxes"
 	messages "vertebra/api/mailboxes/operations"
@@ -58,7 +60,7 @@ func services(e *Edge) edge.Services {
 			return deidentify.Serve(on, e.config.Domains, preferences.AllOptedOut)
 		}, vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer),
 		edge.Mount(e.Edge, events.Messages(), func(on service.Edge) vertebrav1.EventMessagesServer {
-			return events.ServeMessages(on, mailboxes.Owner)
+			return events.ServeMessages(on, mailboxes.Owner, func() []service.Keeper { return e.services.Keepers() })
 		}, vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer),
 		edge.Mount(e.Edge, events.Signals(), func(on service.Edge) vertebrav1.EventSignalsServer {
 			return events.ServeSignals(on, events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }})
@@ -73,6 +75,9 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, operations.Service(), func(on service.Edge) vertebrav1.PrescriptionsServer {
 			return operations.Serve(on, e.config.Signatures, edge.Version())
 		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
+		edge.Mount(e.Edge, immunisations.Service(), func(on service.Edge) vertebrav1.ImmunisationsServer {
+			return immunisations.Serve(on, func() bool { return !backend.HasOlder(e.cluster, cluster.VersionImmunisations) })
+		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
 	)
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))

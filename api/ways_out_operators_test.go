@@ -31,6 +31,8 @@ func operating(w *waysOut) map[string]string {
 		"GET /admin/v1/registrations":       "",
 		"POST /admin/v1/permissions":        `{"appId":"app","odsCode":"A83008","pointerTypes":["` + crisisPlan + `"]}`,
 		"POST /admin/v1/domains":            `{"domain":"dars-0002"}`,
+		"GET /admin/v1/vaccine-types":       "",
+		"POST /admin/v1/vaccine-types":      `{"type":"VARICELLA","diseases":["38907003"]}`,
 		"POST /admin/v1/issuers":            `{"issuer":"https://example.org","provider":"cis2","keysUrl":"https://example.org/keys","audiences":["vertebra"]}`,
 		"GET /admin/v1/issuers":             "issuer=https://example.org",
 		"DELETE /admin/v1/issuers":          "issuer=https://example.org",

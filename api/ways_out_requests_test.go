@@ -270,6 +270,13 @@ func requests() map[string]func(*waysOut) wayOut {
 			return wayOut{method: "GET", path: tracker + "/" + prescriptionID(w.ids)}
 		},
 
+		"Immunisations/CreateImmunization":        sending("POST", imms, func(w *waysOut) string { return w.immunization(uuid.NewString()) }),
+		"Immunisations/ReadImmunization":          with((*waysOut).immunizationID, reading(imms+"/ID!")),
+		"Immunisations/UpdateImmunization":        (*waysOut).correctImmunization,
+		"Immunisations/DeleteImmunization":        with((*waysOut).immunizationID, func(*waysOut) wayOut { return wayOut{method: "DELETE", path: imms + "/ID!"} }),
+		"Immunisations/SearchImmunizations":       reading(imms + "?-immunization.target=FLU&patient.identifier=" + system),
+		"Immunisations/SearchImmunizationsByForm": sending("POST", imms+"/_search", saying("-immunization.target=FLU&patient.identifier="+system), "Content-Type", formType),
+
 		"AccessRecord/FindAccesses": func(w *waysOut) wayOut {
 			w.ship()
 			return reading("/access-record/FHIR/R4/AuditEvent?patient=" + system)(w)

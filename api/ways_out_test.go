@@ -96,7 +96,8 @@ func TestWaysOut(t *testing.T) {
 		}
 	}
 	for _, operation := range []string{"Demographics/ReadPatient", "Demographics/ReadRelatedPersons", "Summaries/GetSummary", "PointerConsumer/SearchPointers", "PointerProducer/ReadOwnPointer",
-		"Prescriptions/ReleasePrescriptions", "Prescriptions/ViewPrescription", "Locator/Get", "Locator/Stream", "deliveries"} {
+		"Prescriptions/ReleasePrescriptions", "Prescriptions/ViewPrescription", "Locator/Get", "Locator/Stream", "deliveries",
+		"Immunisations/ReadImmunization"} {
 		if !leaky[operation] {
 			t.Errorf("%s does not even tell of an unrestricted person", operation)
 		}
@@ -189,7 +190,8 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	t.Cleanup(w.server.Stop)
 	w.edge.RegisterGRPC(w.server, nil)
 	scopes := []string{"eps:prescribing", "eps:dispensing", "mns:subscribe", "events:create:gpreg-*", "patient/Subscription.*", "patient/x.write", "cpis:local-authority",
-		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope}
+		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope,
+		"imms:*.CRUDS"}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}
 	for name, c := range w.callers {

@@ -133,6 +133,7 @@ const (
 	VersionMerges        = shard.VersionMerges
 	VersionAuditIndex    = shard.VersionAuditIndex
 	VersionHookReasons   = shard.VersionHookReasons
+	VersionImmunisations = shard.VersionImmunisations
 	VersionMessagePeople = shard.VersionMessagePeople
 	VersionMessagePlaces = shard.VersionMessagePlaces
 	VersionRestrictions  = shard.VersionRestrictions

@@ -39,6 +39,7 @@ func Personas() []string {
 		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:dispenser:ORGANISATION",
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
+		"app:imms", "app:imms-flu",
 	}
 }
 
@@ -104,6 +105,10 @@ func plainPersona(persona string) (Caller, bool) {
 		return application("sandbox-mns-2", "mns:subscribe"), true
 	case "app:publisher":
 		return application("sandbox-publisher", "events:create:pds-*", "events:create:gpreg-*"), true
+	case "app:imms":
+		return application("sandbox-imms", "imms:*.CRUDS"), true
+	case "app:imms-flu":
+		return application("sandbox-imms-flu", "imms:FLU.CRUDS"), true
 	case "app:deid":
 		return application("sandbox-deid", "deid:pseudonymise:dars-0001", "deid:pseudonymise:dars-0002"), true
 	case "app:reid":

@@ -26,7 +26,7 @@ func share(h http.Header) {
 
 // exposed are the headers that pages may read, beside those that browsers always show them. The last are a mailbox
 // message's.
-const exposed = "age, etag, location, notification-id, retry-after, vertebra-position, x-correlation-id, x-request-id, " +
+const exposed = "age, e-tag, etag, location, notification-id, retry-after, vertebra-position, x-correlation-id, x-request-id, " +
 	"mex-addresstype, mex-chunk-range, mex-content-checksum, mex-content-compressed, mex-content-encrypted, mex-content-type, mex-filename, " +
 	"mex-from, mex-linkedmsgid, mex-localid, mex-messageid, mex-messagetype, mex-partnerid, mex-statuscode, mex-statusdescription, " +
 	"mex-statusevent, mex-statussuccess, mex-statustimestamp, mex-subject, mex-to, mex-total-chunks, mex-version, mex-workflowid"

@@ -31,6 +31,8 @@ type Mounted struct {
 	Keyed bool
 	// Held is how its records about a person are read and loaded.
 	Held []service.Held
+	// keeper, where it is not nil, keeps records of published messages.
+	keeper service.Keeper
 	// inbox is the mailbox that it reads, tasks are done when records of it come due, and operate are its operators' calls.
 	inbox   service.Inbox
 	Tasks   map[record.Table]service.Task
@@ -45,6 +47,7 @@ func (m Mounted) has(server any) Mounted {
 	if recipient, ok := server.(service.Recipient); ok {
 		m.inbox = recipient.Inbox()
 	}
+	m.keeper, _ = server.(service.Keeper)
 	if worker, ok := server.(service.Worker); ok {
 		m.Tasks = worker.Tasks()
 	}
@@ -149,6 +152,16 @@ func (all Services) Inbox(mailbox string) (service.Inbox, bool) {
 		}
 	}
 	return service.Inbox{}, false
+}
+
+// Keepers are the services that keep records of published messages.
+func (all Services) Keepers() (keepers []service.Keeper) {
+	for _, s := range all {
+		if s.keeper != nil {
+			keepers = append(keepers, s.keeper)
+		}
+	}
+	return keepers
 }
 
 // Notifier names the service that sends notices of a workflow; "" for none.

@@ -55,7 +55,11 @@ type Parts struct {
 type Publication struct {
 	// Person is whom it is about.
 	Person fhir.Number
-	event  string
+	// Event is the name of its type. Withdraws: it takes another back.
+	Event     string
+	Withdraws bool
+	// Bundle is the message as it was read.
+	Bundle *fhir.Value
 	packed []byte
 	// size is the most that it may be unpacked, in either form.
 	size int
@@ -106,7 +110,8 @@ func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 		return Publication{}, invalid("The message is not a resource of FHIR STU3: " + err.Error())
 	}
 	packed, err := pack(json)
-	return Publication{number, event, packed, max(len(json), len(asXML))}, err
+	withdraws := kindOf(v.Get("entry").At(0).Get("resource")) == withdrawal
+	return Publication{number, event, withdraws, v, packed, max(len(json), len(asXML))}, err
 }
 
 // CheckInteraction holds the InteractionID of a publish against its message: it names the
@@ -116,11 +121,11 @@ func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 func (p Publication) CheckInteraction(id string) error {
 	before, after, _ := strings.Cut(PublishInteraction.ID, "*")
 	named := plainName(strings.TrimSuffix(strings.TrimPrefix(id, before), after))
-	family, _ := familyOf(p.event)
-	if named == plainName(family) || named == plainName(p.event) {
+	family, _ := familyOf(p.Event)
+	if named == plainName(family) || named == plainName(p.Event) {
 		return nil
 	}
-	return words().BadValue("Header InteractionID must be that of the event " + p.event)
+	return words().BadValue("Header InteractionID must be that of the event " + p.Event)
 }
 
 func plainName(s string) string { return strings.ToLower(strings.ReplaceAll(s, "-", "")) }
@@ -305,7 +310,7 @@ func (p Parts) Read(r record.Reader) ([]byte, error) {
 
 // Publish decides $process-message: 202. id is of this publish.
 func Publish(p Publication, id string, request record.RequestID) fhir.Decision {
-	m := Message{Event: p.event, DeliveryID: id, Packed: p.packed}
+	m := Message{Event: p.Event, DeliveryID: id, Packed: p.packed}
 	if !p.small() {
 		m.Packed = nil
 		m.Parts = &Parts{Of: string(p.Person), ID: id, Count: (len(p.packed) + partBytes - 1) / partBytes}

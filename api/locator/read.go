@@ -124,7 +124,9 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 			if err != nil {
 				return fhir.Answer{}, err
 			}
-			records = append(records, held(kinds[i].Kind.Kind, answer))
+			if !kinds[i].optional || answer.Status != service.NothingHeld {
+				records = append(records, held(kinds[i].Kind.Kind, answer))
+			}
 		}
 		return fhir.Answer{}, nil
 	})

@@ -1,13 +1,10 @@
 package pointers
 
 import (
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"unsafe"
 
 	"vertebra/api/alias"
 	"vertebra/storage/record"
@@ -73,43 +70,20 @@ const idKind = "pointer"
 // name is the id as aliases know it.
 func (id ID) name() alias.Name { return alias.Name{Kind: idKind, ID: string(id)} }
 
-// The lengths of a UUID's text and of the last part of it.
-const (
-	uuidBytes = 36
-	nodeBytes = 12
-)
+// uuidBytes is the length of a UUID's text.
+const uuidBytes = 36
 
-// NewID draws an id for a pointer about a person: the producer's code and a UUID of
-// version 4, drawn again until the id's alias falls into the person's slot. So the
-// id routes at once like any other, by its own hash, pointer and alias are written
-// in one mutation, and nothing in it tells a server's id from a client's.
-//
-// To write the slot into the UUID was rejected: a client may choose an id of that
-// form too, and every look-up would have to ask in two places. A slot is found after
-// 4,096 draws on average, about 60 µs (BenchmarkNewID).
+// NewID draws an id for a pointer about a person: the producer's code and a UUID whose
+// alias falls into the person's slot. So the id routes at once like any other, by its own
+// hash, pointer and alias are written in one mutation, and nothing in it tells a server's id
+// from a client's.
 func NewID(random io.Reader, producer string, person record.Subject) (ID, error) {
 	if len(producer)+1+uuidBytes > maxIDBytes {
 		return "", ErrNoID
 	}
-	var seed [16]byte
-	if _, err := io.ReadFull(random, seed[:]); err != nil {
+	name, err := alias.DrawAtHome(random, idKind, producer+"-", person)
+	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoID, err)
 	}
-	seed[6], seed[8] = seed[6]&0x0f|0x40, seed[8]&0x3f|0x80
-	prefix := string(ID("").name().Subject()) // as a Subject it would print redacted
-	text := fmt.Appendf(nil, "%s%s-%x-%x-%x-%x-%x", prefix, producer, seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
-	home, node := person.Slot(), text[len(text)-nodeBytes:]
-	draw := binary.BigEndian.Uint64(seed[8:]) // the UUID's last 48 bits are what is drawn again
-	const tries = 1 << 18                     // all fail once in e^64
-	for range tries {
-		subject := record.Subject(unsafe.String(&text[0], len(text)))
-		if subject.Slot() == home {
-			return ID(strings.Clone(string(subject[len(prefix):]))), nil
-		}
-		draw++
-		var bits [8]byte
-		binary.BigEndian.PutUint64(bits[:], draw)
-		hex.Encode(node, bits[2:])
-	}
-	return "", ErrNoID
+	return ID(name.ID), nil
 }

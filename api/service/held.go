@@ -41,6 +41,10 @@ type Person struct {
 	Patch func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Answer, error)
 }
 
+// NothingHeld is the status of an answer of a Reading that is only passed on to a caller who has asked for its kind by name. A kind that
+// is added to the locator uses it for a person without such records, so that what clients got before stays as it was.
+const NothingHeld = 204
+
 // Reading is the reading of what is held of one person.
 type Reading struct {
 	// Answer answers with what is held of the person who has the number n now, which r is a view of. What the person conceals

@@ -134,6 +134,8 @@ func subjectOf(text []byte) string {
 	switch gjson.GetBytes(text, "resourceType").String() {
 	case "DocumentReference":
 		return "pointer/" + gjson.GetBytes(text, "id").String()
+	case "Immunization":
+		return gjson.GetBytes(text, `contained.#(resourceType=="Patient").identifier.0.value`).String()
 	case "Bundle":
 		return gjson.GetBytes(text, `entry.#(resource.resourceType=="Patient").resource.identifier.#(system=="https://fhir.nhs.uk/Id/nhs-number").value`).String()
 	}

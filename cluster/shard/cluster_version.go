@@ -44,6 +44,8 @@ const (
 	// VersionTidyPeople: from here on every load stores people in one form, whatever the form of the file, and
 	// finds them by the digits of their phone numbers.
 	VersionTidyPeople
+	// VersionImmunisations brought the tables of vaccination records.
+	VersionImmunisations
 
-	VersionNewest = VersionTidyPeople
+	VersionNewest = VersionImmunisations
 )

@@ -21,7 +21,9 @@ func TestSharedCases(t *testing.T) {
 	}
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	out, err := exec.Command(python, filepath.Join(cases, "run"), "--base", p.base(),
-		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json")).CombinedOutput()
+		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json"),
+		filepath.Join(cases, "immunisations.json"),
+	).CombinedOutput()
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	last := lines[len(lines)-1]
 	if err != nil || !strings.HasSuffix(last, " 0 failed") || strings.HasPrefix(last, "0 passed") {

@@ -349,7 +349,7 @@ func (s *checkingStream) Recv() (*vertebrav1.StreamResponse, error) {
 
 func checkPerson(text []byte) *vertebrav1.Result {
 	switch gjson.GetBytes(text, "resourceType").String() {
-	case "Bundle", "DocumentReference":
+	case "Bundle", "DocumentReference", "Immunization":
 		return &vertebrav1.Result{}
 	}
 	var issue *fhir.Issue

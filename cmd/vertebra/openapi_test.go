@@ -97,13 +97,16 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 			body = strings.ReplaceAll(body, `"`+sample+`"`, `"`+value+`"`)
 		}
 	}
-	switch persona := e.step.Get("persona").Str; persona {
-	case "", "mailbox":
-	case "assertion":
-		form := url.Values{}
+	form := url.Values{}
+	if len(types) > 0 && types[0].Str == "application/x-www-form-urlencoded" {
 		for field, value := range gjson.Parse(body).ForEach {
 			form.Set(field.Str, value.Str)
 		}
+		body = form.Encode()
+	}
+	switch persona := e.step.Get("persona").Str; persona {
+	case "", "mailbox":
+	case "assertion":
 		key, err := rsa.GenerateKey(rand.Reader, 2048)
 		if err != nil {
 			t.Fatal(err)

@@ -165,9 +165,16 @@ const (
 	// AuditIndexes: in which AuditBlocks of a shard people are. Subject is that of the blocks; Rest is empty for
 	// what the index has, or names a part of it.
 	AuditIndexes Table = 79
+	// Immunisations: one vaccination of a person, a FHIR Immunization, with its history. Rest is its id.
+	Immunisations Table = 80
+	// ImmunisationIdentifiers: which of a person's vaccinations has a supplier's identifier. Rest is the
+	// identifier's hash; the version of the record with an empty Rest counts the person's vaccinations.
+	ImmunisationIdentifiers Table = 81
+	// VaccineTypes: the vaccine types that operators have added. One record of the control group.
+	VaccineTypes Table = 82
 	// LastTable is the highest of the tables that services own. A node sends others the records of
 	// the tables up to its own build's: during an upgrade one above it would seem to be empty.
-	LastTable = AuditIndexes
+	LastTable = VaccineTypes
 
 	// OutboxCursors: up to which event a shard's outbox has delivered. Subject is the shard's
 	// own, Rest is empty. This and the next five belong to package cluster.

@@ -107,15 +107,16 @@ func formAskedFor(sent service.Sent) string {
 // Owner returns the ODS code of a mailbox's owner, as the shards show it; "" of a mailbox that there is not.
 type Owner func(ctx context.Context, in people.Shards, mailbox string) (ods string, err error)
 
-// ServeMessages returns the operations of the service of messages.
-func ServeMessages(e service.Edge, owner Owner) vertebrav1.EventMessagesServer {
-	return &messagesServer{edge: e, owner: owner}
+// ServeMessages returns the operations of the service of messages. keepers are given each message that is published.
+func ServeMessages(e service.Edge, owner Owner, keepers func() []service.Keeper) vertebrav1.EventMessagesServer {
+	return &messagesServer{edge: e, owner: owner, keepers: keepers}
 }
 
 type messagesServer struct {
 	vertebrav1.UnsafeEventMessagesServer
-	edge  service.Edge
-	owner Owner
+	edge    service.Edge
+	owner   Owner
+	keepers func() []service.Keeper
 }
 
 // serve has a call answered whose headers fit the interaction.
@@ -226,6 +227,11 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 			return fhir.Answer{}, err
 		}
 		subject, request := record.Subject(p.Person), c.Request(body.GetData())
+		for _, keeper := range s.keepers() {
+			if err := keeper.Keep(ctx, c, service.Published{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
+				return fhir.Answer{}, err
+			}
+		}
 		for _, piece := range p.Pieces(id, s.edge.Now()) {
 			if err := s.edge.Change(ctx, subject, func(record.Reader) (record.Mutation, error) { return piece, nil }); err != nil {
 				return fhir.Answer{}, err

@@ -136,7 +136,9 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 		return record, false, nil
 	}
 	// Of DocumentReferences, only those about a person with an NHS number are pointers: other servers keep letters as such.
-	if isOther(kind) || kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem {
+	// Their Immunizations refer to a Patient beside them, where a vaccination record contains it.
+	vaccination := kind == "Immunization" && gjson.GetBytes(text, `contained.#(resourceType=="Patient")`).Exists()
+	if isOther(kind) && !vaccination || kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem {
 		passed := &r.file.passed
 		if passed.kinds == nil {
 			passed.kinds = map[string]int64{}

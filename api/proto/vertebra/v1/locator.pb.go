@@ -38,6 +38,8 @@ const (
 	Kind_KIND_POINTERS Kind = 4
 	// FHIR Bundle of the summary care record; an OperationOutcome where the person refuses it.
 	Kind_KIND_SUMMARY Kind = 5
+	// FHIR Bundle of Immunization: the vaccinations of the types that the caller may search for.
+	Kind_KIND_IMMUNISATIONS Kind = 6
 )
 
 // Enum value maps for Kind.
@@ -49,6 +51,7 @@ var (
 		3: "KIND_COVERAGE",
 		4: "KIND_POINTERS",
 		5: "KIND_SUMMARY",
+		6: "KIND_IMMUNISATIONS",
 	}
 	Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED":     0,
@@ -57,6 +60,7 @@ var (
 		"KIND_COVERAGE":        3,
 		"KIND_POINTERS":        4,
 		"KIND_SUMMARY":         5,
+		"KIND_IMMUNISATIONS":   6,
 	}
 )
 
@@ -1331,14 +1335,15 @@ const file_vertebra_v1_locator_proto_rawDesc = "" +
 	"httpStatus\x12\x18\n" +
 	"\aoutcome\x18\x03 \x01(\fR\aoutcome\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"retryAfter*\x80\x01\n" +
+	"retryAfter*\x98\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_PATIENT\x10\x01\x12\x18\n" +
 	"\x14KIND_RELATED_PERSONS\x10\x02\x12\x11\n" +
 	"\rKIND_COVERAGE\x10\x03\x12\x11\n" +
 	"\rKIND_POINTERS\x10\x04\x12\x10\n" +
-	"\fKIND_SUMMARY\x10\x052\xd6\x02\n" +
+	"\fKIND_SUMMARY\x10\x05\x12\x16\n" +
+	"\x12KIND_IMMUNISATIONS\x10\x062\xd6\x02\n" +
 	"\aLocator\x128\n" +
 	"\x03Get\x12\x17.vertebra.v1.GetRequest\x1a\x18.vertebra.v1.GetResponse\x12D\n" +
 	"\aGetMany\x12\x1b.vertebra.v1.GetManyRequest\x1a\x1c.vertebra.v1.GetManyResponse\x12>\n" +

@@ -1,0 +1,54 @@
+package alias
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"unsafe"
+
+	"vertebra/storage/record"
+)
+
+// DrawAtHome draws an id that is AtHome with a subject: the prefix and a UUID of version 4 whose
+// last 48 bits are counted on until the id's slot is the subject's. That takes 4,096 hashes on
+// average, about 60 µs.
+//
+// The slot is not written into the UUID: a client may choose an id of that form too, and every
+// look-up would have to ask in two places.
+func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (Name, error) {
+	var seed [16]byte
+	if _, err := io.ReadFull(random, seed[:]); err != nil {
+		return Name{}, fmt.Errorf("alias: no id drawn: %w", err)
+	}
+	seed[6], seed[8] = seed[6]&0x0f|0x40, seed[8]&0x3f|0x80
+	text := fmt.Appendf(nil, "%s/%s%x-%x-%x-%x-%x", kind, prefix, seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
+	home, last := subject.Slot(), text[len(text)-12:]
+	counter := binary.BigEndian.Uint64(seed[8:])
+	const tries = 1 << 18 // all fail once in e^64
+	for range tries {
+		if record.Subject(unsafe.String(&text[0], len(text))).Slot() == home {
+			return Name{Kind: kind, ID: string(text[len(kind)+1:])}, nil
+		}
+		counter++
+		binary.BigEndian.PutUint64(seed[8:], counter)
+		hex.Encode(last, seed[10:])
+	}
+	return Name{}, fmt.Errorf("alias: no id in the subject's slot in %d draws", tries)
+}
+
+// Add adds the alias of an id to the mutation that makes its record. It is for a Name that is AtHome
+// with the subject, and needs no attempt: Remove takes the zero one. An id that has an alias already
+// gives ErrContended.
+func Add(r record.Reader, m *record.Mutation, n Name, subject record.Subject) error {
+	_, version, err := load(r, n)
+	switch {
+	case err != nil:
+		return err
+	case version != 0:
+		return ErrContended
+	}
+	m.Reads = append(m.Reads, record.Read{Key: n.key()})
+	m.Writes = append(m.Writes, Alias{Person: subject}.write(n))
+	return nil
+}

@@ -1,0 +1,192 @@
+package immunisations
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"vertebra/api/fhir"
+)
+
+// maxFaults bounds what one refusal reports.
+const maxFaults = 50
+
+// element is a part of a resource under validation, with the path that error texts name it by.
+// value is nil where the resource has no such part: all checks but require pass then.
+type element struct {
+	value  *fhir.Value
+	path   string
+	faults *[]string
+}
+
+// report notes a fault, once.
+func (e element) report(text string) {
+	if len(*e.faults) < maxFaults && !slices.Contains(*e.faults, text) {
+		*e.faults = append(*e.faults, text)
+	}
+}
+
+// fault is report with the path in front.
+func (e element) fault(format string, a ...any) { e.report(e.path + " " + fmt.Sprintf(format, a...)) }
+
+// is reports whether the element is there and of a kind. Another kind is a fault.
+func (e element) is(kind fhir.Kind, name string) bool {
+	if e.value != nil && e.value.Kind != kind {
+		e.fault("must be %s", name)
+	}
+	return e.value != nil && e.value.Kind == kind
+}
+
+// get descends through objects.
+func (e element) get(names ...string) element {
+	for _, name := range names {
+		e.is(fhir.KindObject, "an object")
+		e.value, e.path = e.value.Get(name), strings.TrimPrefix(e.path+"."+name, ".")
+	}
+	return e
+}
+
+func (e element) at(i int) element {
+	return element{e.value.At(i), fmt.Sprintf("%s[%d]", e.path, i), e.faults}
+}
+
+// where is the first item of an array that has a text at a dotted path.
+func (e element) where(path, text string) element {
+	found := element{nil, fmt.Sprintf("%s[?(@.%s=='%s')]", e.path, path, text), e.faults}
+	for _, item := range e.value.List() {
+		member := item
+		for name := range strings.SplitSeq(path, ".") {
+			member = member.Get(name)
+		}
+		if member.Str() == text {
+			found.value = item
+			break
+		}
+	}
+	return found
+}
+
+// items checks an array that is not empty, and returns its items.
+func (e element) items() []element {
+	if e.is(fhir.KindArray, "an array") && len(e.value.Items) == 0 {
+		e.fault("must be a non-empty array")
+	}
+	all := make([]element, len(e.value.List()))
+	for i := range all {
+		all[i] = e.at(i)
+	}
+	return all
+}
+
+// only checks an array of one item, and returns the first.
+func (e element) only() element {
+	if e.is(fhir.KindArray, "an array") && len(e.value.Items) != 1 {
+		e.fault("must be an array of length 1")
+	}
+	return e.at(0)
+}
+
+// text checks a string that is not blank, and reports whether it is one.
+func (e element) text() bool {
+	if !e.is(fhir.KindString, "a string") {
+		return false
+	}
+	blank := strings.TrimSpace(e.value.Text) == ""
+	if blank {
+		e.fault("must be a non-empty string")
+	}
+	return !blank
+}
+
+// texts is text for each of several members.
+func (e element) texts(names ...string) {
+	for _, name := range names {
+		e.get(name).text()
+	}
+}
+
+func (e element) atMost(characters int) {
+	if e.text() && utf8.RuneCountInString(e.value.Text) > characters {
+		e.fault("must be %d or fewer characters", characters)
+	}
+}
+
+func (e element) oneOf(choices ...string) {
+	if e.text() && !slices.Contains(choices, e.value.Text) {
+		e.fault("must be one of the following: %s", strings.Join(choices, ", "))
+	}
+}
+
+// day checks a full date, and returns it; the zero Date for anything else.
+func (e element) day() fhir.Date {
+	if !e.is(fhir.KindString, "a string") {
+		return fhir.Date{}
+	}
+	day, ok := fhir.ParseDay(e.value.Text)
+	if !ok {
+		e.fault(`must be a valid date string in the format "YYYY-MM-DD"`)
+		return fhir.Date{}
+	}
+	return fhir.Date{Time: day, Precision: fhir.ToDay}
+}
+
+// past checks a full date, or a time with its offset, that is not in the future. Where offsets are
+// given it has one of them.
+func (e element) past(now time.Time, offsets ...string) {
+	if !e.is(fhir.KindString, "a string") {
+		return
+	}
+	d, ok := fhir.ParseDateTime(e.value.Text)
+	zoned := d.Offset != "" && (offsets == nil || slices.Contains(offsets, d.Offset))
+	if ok && (d.Precision == fhir.ToDay || zoned) && !d.IsFuture(now) {
+		return
+	}
+	allowed := ""
+	if offsets != nil {
+		allowed = " The offset must be " + strings.Join(offsets, " or ") + "."
+	}
+	e.fault("must be a valid datetime in one of the following formats: 'YYYY-MM-DD', 'YYYY-MM-DDThh:mm:ss+zz:zz', "+
+		"'YYYY-MM-DDThh:mm:ss.f+zz:zz'. It must not be in the future.%s", allowed)
+}
+
+// concept checks a CodeableConcept, and returns the code of its SNOMED coding.
+func (e element) concept() (code element) {
+	codings := e.get("coding")
+	for _, coding := range codings.items() {
+		coding.is(fhir.KindObject, "an object")
+	}
+	coding := codings.where("system", snomed)
+	coding.texts("code", "display")
+	return coding.get("code")
+}
+
+// snomed checks a code that concept has returned.
+func (e element) snomed() {
+	if code := e.value.Str(); strings.TrimSpace(code) != "" && !isSNOMED(code) {
+		e.fault("is not a valid snomed code")
+	}
+}
+
+// closed reports the members of a resource that the service does not take.
+func (e element) closed(kind, allowed string) {
+	if e.value == nil {
+		return
+	}
+	names := strings.Fields(allowed)
+	for _, p := range e.value.Properties {
+		if !slices.Contains(names, p.Name) {
+			e.report(fhir.Shortened(p.Name) + " is not an allowed element of the " + kind + " resource for this service")
+		}
+	}
+}
+
+// require reports the members that are absent.
+func (e element) require(names ...string) {
+	for _, name := range names {
+		if member := e.get(name); member.value == nil {
+			member.fault("is a mandatory field")
+		}
+	}
+}

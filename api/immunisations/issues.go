@@ -1,0 +1,71 @@
+package immunisations
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"vertebra/api/fhir"
+)
+
+// errorSystem is the code system of the service's refusals (contract 2).
+const errorSystem = "https://fhir.nhs.uk/Codesystem/http-error-codes"
+
+// ErrCorrupt is returned for a stored record that this package did not write.
+var ErrCorrupt = errors.New("immunisations: corrupt record")
+
+// refuse is an issue whose coding is its code in capitals.
+func refuse(status int, code, diagnostics string) *fhir.Issue {
+	return &fhir.Issue{Status: status, Severity: "error", Type: code, Diagnostics: diagnostics,
+		Coding: fhir.Coding{System: errorSystem, Code: strings.ToUpper(code)}}
+}
+
+func invalid(diagnostics string) error { return refuse(400, "invalid", diagnostics) }
+
+// invariant reports all faults of one stage of validation.
+func invariant(faults ...string) error {
+	return refuse(400, "invariant", "Validation errors: "+strings.Join(faults, "; "))
+}
+
+func forbidden() *fhir.Issue { return refuse(403, "forbidden", "Unauthorized request") }
+
+func forbiddenType() error { return refuse(403, "forbidden", "Unauthorized request for vaccine type") }
+
+func notFound(id string) error {
+	return refuse(404, "not-found", "Immunization resource does not exist. ID: "+id)
+}
+
+// outcome is an issue as the service answers it: in an OperationOutcome with an id and a profile.
+type outcome struct {
+	*fhir.Issue
+	id string
+}
+
+// Unwrap returns the issue.
+func (o outcome) Unwrap() error { return o.Issue }
+
+// JSON returns the OperationOutcome.
+func (o outcome) JSON() []byte {
+	const start = `{"resourceType":"OperationOutcome",`
+	const meta = `"meta":{"profile":["https://simplifier.net/guide/UKCoreDevelopment2/ProfileUKCore-OperationOutcome"]},`
+	return append([]byte(start+`"id":"`+o.id+`",`+meta), fhir.OutcomeJSON(o.Issue)[len(start):]...)
+}
+
+// say is service.Service.Say: it puts the edge's issues into the service's codes.
+func say(issue *fhir.Issue, unknown bool) error {
+	switch {
+	case issue.Coding.System == errorSystem:
+	case issue.Status == 401:
+		issue = refuse(401, "expired", "The sender has not provided a token or it has expired or is otherwise invalid.")
+		issue.Coding.Code = "SEND_UNAUTHORIZED"
+	case issue.Status == 403:
+		issue = forbidden()
+	case issue.Status == 500 && !unknown:
+		issue = refuse(500, "exception", "Unable to process request. Issue may be transient.")
+	default:
+		general := fhir.SpineWords.InOwnWords(issue, unknown)
+		issue = refuse(general.Status, general.Type, general.Diagnostics)
+	}
+	return outcome{issue, uuid.NewString()}
+}
