@@ -101,6 +101,9 @@ func (d *draft) finish() (record.Mutation, error) {
 	if len(d.Changes) >= MaxChanges && d.change.Message != "" || len(d.Changes) >= maxLog {
 		return record.Mutation{}, InvalidTransition
 	}
+	if last := len(d.Changes) - 1; last >= 0 && d.change.At.Before(d.Changes[last].At) {
+		d.change.At = d.Changes[last].At // a node whose clock is ahead of this one's decided that
+	}
 	d.Changes = append(d.Changes, d.change)
 	read := d.version
 	write, err := d.write(read + 1)

@@ -227,6 +227,18 @@ func TestCancelMarkedAndReturned(t *testing.T) {
 	s.want(o.ID, "*0001(0005 0007)")
 }
 
+// Each node dates a change by its own clock. The log is in order all the same, or `vertebra check` would report it for ever.
+func TestALogIsInOrderWhenClocksDiffer(t *testing.T) {
+	s := newShelf(t)
+	o := acute(1, s.now)
+	must2(t)(s.service().Order(background, o, none))
+	s.now = s.now.Add(-2 * time.Second)
+	s.release(o.ID, pharmacy)
+	if wrong := Audit(s.held(o.ID)); len(wrong) > 0 {
+		t.Error(wrong)
+	}
+}
+
 // An item of which a part was handed over is marked as well (R-0003 says so): when that is
 // withdrawn and the prescription returned, it is cancelled.
 func TestCancelActiveWithdrawnAndReturned(t *testing.T) {
