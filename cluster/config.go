@@ -160,6 +160,13 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
+// AsBuild returns the config of a node that acts as a build which knows no newer cluster version, and has other limits for
+// its groups. Zero values are this build's. It is for tests outside of this package.
+func (c Config) AsBuild(knows int, limits consensus.Limits) Config {
+	c.knows, c.limits = knows, limits
+	return c
+}
+
 // jobs is what of the config the jobs of shards need.
 func (c Config) jobs() jobs.Config {
 	return jobs.Config{

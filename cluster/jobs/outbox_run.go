@@ -190,6 +190,9 @@ func (o *OutboxRun) advance(ctx context.Context, to EventID) error {
 	if err := o.Moved(); err != nil {
 		return err
 	}
+	if shard.Asserts {
+		shard.Assert(to.after(o.cursor), "the outbox's cursor only moves forward")
+	}
 	o.cursor = to
 	moving := make(chan error, 1)
 	o.moving = moving

@@ -120,6 +120,9 @@ func (m Machine) feed(updates []index.Update, to uint64) error {
 			return fmt.Errorf("cluster: shard %d: %w", m.ID, err)
 		}
 	}
+	if Asserts {
+		Assert(to >= m.Fed.Load(), "entries are applied in the order of the log")
+	}
 	m.Fed.Store(to)
 	return nil
 }

@@ -185,6 +185,10 @@ func (r *Replica) Expose() {
 		to = min(to, r.announced.Load())
 		r.Visible.raise(to)
 	}
+	if Asserts {
+		Assert(r.Visible.Load() <= r.Fed.Load(), "the search index is fed before V is raised")
+		Assert(r.Fed.Load() <= r.State.AppliedIndex(), "the search index is fed what is applied")
+	}
 	if r.index != nil {
 		r.index.Advance(uint16(r.ID), to)
 	}

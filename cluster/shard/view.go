@@ -262,6 +262,9 @@ func (r *Replica) View(ctx context.Context) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
+	if Asserts {
+		Assert(place.Index <= r.Visible.Load(), "nothing above V leaves a shard")
+	}
 	return &View{Reading: v, Place: place, Of: r}, nil
 }
 

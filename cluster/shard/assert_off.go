@@ -1,0 +1,6 @@
+//go:build !simulation
+
+package shard
+
+// Asserts says whether invariants are asserted.
+const Asserts = false
