@@ -9,4 +9,5 @@
 //   - A full disk fails what would need room and nothing else: what is there can be read,
 //     removed and closed. What it says about its room agrees.
 //   - Only what goes through storage.FS is concerned, which the search index does not.
+//   - Volatile is a file system in memory to put under a Disk, and to take the power from.
 package labdisk
