@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -28,6 +29,25 @@ func (k kind) String() string {
 	return [kinds]string{"read", "write", "compare-and-set", "search", "bounded read", "positioned read", "create", "retry"}[k]
 }
 
+// MarshalText implements encoding.TextMarshaler.
+func (k kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (k *kind) UnmarshalText(text []byte) error { return byName(k, kinds, text) }
+
+// byName sets a value to the one below end that has a name.
+func byName[T interface {
+	~uint8
+	fmt.Stringer
+}](value *T, end T, name []byte) error {
+	for *value = 0; *value < end; *value++ {
+		if (*value).String() == string(name) {
+			return nil
+		}
+	}
+	return fmt.Errorf("faults: %q is no %T", name, end)
+}
+
 // outcome is how an operation ended.
 type outcome uint8
 
@@ -48,6 +68,12 @@ func (o outcome) String() string {
 	return [outcomes]string{"ok", "mismatched", "refused", "ambiguous"}[o]
 }
 
+// MarshalText implements encoding.TextMarshaler.
+func (o outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (o *outcome) UnmarshalText(text []byte) error { return byName(o, outcomes, text) }
+
 // forever is when an ambiguous write ends.
 const forever = time.Duration(math.MaxInt64)
 
@@ -56,8 +82,8 @@ const forever = time.Duration(math.MaxInt64)
 type operation struct {
 	Client  int           `json:"client"`
 	Node    string        `json:"node"`
-	Kind    kind          `json:"-"`
-	Outcome outcome       `json:"-"`
+	Kind    kind          `json:"kind"`
+	Outcome outcome       `json:"outcome"`
 	Call    time.Duration `json:"call"`
 	Return  time.Duration `json:"return"`
 	// Expect and Value are a write's; Value is also the name that a search looks for.

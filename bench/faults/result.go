@@ -151,13 +151,6 @@ func byReturn(history []operation) []operation {
 	return sorted
 }
 
-// kept is an operation in a file.
-type kept struct {
-	Kind    string `json:"kind"`
-	Outcome string `json:"outcome"`
-	operation
-}
-
 // keep writes a subject's history, as lines of JSON and as porcupine's picture.
 func (s *subject) keep(dir string) (err error) {
 	name := filepath.Join(dir, "subject-"+strconv.Itoa(s.ordinal))
@@ -168,7 +161,7 @@ func (s *subject) keep(dir string) (err error) {
 	defer func() { err = errors.Join(err, file.Close()) }()
 	lines := json.NewEncoder(file)
 	for _, o := range s.history() {
-		if err := lines.Encode(kept{o.Kind.String(), o.Outcome.String(), o}); err != nil {
+		if err := lines.Encode(o); err != nil {
 			return err
 		}
 	}

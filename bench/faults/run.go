@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -41,6 +42,8 @@ type Config struct {
 	Clients  int
 	Think    time.Duration
 	Subjects int
+	// Rest is called after Think, and may wait longer; may be nil.
+	Rest func(*rand.Rand)
 	// Life is how long a subject is in use, if that is longer than usual.
 	Life time.Duration
 	// Dial connects clients to a node; nil is TCP.
@@ -163,6 +166,9 @@ func (l *load) work(ctx context.Context) {
 			w := l.newWorker(number)
 			defer w.Close()
 			for wait(ctx, w.load.config.Think) == nil {
+				if rest := w.load.config.Rest; rest != nil {
+					rest(w.dice)
+				}
 				if s := w.load.subjects.pick(w.dice); s != nil {
 					w.operate(context.WithoutCancel(ctx), s)
 				}

@@ -16,46 +16,43 @@ import (
 // says, however the scheduler ran what caused them.
 type bus struct {
 	began time.Time
-	log   io.Writer
+	trace io.Writer // gets a line for each event; nil for none
 	added chan struct{}
 	ended chan struct{}
 
-	mu       sync.Mutex
-	waiting  events
-	released int
-	digest   uint64 // of all released events in their order
+	mu      sync.Mutex
+	waiting events
+	// sleeps is until when the bus sleeps, since it began; 0 while it is awake.
+	sleeps time.Duration
 }
 
 // event is something that happens at a moment. do must not block.
 type event struct {
-	due   time.Time
-	order uint64 // among those that are due at once
-	what  string
-	do    func()
+	due         time.Duration // since the bus began
+	order       uint64        // among those that are due at once
+	where, what string
+	do          func()
 }
 
 // events is a heap: the next one is at the front.
-type events []event
+type events []*event
 
 func (e events) Len() int { return len(e) }
 func (e events) Less(i, j int) bool {
-	if !e[i].due.Equal(e[j].due) {
-		return e[i].due.Before(e[j].due)
-	}
-	return e[i].order < e[j].order
+	return e[i].due < e[j].due || e[i].due == e[j].due && e[i].order < e[j].order
 }
 func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
-func (e *events) Push(x any)   { *e = append(*e, x.(event)) }
+func (e *events) Push(x any)   { *e = append(*e, x.(*event)) }
 func (e *events) Pop() any {
 	last := len(*e) - 1
 	popped := (*e)[last]
-	(*e)[last] = event{}
+	(*e)[last] = nil
 	*e = (*e)[:last]
 	return popped
 }
 
-func newBus(log io.Writer) *bus {
-	return &bus{began: time.Now(), log: log, added: make(chan struct{}, 1), ended: make(chan struct{})}
+func newBus(trace io.Writer) *bus {
+	return &bus{began: time.Now(), trace: trace, added: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
 // dice are drawn by one source of events only, so that what one machine draws does not depend on when others do.
@@ -65,28 +62,33 @@ func dice(seed uint64, source string) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, h.Sum64()))
 }
 
-// orderOf is the order of a source's event among those that are due at the same moment.
-func orderOf(seed uint64, source string, number uint64) uint64 {
-	h := fnv.New64a()
-	_, _ = fmt.Fprint(h, seed, source, number)
-	return h.Sum64()
+// upTo draws a duration from 0 to most.
+func upTo(dice *rand.Rand, most time.Duration) time.Duration {
+	return time.Duration(dice.Int64N(int64(most) + 1))
 }
 
-// at has something happen at a moment, at the earliest.
-func (b *bus) at(due time.Time, order uint64, what string, do func()) {
+// oneOf draws one of the choices.
+func oneOf[T any](dice *rand.Rand, choices ...T) T { return choices[dice.IntN(len(choices))] }
+
+// now is the simulated time since the bus began.
+func (b *bus) now() time.Duration { return time.Since(b.began) }
+
+// after has something happen after a time, at the earliest.
+func (b *bus) after(d time.Duration, order uint64, where, what string, do func()) {
+	e := &event{b.now() + d, order, where, what, do}
 	b.mu.Lock()
-	heap.Push(&b.waiting, event{due, order, what, do})
+	heap.Push(&b.waiting, e)
+	wake := e.due < b.sleeps
 	b.mu.Unlock()
-	select {
-	case b.added <- struct{}{}:
-	default:
+	if wake {
+		signal(b.added)
 	}
 }
 
 // pause returns after a time, when it is the caller's turn.
-func (b *bus) pause(d time.Duration, order uint64, what string) {
+func (b *bus) pause(d time.Duration, order uint64, where, what string) {
 	turn := make(chan struct{})
-	b.at(time.Now().Add(d), order, what, func() { close(turn) })
+	b.after(d, order, where, what, func() { close(turn) })
 	<-turn
 }
 
@@ -96,12 +98,23 @@ func (b *bus) run() {
 	defer timer.Stop()
 	for {
 		synctest.Wait()
-		next, wait := b.next()
-		if next != nil {
-			next()
+		b.mu.Lock()
+		now := b.now()
+		if len(b.waiting) > 0 && b.waiting[0].due <= now {
+			e := heap.Pop(&b.waiting).(*event)
+			b.sleeps = 0
+			b.mu.Unlock()
+			if b.trace != nil {
+				_, _ = fmt.Fprintln(b.trace, now, e.where, e.what)
+			}
+			e.do()
 			continue
 		}
-		timer.Reset(wait)
+		if b.sleeps = now + time.Hour; len(b.waiting) > 0 {
+			b.sleeps = b.waiting[0].due
+		}
+		timer.Reset(b.sleeps - now)
+		b.mu.Unlock()
 		select {
 		case <-timer.C:
 		case <-b.added:
@@ -109,38 +122,6 @@ func (b *bus) run() {
 			return
 		}
 	}
-}
-
-// next takes the event whose turn it is, or returns how long there is none.
-func (b *bus) next() (do func(), wait time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.waiting) == 0 {
-		return nil, time.Hour
-	}
-	if wait = time.Until(b.waiting[0].due); wait > 0 {
-		return nil, wait
-	}
-	e := heap.Pop(&b.waiting).(event)
-	b.note(e.what)
-	return e.do, 0
-}
-
-// say writes into the log what is no event of the bus.
-func (b *bus) say(what string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.note(what)
-}
-
-// note writes an event into the log. The lock is held.
-func (b *bus) note(what string) {
-	b.released++
-	line := fmt.Sprintf("%v %s\n", time.Since(b.began), what)
-	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%x %s", b.digest, line)
-	b.digest = h.Sum64()
-	_, _ = io.WriteString(b.log, line)
 }
 
 func (b *bus) close() { close(b.ended) }

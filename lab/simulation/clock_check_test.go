@@ -9,10 +9,10 @@ import (
 // Setting a clock changes what it shows, and no duration.
 func TestClocksAreSetAsOnMachines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &clock{}
+		c := newClock()
 		for _, ahead := range []time.Duration{time.Hour, -time.Hour} {
 			before := c.Now()
-			c.ahead.Add(int64(ahead))
+			c.set(ahead)
 			time.Sleep(time.Second)
 			after := c.Now()
 			if passed := after.Sub(before); passed != time.Second {
@@ -21,6 +21,22 @@ func TestClocksAreSetAsOnMachines(t *testing.T) {
 			if shown := after.Round(0).Sub(before.Round(0)); shown != ahead+time.Second {
 				t.Errorf("set by %v: it shows %v more", ahead, shown)
 			}
+		}
+	})
+}
+
+// A fast clock measures more time than has passed, and its timers end early. Afterwards it shows the right time again.
+func TestAFastClockGainsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClock()
+		mend, before, began := c.hurry(0.25), c.Now(), time.Now()
+		<-c.After(5 * time.Second)
+		if measured, passed := c.Now().Sub(before), time.Since(began); measured != 5*time.Second || passed != 4*time.Second {
+			t.Errorf("%v were measured in %v", measured, passed)
+		}
+		mend()
+		if measured, wrong := c.Now().Sub(before), c.Now().Sub(time.Now()); measured != 5*time.Second || wrong != 0 {
+			t.Errorf("mended, it has measured %v and is wrong by %v", measured, wrong)
 		}
 	})
 }

@@ -2,7 +2,7 @@ package simulation
 
 import (
 	"bytes"
-	"fmt"
+	"cmp"
 	"io"
 	"net"
 	"os"
@@ -14,17 +14,17 @@ import (
 // stream is one direction of a connection. For each piece that is sent there is an event, which brings the first of those
 // that are under way: so none overtakes another.
 type stream struct {
-	net      *network
 	link     *link
-	from, to int // the boots of the machines that the connection is between
+	from, to *conn
+	// readable and writable hold one when the reader, or the writer, has something new to look at.
+	readable, writable chan struct{}
 
 	mu       sync.Mutex
-	arrived  []byte
+	arrived  bytes.Buffer
 	underway []piece
-	unread   int           // bytes that are under way or have arrived
-	ended    error         // the reader's, behind what has arrived
-	broken   error         // the writer's
-	changed  chan struct{} // closed and replaced at each change
+	unread   int   // bytes that are under way or have arrived
+	ended    error // the reader's, behind what has arrived
+	broken   error // the writer's
 }
 
 // piece is what one Write sent; end is set on the last.
@@ -36,13 +36,17 @@ type piece struct {
 // window is how much a connection may have on its way and unread.
 const window = 1 << 20
 
-func (s *stream) signal() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // conn is one end of a connection.
 type conn struct {
+	host          *host
+	epoch         int64 // the host's when the connection was made
 	in, out       *stream
 	local, remote address
 	reads, writes deadline
@@ -56,50 +60,45 @@ func (address) Network() string { return "simulated" }
 // String implements net.Addr.
 func (a address) String() string { return string(a) }
 
-// pair makes both ends of a connection from a machine to an address.
-func (n *network) pair(ip, to string) (near, far *conn) {
-	there := hostOf(to)
-	out := &stream{net: n, link: n.link(ip, there), from: n.boot(ip), to: n.boot(there), changed: make(chan struct{})}
-	in := &stream{net: n, link: n.link(there, ip), from: out.to, to: out.from, changed: make(chan struct{})}
-	near = &conn{in: in, out: out, local: address(ip + ":0"), remote: address(to)}
-	far = &conn{in: out, out: in, local: address(to), remote: address(ip + ":0")}
+// pair makes both ends of a connection from the host to an address of another.
+func (h *host) pair(there *host, to string) (near, far *conn) {
+	near = &conn{host: h, epoch: h.epoch.Load(), local: address(h.ip + ":0"), remote: address(to)}
+	far = &conn{host: there, epoch: there.epoch.Load(), local: near.remote, remote: near.local}
+	for from, to := range map[*conn]*conn{near: far, far: near} {
+		s := &stream{link: from.host.to(to.host), from: from, to: to, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
+		from.out, to.in = s, s
+	}
+	for _, c := range []*conn{near, far} {
+		c.host.mu.Lock()
+		c.host.conns[c] = true
+		c.host.mu.Unlock()
+	}
 	return near, far
 }
+
+// isForgotten reports whether the host knows nothing of the connection any more.
+func (c *conn) isForgotten() bool { return c.host.off.Load() || c.host.epoch.Load() != c.epoch }
 
 // send puts a piece on its way. The lock is held.
 func (s *stream) send(p piece) {
 	s.underway, s.unread = append(s.underway, p), s.unread+len(p.data)
-	delay, order, _ := s.link.passage(true)
-	s.net.bus.at(time.Now().Add(delay), order, fmt.Sprintf("%s stream %d", s.link.name, len(p.data)), s.arrive)
+	s.link.carry("stream", true, s.arrive)
 }
 
 func (s *stream) arrive() {
-	if s.link.hold(s.arrive) {
-		return
-	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	first := s.underway[0]
 	s.underway = s.underway[1:]
-	if s.isStale() { // the machine there has been switched off: it knows of no such connection
-		s.broken = syscall.ECONNRESET
-	}
-	s.arrived = append(s.arrived, first.data...)
-	if first.end != nil && s.ended == nil {
+	refused := s.to.isForgotten() || s.ended != nil
+	if !refused {
+		s.arrived.Write(first.data)
 		s.ended = first.end
+		signal(s.readable)
 	}
-	s.signal()
-}
-
-// isStale reports whether a machine has restarted since the connection was made.
-func (s *stream) isStale() bool {
-	ips := s.link.name
-	for i := range ips {
-		if ips[i] == '>' {
-			return s.net.boot(ips[:i]) != s.from || s.net.boot(ips[i+1:]) != s.to
-		}
+	s.mu.Unlock()
+	if refused && first.end == nil && !s.to.host.off.Load() {
+		s.to.out.link.carry("reset", true, func() { s.from.end(syscall.ECONNRESET, nil) })
 	}
-	return false
 }
 
 // Read implements net.Conn.
@@ -108,22 +107,22 @@ func (c *conn) Read(p []byte) (int, error) {
 	for {
 		over := c.reads.wait()
 		s.mu.Lock()
-		n, err := copy(p, s.arrived), s.ended
-		s.arrived = s.arrived[n:]
-		if n > 0 {
-			s.unread -= n
-			s.signal()
+		n, _ := s.arrived.Read(p)
+		if s.unread >= window {
+			signal(s.writable)
 		}
-		changed := s.changed
+		s.unread -= n
+		err := s.ended
 		s.mu.Unlock()
 		if n > 0 || len(p) == 0 {
 			return n, nil
 		}
 		if err != nil {
+			signal(s.readable) // for other readers
 			return 0, err
 		}
 		select {
-		case <-changed:
+		case <-s.readable:
 		case <-over:
 			return 0, os.ErrDeadlineExceeded
 		}
@@ -132,11 +131,12 @@ func (c *conn) Read(p []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *conn) Write(p []byte) (int, error) {
-	s := c.out
-	for {
-		over := c.writes.wait()
+	if c.isForgotten() {
+		c.end(syscall.ECONNRESET, nil)
+	}
+	for s := c.out; ; {
 		s.mu.Lock()
-		err, changed := s.broken, s.changed
+		err := s.broken
 		if err == nil && s.unread < window {
 			s.send(piece{data: bytes.Clone(p)})
 			s.mu.Unlock()
@@ -144,11 +144,12 @@ func (c *conn) Write(p []byte) (int, error) {
 		}
 		s.mu.Unlock()
 		if err != nil {
+			signal(s.writable) // for other writers
 			return 0, err
 		}
 		select {
-		case <-changed:
-		case <-over:
+		case <-s.writable:
+		case <-c.writes.wait():
 			return 0, os.ErrDeadlineExceeded
 		}
 	}
@@ -156,21 +157,29 @@ func (c *conn) Write(p []byte) (int, error) {
 
 // Close implements net.Conn. What was written still arrives.
 func (c *conn) Close() error {
-	c.out.mu.Lock()
-	if c.out.broken == nil {
-		c.out.broken = net.ErrClosed
-		c.out.send(piece{end: io.EOF})
-		c.out.signal()
-	}
-	c.out.mu.Unlock()
+	c.end(net.ErrClosed, io.EOF)
 	c.in.mu.Lock()
 	defer c.in.mu.Unlock()
-	c.in.arrived, c.in.ended = nil, net.ErrClosed
-	if c.in.broken == nil {
-		c.in.broken = syscall.EPIPE // what the other side writes now meets nobody
-	}
-	c.in.signal()
+	c.in.arrived.Reset()
 	return nil
+}
+
+// end ends the connection: with one error here, and with another at the other side, which is not told if that is nil.
+func (c *conn) end(here, there error) {
+	c.host.mu.Lock()
+	delete(c.host.conns, c)
+	c.host.mu.Unlock()
+	c.out.mu.Lock()
+	if c.out.broken == nil && there != nil && !c.isForgotten() {
+		c.out.send(piece{end: there})
+	}
+	c.out.broken = cmp.Or(c.out.broken, here)
+	c.out.mu.Unlock()
+	c.in.mu.Lock()
+	c.in.ended = cmp.Or(c.in.ended, here)
+	c.in.mu.Unlock()
+	signal(c.out.writable)
+	signal(c.in.readable)
 }
 
 // LocalAddr implements net.Conn.

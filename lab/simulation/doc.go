@@ -1,13 +1,15 @@
-// Package simulation runs whole nodes, with their real code, in one process and in simulated time.
+// Package simulation runs whole clusters, with their real code, in one process and in simulated time.
 //
 // The contract:
 //
-//   - The clock is that of a testing/synctest bubble: it goes on when nobody has anything to do, so a quiet hour takes
-//     seconds.
+//   - The clock is that of a testing/synctest bubble: it goes on when no goroutine has anything to do.
 //   - Machines reach each other over a simulated network, and their stores are on simulated disks. Nothing leaves the
 //     process but the files of the search index, which are in a temporary folder.
 //   - All that happens between machines is an event of the bus. It releases one at a time, in an order that follows from
 //     the seed, and only when nothing else can run.
+//   - A seed gives a plan: the cluster's shape and the schedule of faults. A plan repeats exactly. What the nodes make of it
+//     may differ, since Go's scheduler and raft's timeouts draw numbers of their own.
+//   - Clients keep a history of what they were told. It is judged after the run, and can be judged again from a file.
 //
-// Everything is in tests, since a bubble exists in tests alone.
+// Everything is in tests, since a bubble exists in tests alone. docs/testing.md has the commands.
 package simulation

@@ -2,210 +2,240 @@ package simulation
 
 import (
 	"context"
-	"fmt"
-	"math/rand/v2"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"vertebra/bench/faults"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
 	"vertebra/lab/labdisk"
 )
 
-// trouble is a kind of fault. strike breaks something of a machine and returns how that is mended, after a time.
-type trouble struct {
-	name   string
-	longer time.Duration // the longest time that it lasts
-	strike func(w *world, m *machine, dice *rand.Rand) (mend func())
-}
-
-// troubles befall one machine while others may have some, too.
-func troubles() []trouble {
-	all := []trouble{
-		{"power", 10 * time.Second, func(w *world, m *machine, dice *rand.Rand) func() {
-			w.check(m.losePower(dice.IntN(101), dice.Uint64()))
-			return m.on
-		}},
-		{"restart", 5 * time.Second, func(w *world, m *machine, _ *rand.Rand) func() {
-			w.check(m.off())
-			return m.on
-		}},
-		{"cut off", 20 * time.Second, func(w *world, m *machine, _ *rand.Rand) func() { return w.worsen(m, true, true, conditions{cut: true}) }},
-		{"deaf", 20 * time.Second, func(w *world, m *machine, _ *rand.Rand) func() {
-			return w.worsen(m, true, false, conditions{cut: true})
-		}},
-		{"mute", 20 * time.Second, func(w *world, m *machine, _ *rand.Rand) func() {
-			return w.worsen(m, false, true, conditions{cut: true})
-		}},
-		{"far away", 40 * time.Second, func(w *world, m *machine, dice *rand.Rand) func() {
-			delay := time.Duration(dice.Int64N(int64(150 * time.Millisecond)))
-			return w.worsen(m, true, true, conditions{delay: delay, jitter: 1 + delay/2})
-		}},
-		{"packets lost", 40 * time.Second, func(w *world, m *machine, dice *rand.Rand) func() {
-			return w.worsen(m, true, true, conditions{delay: usualDelay, jitter: usualJitter, loss: dice.Float64() / 3})
-		}},
-		{"connections forgotten", 0, func(w *world, m *machine, _ *rand.Rand) func() {
-			w.net.forget(m.ip)
-			return func() {}
-		}},
-		{"clock set", time.Minute, func(_ *world, m *machine, dice *rand.Rand) func() {
-			by := time.Duration(dice.Int64N(int64(4*time.Hour))) - 2*time.Hour
-			m.clock.ahead.Add(int64(by))
-			return func() { m.clock.ahead.Add(-int64(by)) }
-		}},
-		{"leader moved", 0, func(w *world, m *machine, dice *rand.Rand) func() {
-			if node := m.running(); node != nil {
-				ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
-				defer cancel()
-				to := w.machines[dice.IntN(len(w.machines))].name
-				_ = node.TransferLeader(ctx, placement.ShardID(dice.IntN(shards+1)), to) // it may be refused as things are
+// machineFaults are those of power, processes and clocks.
+func machineFaults() []faultKind {
+	return []faultKind{
+		{name: "power", weight: 4, longest: 10 * time.Second, strike: blow.losePower},
+		{name: "power at a sync", weight: 4, longest: 2 * time.Second, strike: func(b blow) bool {
+			var syncs atomic.Int64
+			syncs.Store(1 + b.dice.Int64N(12))
+			reached := make(chan struct{})
+			count := func() {
+				if syncs.Add(-1) == 0 {
+					close(reached)
+				}
 			}
-			return func() {}
+			b.m.onSync.Store(&count)
+			late := b.w.passUnless(20*time.Second, reached)
+			b.m.onSync.Store(nil)
+			b.w.pass(upTo(b.dice, 2*fsyncTakes)) // during the sync, or right after it
+			return locksAreWaits && !late && b.losePower()
 		}},
-	}
-	if !locksAreWaits {
-		return all
-	}
-	return append(all, []trouble{
-		{"slow disk", 20 * time.Second, func(_ *world, m *machine, dice *rand.Rand) func() {
-			return m.suffer(labdisk.Faults{FsyncDelay: labdisk.Duration(20*time.Millisecond + time.Duration(dice.Int64N(int64(time.Second))))})
+		{name: "power while starting", weight: 1, longest: 2 * time.Second, strike: func(b blow) bool {
+			b.losePower()
+			b.w.pass(upTo(b.dice, oneOf(b.dice, 50*time.Millisecond, time.Second)))
+			return b.losePower()
 		}},
-		{"hanging disk", 25 * time.Second, func(_ *world, m *machine, _ *rand.Rand) func() { return m.suffer(labdisk.Faults{Hangs: true}) }},
-		{"full disk", 20 * time.Second, func(_ *world, m *machine, _ *rand.Rand) func() {
-			return m.suffer(labdisk.Faults{WriteError: "ENOSPC"})
-		}},
-		{"little room", 20 * time.Second, func(_ *world, m *machine, _ *rand.Rand) func() {
-			left := uint64(1 << 20)
-			return m.suffer(labdisk.Faults{AvailableBytes: &left})
-		}},
-	}...)
-}
-
-// suffer gives the disk faults until they are mended.
-func (m *machine) suffer(f labdisk.Faults) (mend func()) {
-	m.breakDisk(f)
-	return func() { m.breakDisk(labdisk.Faults{}) }
-}
-
-// worsen changes the links of a machine with the others, of one direction or both.
-func (w *world) worsen(m *machine, in, out bool, c conditions) (mend func()) {
-	set := func(c conditions) {
-		for _, other := range w.machines {
-			if other != m && in {
-				w.net.link(other.ip, m.ip).set(w.bus, c)
+		{name: "power for long", weight: 1, longest: 4 * grace, strike: blow.losePower},
+		{name: "power of all", weight: 2, longest: 2 * time.Second, reach: everywhere, strike: func(b blow) bool {
+			var all sync.WaitGroup
+			for _, m := range b.w.machines {
+				each := b
+				each.m, each.dice = m, dice(b.Seed, m.name)
+				each.Lasts = upTo(each.dice, b.Lasts)
+				all.Go(func() { each.losePower() })
 			}
-			if other != m && out {
-				w.net.link(m.ip, other.ip).set(w.bus, c)
+			all.Wait()
+			return true
+		}},
+		{name: "killed", weight: 2, longest: time.Second, strike: func(b blow) bool {
+			b.m.losePower(100, 0, true)
+			return b.hold(b.m.on)
+		}},
+		{name: "restart", weight: 2, longest: 5 * time.Second, strike: func(b blow) bool {
+			b.m.off()
+			return b.hold(b.m.on)
+		}},
+		{name: "frozen", weight: 2, longest: 15 * time.Second, strike: func(b blow) bool {
+			if !locksAreWaits {
+				return false
 			}
-		}
-	}
-	set(c)
-	return func() { set(conditions{delay: usualDelay, jitter: usualJitter}) }
-}
-
-// check notes what the simulator itself could not do, or a node that did not close in order.
-func (w *world) check(err error) {
-	if err != nil {
-		w.t.Errorf("%v: %v", time.Since(w.bus.began), err)
+			thaw := make(chan struct{})
+			b.m.clock.stalls(func() { <-thaw })
+			return b.hold(b.worsen(b.w.others(b.m), true, true, conditions{cut: true}), b.breakDisk(labdisk.Faults{Hangs: true, ReadsHang: true}), func() {
+				b.m.clock.stalls(nil)
+				close(thaw)
+			})
+		}},
+		{name: "stalls", weight: 3, longest: 30 * time.Second, strike: func(b blow) bool {
+			if !locksAreWaits {
+				return false
+			}
+			var mu sync.Mutex
+			oneIn, longest := oneOf(b.dice, 3, 30), oneOf(b.dice, 3*time.Millisecond, 50*time.Millisecond, time.Second)
+			b.m.clock.stalls(func() {
+				mu.Lock()
+				stalls, lasts := b.dice.IntN(oneIn) == 0, upTo(b.dice, upTo(b.dice, longest))
+				mu.Unlock()
+				if stalls {
+					b.w.pass(lasts)
+				}
+			})
+			return b.hold(func() { b.m.clock.stalls(nil) })
+		}},
+		{name: "clock set", weight: 2, longest: time.Minute, strike: func(b blow) bool {
+			most := oneOf(b.dice, 2*time.Second, time.Minute, 90*time.Minute)
+			by := upTo(b.dice, 2*most) - most
+			b.w.say("the clock of %s is set by %v", b.m.name, by)
+			b.m.clock.set(by)
+			return b.hold(func() { b.m.clock.set(-by) })
+		}},
+		{name: "clock fast", weight: 1, longest: time.Minute, strike: func(b blow) bool {
+			return b.hold(b.m.clock.hurry(0.4 * b.dice.Float64())) // read leases allow for a half
+		}},
 	}
 }
 
-// suffer has things go wrong for a time, at most on so many machines at once that a majority is sound, and now and then with
-// all of them. It returns when everything is mended.
-func (w *world) suffer(d time.Duration) (all []faults.Fault) {
-	dice, began := dice(w.seed, "faults"), time.Now()
-	struck := map[*machine]chan struct{}{}
-	for time.Since(began) < d {
-		w.pass(time.Second + time.Duration(dice.Int64N(int64(w.calm))))
-		for m, over := range struck {
-			if isOver(over) {
-				delete(struck, m)
+// losePower has the machine be without power while the fault lasts.
+func (b blow) losePower() bool {
+	b.m.losePower(oneOf(b.dice, 0, b.dice.IntN(100)), b.dice.Uint64(), false)
+	return b.hold(b.m.on)
+}
+
+// networkFaults are those of the links between machines. Clients reach every machine.
+func networkFaults() []faultKind {
+	cut := conditions{cut: true}
+	around := func(in, out bool, c func(blow) conditions) func(blow) bool {
+		return func(b blow) bool { return b.hold(b.worsen(b.w.others(b.m), in, out, c(b))) }
+	}
+	isCut := func(blow) conditions { return cut }
+	return []faultKind{
+		{name: "cut off", weight: 3, longest: 20 * time.Second, strike: around(true, true, isCut)},
+		{name: "deaf", weight: 2, longest: 20 * time.Second, strike: around(true, false, isCut)},
+		{name: "mute", weight: 2, longest: 20 * time.Second, strike: around(false, true, isCut)},
+		{name: "one link cut", weight: 2, longest: 40 * time.Second, strike: func(b blow) bool {
+			return b.hold(b.worsen([]*machine{oneOf(b.dice, b.w.others(b.m)...)}, true, b.dice.IntN(3) > 0, cut))
+		}},
+		{name: "split", weight: 2, longest: 40 * time.Second, fits: func(s shape) bool { return s.Nodes > 3 }, strike: func(b blow) bool {
+			all := slices.Clone(b.w.machines)
+			b.dice.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+			var mends []func()
+			for _, b.m = range all[:len(all)/2] {
+				mends = append(mends, b.worsen(all[len(all)/2:], true, true, cut))
 			}
-		}
-		if len(struck) > (len(w.machines)-1)/2 {
-			continue
-		}
-		if len(struck) == 0 && dice.IntN(12) == 0 {
-			all = append(all, w.blackout(dice, began))
-			continue
-		}
-		if len(struck) == 0 && dice.IntN(10) == 0 {
-			if f, is := w.lose(dice, began); is {
-				all = append(all, f)
+			return b.hold(mends...)
+		}},
+		{name: "flapping", weight: 2, longest: 20 * time.Second, strike: func(b blow) bool {
+			for until := b.w.bus.now() + b.Lasts; b.w.bus.now() <= until; b.w.pass(upTo(b.dice, time.Second)) {
+				mend := b.worsen(b.w.others(b.m), true, true, cut)
+				b.w.pass(upTo(b.dice, 2*time.Second))
+				mend()
 			}
-			continue
+			return true
+		}},
+		{name: "far away", weight: 2, longest: 40 * time.Second, strike: around(true, true, func(b blow) conditions {
+			delay := upTo(b.dice, oneOf(b.dice, 30*time.Millisecond, 250*time.Millisecond))
+			return conditions{delay: delay, jitter: delay}
+		})},
+		{name: "packets lost", weight: 2, longest: 40 * time.Second, strike: around(true, true, func(b blow) conditions {
+			return conditions{loss: b.dice.Float64() / 3}
+		})},
+		{name: "duplicates", weight: 1, longest: 30 * time.Second, strike: func(b blow) bool {
+			mend := b.worsen(b.w.others(b.m), true, true, conditions{echo: true})
+			b.m.host.reset() // so that connections are made
+			return b.hold(mend)
+		}},
+		{name: "connections forgotten", weight: 1, strike: func(b blow) bool { return b.hold(b.m.host.forget) }},
+		{name: "connections reset", weight: 2, longest: 3 * time.Second, strike: func(b blow) bool {
+			for until := b.w.bus.now() + b.Lasts; b.w.bus.now() <= until; b.w.pass(upTo(b.dice, 500*time.Millisecond)) {
+				b.m.host.reset()
+			}
+			return true
+		}},
+	}
+}
+
+// worsen changes the links of the machine with others, of one direction or both.
+func (b blow) worsen(others []*machine, in, out bool, c conditions) (mend func()) {
+	var mends []func()
+	for _, other := range others {
+		if in {
+			mends = append(mends, other.host.to(b.m.host).worsen(c))
 		}
-		m, kind := w.machines[dice.IntN(len(w.machines))], troubles()[dice.IntN(len(troubles()))]
-		lasts := time.Duration(dice.Int64N(int64(kind.longer + 1)))
-		own := rand.New(rand.NewPCG(w.seed, dice.Uint64()))
-		if struck[m] != nil {
-			continue
+		if out {
+			mends = append(mends, b.m.host.to(other.host).worsen(c))
 		}
-		over := make(chan struct{})
-		struck[m] = over
-		all = append(all, faults.Fault{Sort: kind.name, Name: kind.name + " " + m.name, From: time.Since(began), To: time.Since(began) + lasts})
-		go func() {
-			defer close(over)
-			w.log("%s begins", kind.name+" "+m.name)
-			mend := kind.strike(w, m, own)
-			w.pass(lasts)
+	}
+	return func() {
+		for _, mend := range mends {
 			mend()
-			w.log("%s ends", kind.name+" "+m.name)
-		}()
-	}
-	for _, over := range struck {
-		<-over
-	}
-	return all
-}
-
-// blackout takes the power of all machines at once.
-func (w *world) blackout(dice *rand.Rand, began time.Time) faults.Fault {
-	f := faults.Fault{Sort: "power of all", Name: "power of all", From: time.Since(began)}
-	w.log("power of all is lost")
-	percent, order := dice.IntN(101), dice.Uint64()
-	lost := make(chan struct{})
-	for _, m := range w.machines {
-		go func() {
-			w.check(m.losePower(percent, order+uint64(m.number)))
-			lost <- struct{}{}
-		}()
-	}
-	for range w.machines {
-		<-lost
-	}
-	for _, m := range w.machines {
-		m.on()
-	}
-	f.To = time.Since(began)
-	return f
-}
-
-func (w *world) log(format string, arguments ...any) {
-	w.bus.say(fmt.Sprintf(format, arguments...))
-}
-
-// isWell returns nil when a node knows of nothing that is missing or under way.
-func isWell(node *cluster.Node, ctx context.Context) error {
-	s, err := node.Status(ctx)
-	if err == nil && !(s.Healthy && s.Settled) {
-		err = fmt.Errorf("not all is well:\n%s", s.Text())
-	}
-	return err
-}
-
-// differing compares the replicas of all shards.
-func (w *world) differing() (differ []string) {
-	err := w.machines[0].running().CompareReplicas(w.t.Context(), func(c cluster.Comparison) {
-		if c.Err != nil {
-			differ = append(differ, c.Err.Error())
 		}
-		differ = append(differ, c.Differ...)
-	})
-	if err != nil {
-		differ = append(differ, err.Error())
 	}
-	slices.Sort(differ)
-	return slices.Compact(differ)
+}
+
+// upgraded is the fault by which a machine gets the newest build. Plans have one for each machine that begins with an older.
+const upgraded = "upgraded"
+
+// operatorFaults are what operators do to a cluster, while other things fail.
+func operatorFaults() []faultKind {
+	hasSpare := func(s shape) bool { return s.Nodes > s.Voters }
+	restarted := func(change func(blow)) func(blow) bool {
+		return func(b blow) bool {
+			b.m.off()
+			change(b)
+			return b.hold(b.m.on)
+		}
+	}
+	return []faultKind{
+		{name: "leader moved", weight: 3, strike: func(b blow) bool {
+			return b.operate(0, func(ctx context.Context, node *cluster.Node) error {
+				return node.TransferLeader(ctx, b.shard(), oneOf(b.dice, b.w.others(b.m)...).name)
+			})
+		}},
+		{name: "replica moved", weight: 6, fits: hasSpare, strike: func(b blow) bool {
+			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
+				votes := func(m *machine) bool {
+					return slices.ContainsFunc(node.Directory.Load().Placement.ReplicasOf(b.shard()), func(r placement.Replica) bool {
+						return r.Server.Node == m.name && r.Role == placement.Voter
+					})
+				}
+				from, to := b.m, oneOf(b.dice, b.w.machines...)
+				for range 20 {
+					if !votes(from) {
+						from = oneOf(b.dice, b.w.machines...)
+					}
+					if votes(to) {
+						to = oneOf(b.dice, b.w.machines...)
+					}
+				}
+				_, err := node.MoveReplica(ctx, b.shard(), from.name, to.name)
+				return err
+			})
+		}},
+		{name: "drained", weight: 2, longest: 30 * time.Second, fits: hasSpare, strike: func(b blow) bool {
+			drains := b.operate(0, func(ctx context.Context, node *cluster.Node) error { return node.DrainNode(ctx, b.m.name) })
+			return b.hold(b.add) && drains
+		}},
+		{name: "replaced", weight: 1, longest: time.Minute, reach: alone, fits: hasSpare, strike: func(b blow) bool {
+			b.w.noteLoss(b.m, unshippedFor)
+			b.m.losePower(0, 0, false)
+			if !b.operate(healedWithin, func(ctx context.Context, node *cluster.Node) error { return node.RemoveNode(ctx, b.m.name, true) }) {
+				b.w.find("operator refused", "%s is not removed", b.m.name)
+			}
+			b.m.Knows = 0 // without it the cluster may have gone on to a newer version
+			return b.hold(b.emptyDisk, b.m.on, b.add)
+		}},
+		{name: upgraded, strike: restarted(func(b blow) { b.m.Knows = 0 })},
+		{name: "read leases switched", weight: 1, longest: time.Second, strike: restarted(func(b blow) { b.m.ReadLeases = !b.m.ReadLeases })},
+		{name: "election timeout changed", weight: 1, longest: time.Second, strike: restarted(func(b blow) {
+			b.m.ElectionTimeout = oneOf(b.dice, 0, time.Second, 2*time.Second)
+		})},
+	}
+}
+
+// add makes the machine's node an active one.
+func (b blow) add() {
+	if !b.operate(healedWithin, func(ctx context.Context, node *cluster.Node) error { return node.AddNode(ctx, b.m.name) }) {
+		b.w.find("operator refused", "%s is not added", b.m.name)
+	}
 }

@@ -2,85 +2,74 @@ package simulation
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/backend"
 	"vertebra/cluster"
 	"vertebra/lab/labdisk"
-	"vertebra/storage"
 )
 
-// machine is one of the cluster. Its disk and its clock outlive its node. One goroutine at a time switches it on and off.
+// machine is one of the cluster. Its disk and its clock outlive its node. One goroutine at a time switches it on and off,
+// and changes its settings: the one that holds struck.
 type machine struct {
-	net    *network
-	number int
+	world  *world
+	number int // from 1
 	name   string
-	ip     string
-	of     int    // how many machines found the cluster
+	host   *host
 	dir    string // the search index is there on the real disk
 	clock  *clock
-	log    *slog.Logger
-	// electionTimeout and readLeases are cluster.Config's.
-	electionTimeout time.Duration
-	readLeases      bool
-	ended           func(m *machine, why error) // is told of a node that ended by itself, or does not start
+	struck chan struct{} // holds one while a fault has the machine
+	settings
 
-	disk *storage.CrashableFS
+	disk *labdisk.Volatile
 	bad  *labdisk.Disk // the same with its faults
-	life *life         // nil while it is off
+	// onSync is called at the start of each sync; may be nil.
+	onSync atomic.Pointer[func()]
+	// damaged: a file has had a wrong byte, and a node that notices one ends, to repair itself at its next start.
+	damaged atomic.Bool
+	life    *life // nil while it is off
 
-	mu   sync.Mutex
-	node *cluster.Node // nil while none runs
+	// mu is held for reading by whatever looks into the node's stores, which are closed only afterwards.
+	mu   sync.RWMutex
+	node atomic.Pointer[cluster.Node] // nil while none runs
+}
+
+// settings are what a node is started with.
+type settings struct {
+	ElectionTimeout time.Duration
+	ReadLeases      bool
+	// Knows is the newest cluster version of its build; 0 is this build's.
+	Knows int
 }
 
 // life is the time from when a machine is switched on until it is switched off.
 type life struct {
 	end  context.CancelFunc
 	done chan struct{}
-	err  error // once done: what closing the node said
 }
-
-// The ports of every machine.
-const (
-	peerPort   = 7000
-	gossipPort = 7946
-	httpPort   = 8080
-)
-
-// grace is how long a lost node keeps its place.
-const grace = 30 * time.Second
 
 // fsyncTakes is how long a healthy disk needs for a sync.
 const fsyncTakes = time.Millisecond
 
-func newMachine(n *network, dir string, number, of int) *machine {
-	name := fmt.Sprint("n", number)
-	m := &machine{
-		net: n, number: number, of: of, name: name, ip: ipOf(number), dir: filepath.Join(dir, name), clock: &clock{}, log: slog.New(slog.DiscardHandler),
-	}
-	m.insert(storage.NewCrashableMemFS())
-	return m
-}
-
 func ipOf(number int) string { return fmt.Sprint("127.0.0.", number) }
 
+// address is that of a port of the machine.
+func (m *machine) address(port int) string { return fmt.Sprint(m.host.ip, ":", port) }
+
 // insert gives the machine a disk.
-func (m *machine) insert(disk *storage.CrashableFS) {
-	var syncs atomic.Uint64
+func (m *machine) insert(disk *labdisk.Volatile) {
 	m.disk = disk
-	m.bad = labdisk.New(disk, func(d time.Duration) { m.net.bus.pause(d, orderOf(m.net.seed, m.name, syncs.Add(1)), m.name+" sync") })
+	m.bad = labdisk.New(disk, func(d time.Duration) {
+		if told := m.onSync.Load(); told != nil {
+			(*told)()
+		}
+		m.world.bus.pause(d, uint64(m.number), m.name, "sync")
+	})
 	m.breakDisk(labdisk.Faults{})
 }
 
@@ -89,18 +78,15 @@ func (m *machine) breakDisk(f labdisk.Faults) {
 	if locksAreWaits {
 		f.FsyncDelay += labdisk.Duration(fsyncTakes)
 	}
-	if err := m.bad.Set(f); err != nil {
-		panic(err) // a mistake of the schedule
-	}
+	m.world.check(m.bad.Set(f))
 }
 
-func (m *machine) endpoint() string { return net.JoinHostPort(m.ip, fmt.Sprint(httpPort)) }
-
-// running returns the machine's node, nil while it is off.
+// running returns the machine's node, nil while it has none or no power.
 func (m *machine) running() *cluster.Node {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.node
+	if m.host.off.Load() {
+		return nil
+	}
+	return m.node.Load()
 }
 
 // on switches the machine on. A node that ends by itself is started again, as a supervisor does.
@@ -108,121 +94,70 @@ func (m *machine) on() {
 	ctx, end := context.WithCancel(context.Background())
 	l := &life{end: end, done: make(chan struct{})}
 	m.life = l
+	m.host.forget()
+	m.host.off.Store(false)
 	go func() {
 		defer close(l.done)
 		for ctx.Err() == nil {
-			why := m.run(ctx, &l.err)
-			if ctx.Err() == nil {
-				m.ended(m, why)
-				select {
-				case <-time.After(time.Second):
-				case <-ctx.Done():
-				}
+			why := m.run(ctx)
+			if ctx.Err() != nil || m.host.off.Load() {
+				return
 			}
+			m.world.say("%s ended by itself: %v", m.name, why)
+			if !errors.Is(why, cluster.ErrDamaged) || !m.damaged.Load() {
+				m.world.find("node ended", "%s: %v", m.name, why)
+			}
+			m.world.passUnless(time.Second, ctx.Done())
 		}
 	}()
 }
 
-// off ends the node in order and returns what that said.
-func (m *machine) off() error {
+// closesWithin is how long a node with a sound disk may take to end.
+const closesWithin = 2 * time.Minute
+
+// off ends the node in order.
+func (m *machine) off() {
 	m.life.end()
-	<-m.life.done
-	err := m.life.err
+	if m.world.passUnless(closesWithin, m.life.done) {
+		m.world.giveUp("%s does not close", m.name)
+	}
 	m.life = nil
-	return err
 }
 
-// run runs the node until the context ends, or until it cannot go on.
-func (m *machine) run(ctx context.Context, closed *error) error {
-	services := api.NewNode()
-	node, err := cluster.Start(ctx, services.Complete(m.config()))
-	if err != nil {
-		return err
-	}
-	services.Started(node)
-	server, err := m.serve(node, services)
-	if err == nil {
-		m.runs(node)
-		select {
-		case err = <-node.Failed():
-		case <-ctx.Done():
-		}
-		m.runs(nil)
-		_ = server.Close()
-	}
-	*closed = node.Close()
-	return err
-}
-
-func (m *machine) runs(node *cluster.Node) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.node = node
-}
-
-// config is that of the node.
-func (m *machine) config() cluster.Config {
-	peer, gossip := m.net.listen(m.ip, peerPort), m.net.listen(m.ip, gossipPort)
-	var join []string
-	for number := 1; number <= m.of; number++ {
-		if number != m.number {
-			join = append(join, net.JoinHostPort(ipOf(number), fmt.Sprint(gossipPort)))
-		}
-	}
-	return cluster.Config{
-		NodeID: m.name, DataCentre: "dc-" + m.name, Dir: m.dir, FS: m.bad.FS, Shards: shards, CacheBytes: 1 << 20, Logger: m.log, Clock: m.clock,
-		ElectionTimeout: m.electionTimeout, ReadLeases: m.readLeases, Grace: grace,
-		Network: &cluster.Network{
-			Cluster: "simulated", Peer: peer, PeerAddress: peer.Addr().String(), Join: join, Expect: m.of, HTTP: m.endpoint(),
-			Dial:            func(ctx context.Context, address string) (net.Conn, error) { return m.net.dial(ctx, m.ip, address) },
-			GossipTransport: gossip,
-		},
-	}
-}
-
-// serve opens the node's port for clients.
-func (m *machine) serve(node *cluster.Node, services *api.Node) (*http.Server, error) {
-	e, err := services.Open(api.Config{
-		Cluster: backend.Node{Node: node}, Access: access.Gateway{}, Random: rand.Reader, Log: m.log,
-		Numbers:  api.Numbers(rand.Reader, true),
-		CoreWait: func() time.Duration { return 0 }, // the simulated machine has cores of its own
-	})
-	if err != nil {
-		return nil, err
-	}
-	handler, err := e.Handler()
-	if err != nil {
-		return nil, err
-	}
-	server, port := e.Server(handler), m.net.listen(m.ip, httpPort)
-	go func() { _ = server.Serve(port) }()
-	return server, nil
-}
-
-// losePower ends the node at once. Of what was not synced each piece is on the disk with a probability. It returns when
-// what is left of the node in this process has ended, which nobody can see: it has neither a network nor a disk.
-func (m *machine) losePower(unsyncedPercent int, order uint64) error {
+// losePower ends the node at once. Of what was not synced each piece is on the disk with a probability. If only the process
+// is killed, all of it is, and its connections are reset. It returns when what is left of the node in this process has
+// ended, which has no effect: it has neither a network nor a disk.
+func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	index, kept := m.indexPath(), m.dir+".off"
 	lost := make(chan error, 1)
-	var disk *storage.CrashableFS
-	m.net.bus.at(time.Now(), order, m.name+" loses power", func() {
-		disk = storage.CrashClone(m.disk, unsyncedPercent, order)
-		err := os.RemoveAll(kept)
+	var disk *labdisk.Volatile
+	m.world.bus.after(0, 0, m.name, "loses power", func() {
+		var err error
+		disk, err = m.disk.AfterCrash(unsyncedPercent, seed)
+		err = errors.Join(err, os.RemoveAll(kept))
 		if _, missing := os.Stat(index); missing == nil {
 			err = errors.Join(err, os.CopyFS(kept, os.DirFS(index)))
 		}
-		m.net.restart(m.ip)
+		if killed {
+			m.host.reset()
+		}
+		m.host.off.Store(true)
 		lost <- err
 	})
-	err := <-lost
+	m.world.check(<-lost)
+	if unsyncedPercent < 100 {
+		m.world.noteLoss(m, unsyncedFor)
+	}
+	if node := m.node.Load(); node != nil {
+		node.Stop() // it hands nothing over
+	}
 	m.breakDisk(labdisk.Faults{})
-	_ = m.off() // it misses its network
+	m.off()
 	m.insert(disk)
-	if err = errors.Join(err, os.RemoveAll(index)); err != nil {
-		return err
+	m.world.check(os.RemoveAll(index))
+	if _, missing := os.Stat(kept); missing == nil { // else the node had just begun to start
+		m.world.check(os.Rename(kept, index))
 	}
-	if _, missing := os.Stat(kept); missing != nil {
-		return nil // the node had just begun to start
-	}
-	return os.Rename(kept, index)
 }
+
+func (m *machine) indexPath() string { return filepath.Join(m.dir, "index") }

@@ -1,34 +1,91 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
-	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 )
 
-// network is what machines reach each other by. A machine is an IP address; what it listens at ends with its power.
+// network is what machines reach each other by.
 type network struct {
 	bus  *bus
 	seed uint64
 
 	mu    sync.Mutex
-	links map[[2]string]*link
-	ports map[string]*port // by address, "ip:port"
-	boots map[string]int   // by IP: connections of earlier ones are unknown there
+	hosts map[string]*host // by IP address
+	links map[[2]*host]*link
 }
 
-// conditions are what one direction between two machines is like.
+func newNetwork(b *bus, seed uint64) *network {
+	return &network{bus: b, seed: seed, hosts: map[string]*host{}, links: map[[2]*host]*link{}}
+}
+
+// host is a machine as the network has it: an IP address, its ports and its connections.
+type host struct {
+	net *network
+	ip  string
+	// off: it has no power. What is left of its process sends nothing and gets nothing.
+	off atomic.Bool
+	// epoch rises when the host forgets its connections.
+	epoch atomic.Int64
+
+	mu    sync.Mutex
+	ports map[string]*port // by address, "ip:port"
+	conns map[*conn]bool   // its ends of those that are open
+}
+
+// host returns the host of an IP address, or of "ip:port".
+func (n *network) host(address string) *host {
+	if ip, _, err := net.SplitHostPort(address); err == nil {
+		address = ip
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.hosts[address] == nil {
+		n.hosts[address] = &host{net: n, ip: address, ports: map[string]*port{}, conns: map[*conn]bool{}}
+	}
+	return n.hosts[address]
+}
+
+// forget has the host forget its connections without a word. Each side notices when it sends.
+func (h *host) forget() { h.epoch.Add(1) }
+
+// reset ends the host's connections as a kernel does whose process is gone: the other sides are told.
+func (h *host) reset() {
+	h.mu.Lock()
+	conns := slices.Collect(maps.Keys(h.conns))
+	h.mu.Unlock()
+	for _, c := range conns {
+		c.end(syscall.ECONNRESET, syscall.ECONNRESET)
+	}
+}
+
+// port returns what listens at an address of the host, nil if nothing does.
+func (h *host) port(address string) *port {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.off.Load() {
+		return nil
+	}
+	return h.ports[address]
+}
+
+// conditions are what is wrong with one direction between two machines.
 type conditions struct {
 	delay, jitter time.Duration
 	loss          float64 // the share of what is sent that does not arrive at the first try
 	cut           bool
+	echo          bool // packets arrive twice, and so does the opening of a connection
 }
 
 // A link that nothing is wrong with is that of one data centre.
@@ -39,109 +96,94 @@ const (
 
 // link is one direction between two machines.
 type link struct {
+	bus  *bus
 	name string
 
-	mu   sync.Mutex
-	dice *rand.Rand
-	conditions
-	held []func() // what streams have sent since the link was cut
+	mu         sync.Mutex
+	dice       *rand.Rand
+	faults     []*conditions
+	conditions          // of all faults together
+	held       []func() // what streams have sent since the link was cut
 }
 
-func newNetwork(b *bus, seed uint64) *network {
-	return &network{bus: b, seed: seed, links: map[[2]string]*link{}, ports: map[string]*port{}, boots: map[string]int{}}
-}
-
-func hostOf(address string) string {
-	host, _, _ := net.SplitHostPort(address)
-	return host
-}
-
-func (n *network) link(from, to string) *link {
+// to returns the link from the host to another.
+func (h *host) to(other *host) *link {
+	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	key := [2]string{from, to}
+	key := [2]*host{h, other}
 	if n.links[key] == nil {
-		name := from + ">" + to
-		n.links[key] = &link{name: name, dice: dice(n.seed, name), conditions: conditions{delay: usualDelay, jitter: usualJitter}}
+		name := h.ip + ">" + other.ip
+		n.links[key] = &link{bus: n.bus, name: name, dice: dice(n.seed, name)}
 	}
 	return n.links[key]
 }
 
-// set changes a direction. What streams sent while it was cut is sent again when it is not.
-func (l *link) set(b *bus, c conditions) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.conditions = c
-	if c.cut {
-		return
+// worsen adds to what is wrong with the link, until that is mended. What streams sent while it was cut is sent again when
+// it is not.
+func (l *link) worsen(c conditions) (mend func()) {
+	set := func(change func([]*conditions) []*conditions) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.faults, l.conditions = change(l.faults), conditions{}
+		for _, f := range l.faults {
+			l.conditions = conditions{l.delay + f.delay, l.jitter + f.jitter, max(l.loss, f.loss), l.cut || f.cut, l.echo || f.echo}
+		}
+		if !l.cut {
+			for i, deliver := range l.held {
+				l.bus.after(usualDelay+l.delay, uint64(i), l.name, "resent", deliver)
+			}
+			l.held = nil
+		}
 	}
-	for _, deliver := range l.held {
-		b.at(time.Now().Add(c.delay), 0, l.name+" resent", deliver)
+	set(func(all []*conditions) []*conditions { return append(all, &c) })
+	return func() {
+		set(func(all []*conditions) []*conditions {
+			return slices.DeleteFunc(all, func(f *conditions) bool { return f == &c })
+		})
 	}
-	l.held = nil
 }
 
 // resend is how long a sender waits before it sends again what was lost.
 const resend = 20 * time.Millisecond
 
-// passage draws how long something takes over the link, and the order in which it arrives among others.
-func (l *link) passage(again bool) (delay time.Duration, order uint64, lost bool) {
+// carry has something arrive at the other end. What is reliable is sent again until it has, as by TCP; anything else may be
+// lost, or arrive twice.
+func (l *link) carry(what string, reliable bool, arrive func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delay = l.delay
-	if l.jitter > 0 {
-		delay += time.Duration(l.dice.Int64N(int64(l.jitter)))
-	}
-	lost = l.cut
+	delay, lost := usualDelay+l.delay+upTo(l.dice, usualJitter+l.jitter), l.cut
 	for tries := 0; l.loss > 0 && l.dice.Float64() < l.loss && tries < 8; tries++ {
-		lost = lost || !again
+		lost = true
 		delay += resend << tries
 	}
-	return delay, l.dice.Uint64(), lost
-}
-
-// hold keeps what arrives over a link that is cut until it is whole; false if it is.
-func (l *link) hold(deliver func()) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.cut {
-		l.held = append(l.held, deliver)
+	if !reliable {
+		if !lost {
+			l.bus.after(delay, l.dice.Uint64(), l.name, what, arrive)
+		}
+		if l.echo {
+			l.bus.after(delay+upTo(l.dice, 5*time.Second), l.dice.Uint64(), l.name, what, arrive)
+		}
+		return
 	}
-	return l.cut
-}
-
-// forget has a machine forget its connections, which the other sides notice when they send.
-func (n *network) forget(ip string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.boots[ip]++
-}
-
-// restart has a machine forget its connections and what listened.
-func (n *network) restart(ip string) {
-	n.forget(ip)
-	n.mu.Lock()
-	var gone []*port
-	for address, p := range n.ports {
-		if hostOf(address) == ip {
-			gone = append(gone, p)
+	var deliver func()
+	deliver = func() {
+		l.mu.Lock()
+		cut := l.cut
+		if cut {
+			l.held = append(l.held, deliver)
+		}
+		l.mu.Unlock()
+		if !cut {
+			arrive()
 		}
 	}
-	n.mu.Unlock()
-	for _, p := range gone {
-		_ = p.Close()
-	}
-}
-
-func (n *network) boot(ip string) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.boots[ip]
+	l.bus.after(delay, l.dice.Uint64(), l.name, what, deliver)
 }
 
 // port is where a machine listens. As a net.Listener it takes streams, as a memberlist.Transport packets too.
 type port struct {
-	net     *network
+	host    *host
 	address net.TCPAddr
 	streams chan net.Conn
 	packets chan *memberlist.Packet
@@ -151,21 +193,15 @@ type port struct {
 
 const backlog = 64
 
-func (n *network) listen(ip string, number int) *port {
+func (h *host) listen(number int) *port {
 	p := &port{
-		net: n, address: net.TCPAddr{IP: net.ParseIP(ip), Port: number},
+		host: h, address: net.TCPAddr{IP: net.ParseIP(h.ip), Port: number},
 		streams: make(chan net.Conn, backlog), packets: make(chan *memberlist.Packet, 4*backlog), closed: make(chan struct{}),
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.ports[p.address.String()] = p
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ports[p.address.String()] = p
 	return p
-}
-
-func (n *network) port(address string) *port {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.ports[address]
 }
 
 // Accept implements net.Listener.
@@ -178,15 +214,23 @@ func (p *port) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
+// Close implements net.Listener. Connections that were not accepted are reset.
 func (p *port) Close() error {
 	p.once.Do(func() {
-		p.net.mu.Lock()
-		defer p.net.mu.Unlock()
-		if address := p.address.String(); p.net.ports[address] == p {
-			delete(p.net.ports, address)
+		p.host.mu.Lock()
+		if address := p.address.String(); p.host.ports[address] == p {
+			delete(p.host.ports, address)
 		}
+		p.host.mu.Unlock()
 		close(p.closed)
+		for {
+			select {
+			case c := <-p.streams:
+				c.(*conn).end(net.ErrClosed, syscall.ECONNRESET)
+			default:
+				return
+			}
+		}
 	})
 	return nil
 }
@@ -210,83 +254,66 @@ func (p *port) StreamCh() <-chan net.Conn { return p.streams }
 
 // WriteTo implements memberlist.Transport. What does not arrive is lost without a word.
 func (p *port) WriteTo(b []byte, address string) (time.Time, error) {
-	sent := time.Now()
-	l := p.net.link(p.address.IP.String(), hostOf(address))
-	delay, order, lost := l.passage(false)
-	if lost || p.isClosed() {
-		return sent, nil
+	if isOver(p.closed) || p.host.off.Load() {
+		return time.Now(), nil
 	}
-	packet := &memberlist.Packet{Buf: append([]byte(nil), b...), From: &net.UDPAddr{IP: p.address.IP, Port: p.address.Port}}
-	p.net.bus.at(sent.Add(delay), order, fmt.Sprintf("%s packet %d", l.name, len(b)), func() {
-		to := p.net.port(address)
-		if to == nil {
-			return
-		}
-		packet.Timestamp = time.Now()
-		select {
-		case to.packets <- packet:
-		default:
+	there, content := p.host.net.host(address), bytes.Clone(b)
+	p.host.to(there).carry("packet", false, func() {
+		if to := there.port(address); to != nil {
+			select {
+			case to.packets <- &memberlist.Packet{Buf: bytes.Clone(content), From: &net.UDPAddr{IP: p.address.IP, Port: p.address.Port}, Timestamp: time.Now()}:
+			default:
+			}
 		}
 	})
-	return sent, nil
-}
-
-func (p *port) isClosed() bool {
-	select {
-	case <-p.closed:
-		return true
-	default:
-		return false
-	}
+	return time.Now(), nil
 }
 
 // DialTimeout implements memberlist.Transport.
 func (p *port) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return p.net.dial(ctx, p.address.IP.String(), address)
+	return p.host.dial(ctx, address)
 }
 
-// dial connects a machine to an address, which takes a round trip.
-func (n *network) dial(ctx context.Context, ip, address string) (net.Conn, error) {
-	out, in := n.link(ip, hostOf(address)), n.link(hostOf(address), ip)
-	near, far := n.pair(ip, address)
-	answered := make(chan error, 1)
-	answer := func(err error) {
-		delay, order, _ := in.passage(true)
-		var arrive func()
-		arrive = func() {
-			if !in.hold(arrive) {
-				answered <- err
-			}
-		}
-		n.bus.at(time.Now().Add(delay), order, in.name+" accepted", arrive)
+// dial connects the host to an address, which takes a round trip.
+func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
+	refused := &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+	if h.off.Load() {
+		return nil, refused
 	}
-	var arrive func()
-	arrive = func() {
-		if out.hold(arrive) {
-			return
+	there := h.net.host(address)
+	accepted := func(far *conn) bool {
+		to := there.port(address)
+		if to == nil || len(to.streams) == backlog { // only the bus sends there
+			far.end(net.ErrClosed, syscall.ECONNRESET)
+			return false
 		}
-		to := n.port(address)
-		if to == nil {
-			answer(syscall.ECONNREFUSED)
-			return
-		}
-		select {
-		case to.streams <- far:
-			answer(nil)
-		default:
-			answer(syscall.ECONNREFUSED)
-		}
+		to.streams <- far
+		return true
 	}
-	delay, order, _ := out.passage(true)
-	n.bus.at(time.Now().Add(delay), order, out.name+" dials", arrive)
+	near, far := h.pair(there, address)
+	answered, out := make(chan bool, 1), h.to(there)
+	out.carry("dials", true, func() {
+		ok := accepted(far)
+		there.to(h).carry("answers", true, func() { answered <- ok })
+	})
+	out.mu.Lock()
+	echo := out.echo
+	out.mu.Unlock()
+	if echo { // the other side gets a connection on which nothing is ever sent
+		out.carry("dials again", true, func() {
+			_, far := h.pair(there, address)
+			accepted(far)
+		})
+	}
 	select {
-	case err := <-answered:
-		if err != nil {
-			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", err)}
+	case ok := <-answered:
+		if ok {
+			return near, nil
 		}
-		return near, nil
+		_ = near.Close()
+		return nil, refused
 	case <-ctx.Done():
 		_ = near.Close()
 		return nil, ctx.Err()

@@ -1,13 +1,16 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,97 +19,163 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/lab/labdisk"
 )
 
 // world is a cluster in a bubble.
 type world struct {
-	t        *testing.T
-	seed     uint64
+	ctx      context.Context
+	plan     plan
 	bus      *bus
 	net      *network
 	machines []*machine
-	// think is how long a client rests between two operations, calm how long nothing new fails at most.
-	think, calm time.Duration
+	log      io.Writer  // of faults, findings and what the nodes log
+	level    slog.Level // of the nodes' logs
+	// healed is closed when the last fault is over and the cluster whole, or known not to be.
+	healed chan struct{}
 
-	// forgives: a disk had a wrong byte, and a node that notices one ends, to repair itself at its next start.
-	forgives atomic.Bool
-
-	mu    sync.Mutex
-	ended []string // nodes that ended by themselves
+	mu       sync.Mutex
+	findings []finding
+	suffered map[string]int // faults by kind
+	losses   []loss
+	// rushes is until when clients hurry; rush is closed and replaced when they begin to.
+	rushes time.Duration
+	rush   chan struct{}
 }
+
+// finding is something that must not be.
+type finding struct {
+	// Kind is a few words that are the same for all findings of one check.
+	Kind, Detail string
+}
+
+func (f finding) String() string { return f.Kind + ": " + f.Detail }
 
 // today is when simulations begin: clients make people up who were born and have moved before.
 var today = time.Date(2027, 1, 4, 8, 0, 0, 0, time.UTC)
 
-// inWorld runs a test with so many machines that are switched off, and returns how much time passed there.
-func inWorld(t *testing.T, seed uint64, count int, test func(*world)) (passed time.Duration) {
+// stallsFor is how much real time a simulated second may take.
+const stallsFor = time.Minute
+
+// inWorld runs a function while the cluster of a plan runs.
+func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	t.Helper()
 	dir := t.TempDir()
-	cryptotest.SetGlobalRandom(t, seed)
+	cryptotest.SetGlobalRandom(t, p.Seed)
+	var reached atomic.Int64 // simulated seconds
+	over := make(chan struct{})
+	defer close(over)
+	go func() {
+		for before := int64(-1); reached.Load() != before; {
+			before = reached.Load()
+			select {
+			case <-time.After(stallsFor):
+			case <-over:
+				return
+			}
+		}
+		debug.SetTraceback("all")
+		panic("simulated time stands still: a goroutine spins, or waits for what is outside of the bubble")
+	}()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today)) // a bubble begins in 2000
-		began := time.Now()
-		b := newBus(eventLog(t, seed))
-		go b.run()
-		defer b.close()
-		w := &world{t: t, seed: seed, bus: b, net: newNetwork(b, seed)}
-		for number := range count {
-			m := newMachine(w.net, dir, number+1, count)
-			m.ended = w.nodeEnded
-			if testing.Verbose() {
-				m.log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("at", m.name)
+		w := &world{ctx: t.Context(), plan: p, bus: newBus(nil), log: log, healed: make(chan struct{}), suffered: map[string]int{}, rush: make(chan struct{})}
+		if *traced {
+			w.bus.trace, w.level = log, slog.LevelDebug
+		}
+		go w.bus.run()
+		defer w.bus.close()
+		go func() {
+			for w.passUnless(time.Second, w.bus.ended) {
+				reached.Add(1)
 			}
+		}()
+		w.net = newNetwork(w.bus, p.Seed)
+		for number := 1; number <= p.Shape.Nodes; number++ {
+			name := fmt.Sprint("n", number)
+			m := &machine{
+				world: w, number: number, name: name, host: w.net.host(ipOf(number)), dir: filepath.Join(dir, name), clock: newClock(),
+				struck: make(chan struct{}, 1), settings: p.Shape.settings,
+			}
+			m.insert(labdisk.NewVolatile())
 			w.machines = append(w.machines, m)
 		}
+		for _, m := range w.machines {
+			for _, other := range w.others(m) {
+				if p.Shape.centreOf(m.number) != p.Shape.centreOf(other.number) {
+					m.host.to(other.host).worsen(conditions{delay: p.Shape.Distance})
+				}
+			}
+			m.on()
+		}
+		if err := w.await(time.Minute, (*cluster.Node).Ready); err != nil {
+			w.giveUp("the cluster does not form: %v", err)
+		}
 		test(w)
-		passed = time.Since(began)
+		var closing sync.WaitGroup
+		for _, m := range w.machines {
+			closing.Go(m.off)
+		}
+		closing.Wait()
 		time.Sleep(time.Minute) // memberlist's last probes end by themselves; what does not is a leak, and the bubble fails
 	})
-	return passed
 }
 
-// eventLog is where a run writes down what happens.
-func eventLog(t *testing.T, seed uint64) io.Writer {
-	if *eventLogs == "" {
-		return io.Discard
-	}
-	file, err := os.Create(filepath.Join(*eventLogs, fmt.Sprint("seed-", seed, ".log")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = file.Close() })
-	return file
+// others are all machines but one.
+func (w *world) others(m *machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(w.machines), func(other *machine) bool { return other == m })
 }
 
-func (w *world) nodeEnded(m *machine, why error) {
-	w.log("%s ended by itself: %v", m.name, why)
-	if errors.Is(why, cluster.ErrDamaged) && w.forgives.Load() {
-		return
-	}
+// say writes a line into the log.
+func (w *world) say(format string, arguments ...any) {
+	_, _ = fmt.Fprintf(w.log, "%v %s\n", w.bus.now(), fmt.Sprintf(format, arguments...))
+}
+
+// mostFindings of a kind are kept: the rest are seldom news.
+const mostFindings = 5
+
+// find notes what must not be.
+func (w *world) find(kind, format string, arguments ...any) {
+	f := finding{kind, fmt.Sprintf("at %v: ", w.bus.now()) + fmt.Sprintf(format, arguments...)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.ended = append(w.ended, fmt.Sprintf("%v %s: %v", time.Since(w.bus.began), m.name, why))
-}
-
-// start switches all machines on, and returns when every node is ready.
-func (w *world) start() {
-	w.t.Helper()
-	for _, m := range w.machines {
-		m.on()
-	}
-	if err := w.await(time.Minute, (*cluster.Node).Ready); err != nil {
-		w.t.Fatal(err)
+	if before := len(w.findings); before < mostFindings || w.findings[before-mostFindings].Kind != kind {
+		w.findings = append(w.findings, f)
+		w.say("FINDING %v", f)
 	}
 }
 
-// stop closes all nodes in order.
-func (w *world) stop() {
-	w.t.Helper()
-	for _, m := range w.machines {
-		if err := m.off(); err != nil {
-			w.t.Errorf("%s: %v", m.name, err)
-		}
+// check notes what the simulator itself could not do.
+func (w *world) check(err error) {
+	if err != nil {
+		w.find("simulator", "%v", err)
 	}
+}
+
+// giveUp ends the process with the stacks of all goroutines: a bubble cannot be left while its goroutines wait.
+func (w *world) giveUp(format string, arguments ...any) {
+	w.say(format, arguments...)
+	debug.SetTraceback("all")
+	panic(fmt.Sprintf(format, arguments...))
+}
+
+// nodeLog is the log of a machine's node.
+type nodeLog struct{ *machine }
+
+// nhsNumber matches the numbers of all people whom the simulator and the nodes make up.
+var nhsNumber = regexp.MustCompile(`[^0-9a-f.]999[0-9]{7}[^0-9a-f]`)
+
+// Write implements io.Writer for one line.
+func (l nodeLog) Write(line []byte) (int, error) {
+	if l.host.off.Load() {
+		return len(line), nil
+	}
+	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
+	l.world.say("%s %s", l.name, text)
+	if bytes.Contains(line, []byte("999")) && nhsNumber.Match(line) {
+		l.world.find("number in a log", "%s: %s", l.name, text)
+	}
+	return len(line), nil
 }
 
 // lookEvery is how often something is looked at that is waited for.
@@ -114,29 +183,58 @@ const lookEvery = 500 * time.Millisecond
 
 // await returns when all nodes run and are as wanted, or an error when they are not after a time.
 func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context.Context) error) error {
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
-	defer cancel()
-	for {
-		var errs []error
+	for limit := w.bus.now() + patience; ; w.pass(lookEvery) {
+		var err error
 		for _, m := range w.machines {
-			err := errors.New("it does not run")
-			if node := m.running(); node != nil {
-				err = wanted(node, ctx)
-			}
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", m.name, err))
+			if err = m.ask(func(ctx context.Context, node *cluster.Node) error { return wanted(node, ctx) }); err != nil {
+				err = fmt.Errorf("%s: %w", m.name, err)
+				break
 			}
 		}
-		if len(errs) == 0 {
-			return nil
-		}
-		select {
-		case <-time.After(lookEvery):
-		case <-ctx.Done():
-			return errors.Join(errs...)
+		if err == nil || w.bus.now() > limit {
+			return err
 		}
 	}
 }
 
+// errDown: the machine has no node that could be asked, or lost it before the answer was out.
+var errDown = errors.New("it does not run")
+
+// askPatience is how long a client waits for one answer.
+const askPatience = 10 * time.Second
+
+// ask calls the machine's node as its edge does, without a network in between.
+func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
+	node := m.running()
+	if node == nil {
+		return errDown
+	}
+	ctx, cancel := context.WithTimeout(m.world.ctx, askPatience)
+	defer cancel()
+	if err := call(ctx, node); m.running() == node {
+		return err
+	}
+	return errDown
+}
+
+// isWell returns nil when a node knows of nothing that is missing or under way.
+func isWell(node *cluster.Node, ctx context.Context) error {
+	s, err := node.Status(ctx)
+	if err == nil && !(s.Healthy && s.Settled) {
+		err = fmt.Errorf("not all is well:\n%s", s.Text())
+	}
+	return err
+}
+
 // pass lets time go by.
 func (w *world) pass(d time.Duration) { time.Sleep(d) }
+
+// passUnless lets time go by, and reports false if it ended early because a channel was closed.
+func (w *world) passUnless(d time.Duration, over <-chan struct{}) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-over:
+		return false
+	}
+}

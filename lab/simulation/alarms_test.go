@@ -1,0 +1,139 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// alarms are a service of the simulator's own, since the timers of the others take days. An alarm is a record that is due
+// after some seconds, and some more times after that, unless it is stopped. It rings each time, once and not early.
+type alarms struct{ Alarms []alarmHistory }
+
+// alarmTable is that of no service.
+const alarmTable record.Table = 201
+
+// alarm is the record.
+type alarm struct {
+	First   time.Time
+	Every   time.Duration
+	Times   int
+	Stopped bool
+	Rang    []time.Time
+}
+
+// alarmHistory is an alarm as its client's last change left it, and as it was in the end.
+type alarmHistory struct{ Set, End alarm }
+
+// next is when it is due, false if it is no more.
+func (a alarm) next() (time.Time, bool) {
+	return a.First.Add(time.Duration(len(a.Rang)) * a.Every), !a.Stopped && len(a.Rang) < a.Times
+}
+
+// changeAlarm returns the mutation that changes an alarm.
+func changeAlarm(v record.Reader, key record.Key, change func(*alarm)) (m record.Mutation, err error) {
+	var a alarm
+	old, found, err := v.Get(key)
+	if found && err == nil {
+		err = json.Unmarshal(old.Body, &a)
+	}
+	if err != nil {
+		return m, err
+	}
+	change(&a)
+	write := record.Write{Key: key, Version: old.Version + 1}
+	if due, is := a.next(); is {
+		write.Postings = []record.Posting{record.Due(due)}
+	}
+	write.Body, err = json.Marshal(a)
+	return record.Mutation{Reads: []record.Read{{Key: key, Version: old.Version}}, Writes: []record.Write{write}}, err
+}
+
+// ring is the timer of alarms. It trusts that it is called once for each time, and leaves the condition to the cluster.
+func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+	m, err := changeAlarm(v, key, func(a *alarm) { a.Rang = append(a.Rang, now) })
+	m.Reads = nil
+	return m, err
+}
+
+func (all *alarms) work(w *world, ready func()) {
+	c := w.client("alarms", http.Header{})
+	defer c.Close()
+	keyOf := func(i int) record.Key {
+		return record.Key{Subject: record.Subject(fmt.Sprint("alarm/", i)), Table: alarmTable}
+	}
+	read := func(ctx context.Context, node *cluster.Node, i int, into *alarm) error {
+		view, err := node.View(ctx, keyOf(i).Subject, cluster.Freshness{})
+		if err != nil {
+			return err
+		}
+		defer view.Close()
+		found, _, err := view.Get(keyOf(i))
+		*into = alarm{}
+		return errors.Join(err, json.Unmarshal(found.Body, into))
+	}
+	set := func(i int, nth byte, change func(*alarm)) bool {
+		return c.until("an alarm is set", func(m *machine) error {
+			return m.ask(func(ctx context.Context, node *cluster.Node) error {
+				_, err := node.Decide(ctx, keyOf(i).Subject, record.RequestID{1, nth}, func(v record.Reader) (record.Mutation, error) {
+					m, err := changeAlarm(v, keyOf(i), change)
+					m.Request, m.Outcome = record.RequestID{1, nth}, record.Outcome{Status: http.StatusOK, Subject: keyOf(i).Subject}
+					return m, err
+				})
+				if err != nil {
+					return err
+				}
+				return read(ctx, node, i, &all.Alarms[i].Set)
+			})
+		})
+	}
+	ready()
+	for ok := true; ok && c.rest(15*time.Second); {
+		i := len(all.Alarms)
+		all.Alarms = append(all.Alarms, alarmHistory{})
+		wait := upTo(c.dice, oneOf(c.dice, time.Second, 30*time.Second))
+		wanted := alarm{First: time.Now().Add(wait - 200*time.Millisecond), Every: time.Millisecond + upTo(c.dice, 10*time.Second), Times: 1 + c.dice.IntN(3)}
+		if ok = set(i, 0, func(a *alarm) { *a = wanted }); ok && c.dice.IntN(3) == 0 {
+			w.pass(time.Until(wanted.First) - 5*time.Millisecond + upTo(c.dice, 6*time.Millisecond)) // as it rings
+			ok = set(i, 1, func(a *alarm) { a.Stopped = true })
+		}
+	}
+	for i := range all.Alarms {
+		end := &all.Alarms[i].End
+		rung := c.until("an alarm has rung", func(m *machine) error {
+			err := m.ask(func(ctx context.Context, node *cluster.Node) error { return read(ctx, node, i, end) })
+			if due, is := end.next(); err == nil && is {
+				return fmt.Errorf("alarm %d is due at %v", i, due.Sub(today))
+			}
+			return err
+		})
+		if !rung {
+			all.Alarms = all.Alarms[:i]
+			return
+		}
+	}
+}
+
+func (all *alarms) judge(v *verdict) {
+	for i, h := range all.Alarms {
+		v.checked += 1 + len(h.End.Rang)
+		want := h.Set.Times
+		if h.Set.Stopped {
+			want = len(h.Set.Rang)
+		}
+		if len(h.End.Rang) != want || h.End.Stopped != h.Set.Stopped {
+			v.find("timer not once", "alarm %d was %+v, and ended as %+v", i, h.Set, h.End)
+		}
+		for nth, at := range h.End.Rang {
+			if early := h.Set.First.Add(time.Duration(nth) * h.Set.Every).Sub(at); early >= time.Microsecond { // due times have no finer
+				v.find("timer early", "alarm %d rang %v early", i, early)
+			}
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package simulation
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+var (
+	campaign   = flag.Duration("campaign", 0, "for how much real time TestCampaign begins new runs")
+	days       = flag.Float64("days", 0, "a campaign ends when so many days are simulated")
+	processes  = flag.Int("processes", runtime.GOMAXPROCS(0), "how many runs a campaign has at a time")
+	failFast   = flag.Bool("first", false, "a campaign ends with the first run that fails")
+	nodeCount  = flag.Int("nodes", 0, "a campaign takes only seeds whose clusters have so many nodes")
+	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
+	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
+)
+
+// runPatience is how much real time a run may take.
+const runPatience = 15 * time.Minute
+
+// runApart runs a plan in a process of its own, so that a panic or a deadlock is a finding like any other. The run's files
+// are in a folder afterwards. It also returns the CPU time that the process took.
+func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration) {
+	_ = os.Remove(filepath.Join(folder, resultName)) // of an earlier run, if there was one
+	writeJSON(t, filepath.Join(folder, planName), p)
+	run := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFaults$", "-test.timeout="+runPatience.String(),
+		"-plan", filepath.Join(folder, planName), "-out", folder)
+	run.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "TMPDIR="+t.TempDir()) // a bubble runs one event at a time anyway
+	output, err := run.CombinedOutput()
+	if run.ProcessState == nil {
+		t.Fatal(err)
+	}
+	if _, missing := os.Stat(filepath.Join(folder, resultName)); missing == nil {
+		r = readJSON[result](t, filepath.Join(folder, resultName))
+	}
+	if err != nil && len(r.Findings) == 0 {
+		text := string(output)
+		first, _, _ := strings.Cut(text[max(strings.Index(text, "panic: "), strings.Index(text, "fatal error: "), 0):], "\n")
+		r.Findings = append(r.Findings, finding{"crashed", fmt.Sprintf("%v: %s", err, first)})
+		if err := os.WriteFile(filepath.Join(folder, "output"), output, 0o600); err != nil {
+			t.Error(err)
+		}
+	}
+	return r, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+}
+
+// totals are those of a campaign.
+type totals struct {
+	runs, failed    int
+	simulated, cpu  time.Duration
+	faults, checked map[string]int
+}
+
+func (all *totals) add(r result, cpu time.Duration) {
+	all.runs, all.failed = all.runs+1, all.failed+min(len(r.Findings), 1)
+	all.simulated, all.cpu = all.simulated+r.Simulated, all.cpu+cpu
+	for kind, count := range r.Faults {
+		all.faults[kind] += count
+	}
+	for name, count := range r.Checked {
+		all.checked[name] += count
+	}
+}
+
+// text describes the totals, which took so much real time.
+func (all *totals) text(took time.Duration) string {
+	list := func(counts map[string]int) string {
+		sum, parts := 0, []string{}
+		for _, name := range slices.Sorted(maps.Keys(counts)) {
+			sum, parts = sum+counts[name], append(parts, fmt.Sprint(name, " ", counts[name]))
+		}
+		return fmt.Sprintf("%d of %d kinds: %s", sum, len(counts), strings.Join(parts, ", "))
+	}
+	return fmt.Sprintf("runs       %d, of which %d failed\nsimulated  %.2f days (%v) in %v with %d processes: %.0f to 1; CPU %v: %.0f to 1\n"+
+		"faults     %s\nchecked    %s\n",
+		all.runs, all.failed, all.simulated.Hours()/24, all.simulated.Round(time.Second), took.Round(time.Second), *processes,
+		all.simulated.Seconds()/took.Seconds(), all.cpu.Round(time.Second), all.simulated.Seconds()/all.cpu.Seconds(), list(all.faults), list(all.checked))
+}
+
+// A campaign runs the plans that have found defects, and then one new seed after the other. It prints each run that fails, and
+// the totals.
+func TestCampaign(t *testing.T) {
+	if *campaign == 0 {
+		t.Skip("say with -campaign for how long")
+	}
+	if !locksAreWaits {
+		t.Fatal("a campaign needs -tags simulation -ldflags=-checklinkname=0: without them disks take no time")
+	}
+	var files []string
+	if *known {
+		files, _ = filepath.Glob(filepath.Join("testdata", "*.json")) // the pattern is sound
+	}
+	folder := *out
+	if folder == "" {
+		var err error
+		if folder, err = os.MkdirTemp("", "vertebra-simulation-"); err != nil {
+			t.Fatal(err)
+		}
+		defer os.Remove(folder) // unless a run that failed is in it
+	}
+	var mu sync.Mutex
+	all, began := totals{faults: map[string]int{}, checked: map[string]int{}}, time.Now()
+	seed, told := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
+	fmt.Printf("%d known plans, then seeds from %d on\n", len(files), seed)
+	next := func() (p plan, name string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if len(files) > 0 {
+			name, files = files[0], files[1:]
+			return readJSON[plan](t, name), strings.TrimSuffix(filepath.Base(name), ".json")
+		}
+		if time.Since(began) > *campaign || *days > 0 && all.simulated.Hours() >= *days*24 || *failFast && all.failed > 0 {
+			return p, ""
+		}
+		for ; p.Seed == 0 || *nodeCount != 0 && p.Shape.Nodes != *nodeCount || *leasesOnly && !p.Shape.ReadLeases; seed++ {
+			p = drawPlan(seed, cmp.Or(*lasting, 20*time.Minute), *storms)
+		}
+		return p, fmt.Sprint("seed-", p.Seed)
+	}
+	if *nodeCount != 0 && (*nodeCount < 3 || *nodeCount > 9) {
+		t.Fatal("clusters have 3 to 9 nodes")
+	}
+	var running sync.WaitGroup
+	for range *processes {
+		running.Go(func() {
+			for p, name := next(); name != ""; p, name = next() {
+				r, cpu := runApart(t, p, filepath.Join(folder, name))
+				mu.Lock()
+				if all.add(r, cpu); len(r.Findings) > 0 {
+					fmt.Printf("FOUND in %s, after %v of CPU: %.300s\n", filepath.Join(folder, name), all.cpu.Round(time.Second), r.Findings[0])
+				} else if err := os.RemoveAll(filepath.Join(folder, name)); err != nil {
+					t.Error(err)
+				}
+				if testing.Verbose() {
+					fmt.Printf("%s: %+v, %d faults: %v in %v\n", name, p.Shape, len(p.Faults), r.Simulated.Round(time.Second), cpu.Round(time.Second/10))
+				}
+				if time.Since(told) > 5*time.Minute {
+					told = time.Now()
+					fmt.Printf("%d runs, %d failed, %.2f days\n", all.runs, all.failed, all.simulated.Hours()/24)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	running.Wait()
+	if fmt.Print(all.text(time.Since(began))); all.failed > 0 {
+		t.Errorf("%d runs failed", all.failed)
+	}
+}

@@ -1,0 +1,179 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+)
+
+// deliveries are the changes of a practice's people, which two mailboxes subscribe to, and the letters that a third sends to
+// both. One owner fetches and acknowledges all the time, the other only at the end. Each gets every change and every letter
+// once, and those of one person or sender in their order.
+type deliveries struct {
+	mu sync.Mutex
+	// Sent is how many changes were acknowledged of each person, and how many letters to each mailbox.
+	Sent map[string]int
+	// Got is what each mailbox had, in its order.
+	Got map[string][]arrival
+}
+
+// arrival is the nth change of a person, or the nth letter to a mailbox.
+type arrival struct {
+	Of  string
+	Nth int
+}
+
+const (
+	practice         = "P00001"
+	eager, late      = "EAGER", "LATE" // the mailboxes that are told
+	sender           = "SENDER"
+	subscribedPeople = 6
+)
+
+func mailbox(id string) call.Mailbox { return call.Mailbox{ID: id, Password: "password", Key: "key"} }
+
+func (d *deliveries) work(w *world, ready func()) {
+	d.Sent, d.Got = map[string]int{}, map[string][]arrival{}
+	c := w.client("subscriber", http.Header{})
+	defer c.Close()
+	for _, id := range []string{eager, late, sender} {
+		m := mailbox(id)
+		registration := post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":"SIM","password":%q,"shared_key":%q}`, id, m.Password, m.Key)
+		c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, registration))
+	}
+	for _, id := range []string{eager, late} {
+		r := post("/multicast-notification-service/subscriptions", `{"resourceType":"Subscription","status":"requested","reason":"",`+
+			`"criteria":"eventType='pds-record-change-2' AND gpcode='%s'","channel":{"type":"message","endpoint":"mesh://%s?workflow_id=SIM","payload":"application/json"}}`, practice, id)
+		r.Header = http.Header{
+			"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"subscriber"}, "Nhsd-Scopes": {"mns:subscribe"},
+			"Nhsd-End-User-Organisation-Ods": {"SIM"}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"},
+		}
+		c.expect(http.StatusCreated, "a subscription", c.send(httpPort, r))
+	}
+	var senders sync.WaitGroup
+	for i := range subscribedPeople {
+		p := patient{Place: firstSubscribed + i}
+		c.load(p.resource(practice))
+		senders.Go(func() { d.change(w, p) })
+	}
+	senders.Go(func() { d.write(w) })
+	ready()
+	for c.rest(15 * time.Second) {
+		d.fetch(c, eager)
+	}
+	senders.Wait()
+	for _, id := range []string{eager, late} {
+		c.until("all deliveries to "+id, func(*machine) error {
+			if d.fetch(c, id); len(d.Got[id]) < d.due(id) {
+				return fmt.Errorf("%d of %d have come", len(d.Got[id]), d.due(id))
+			}
+			return nil
+		})
+	}
+}
+
+// isFor reports whether a mailbox gets what is counted under a name: its own letters, and the changes of all people.
+func isFor(id, of string) bool { return of == id || of != eager && of != late }
+
+// due is how many arrivals a mailbox is to have.
+func (d *deliveries) due(id string) (count int) {
+	for of, sent := range d.Sent {
+		if isFor(id, of) {
+			count += sent
+		}
+	}
+	return count
+}
+
+func (d *deliveries) acknowledged(of string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.Sent[of]++
+}
+
+// change changes a person again and again.
+func (d *deliveries) change(w *world, p patient) {
+	c := w.client(fmt.Sprint("changes of ", p.Place), clinician())
+	defer c.Close()
+	for version := 1; c.rest(40 * time.Second); version++ {
+		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
+		if !c.expect(http.StatusOK, "a change", c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))) {
+			return
+		}
+		d.acknowledged(p.number())
+	}
+}
+
+// write sends letters.
+func (d *deliveries) write(w *world) {
+	c := w.client("letters", http.Header{})
+	defer c.Close()
+	for sent := map[string]int{}; c.rest(30 * time.Second); {
+		to := oneOf(c.dice, eager, late)
+		sent[to]++
+		r := post("/messageexchange/"+sender+"/outbox", `{"letter":%d}`, sent[to])
+		r.Header = http.Header{"Mex-To": {to}, "Mex-Workflowid": {"SIM"}}
+		if !c.expect(http.StatusAccepted, "a letter", c.asOwner(sender, r)) {
+			return
+		}
+		d.acknowledged(to)
+	}
+}
+
+// fetch takes all out of a mailbox that it lists.
+func (d *deliveries) fetch(c *client, id string) {
+	inbox := "/messageexchange/" + id + "/inbox"
+	listed := c.asOwner(id, call.New(http.MethodGet, inbox+"?max_results=5000"))
+	c.expect(http.StatusOK, "a list", listed)
+	for _, message := range gjson.GetBytes(listed.Body, "messages").Array() {
+		a := c.asOwner(id, call.New(http.MethodGet, inbox+"/"+message.Str))
+		if !c.expect(http.StatusOK, "a download", a) {
+			return
+		}
+		got := arrival{id, int(gjson.GetBytes(a.Body, "letter").Int())}
+		if got.Nth == 0 {
+			version, _ := strconv.Atoi(strings.Trim(gjson.GetBytes(a.Body, "versionid").Str, `W/"`))
+			got = arrival{gjson.GetBytes(a.Body, "subject").Str, version - 1}
+		}
+		d.Got[id] = append(d.Got[id], got)
+		c.expect(http.StatusOK, "an acknowledgement", c.asOwner(id, call.New(http.MethodPut, inbox+"/"+message.Str+"/status/acknowledged")))
+	}
+}
+
+// asOwner sends a request of a mailbox's owner, with a new signature for each try.
+func (c *client) asOwner(id string, r call.Request) (a call.Answer) {
+	c.until(r.Method+" of a mailbox", func(m *machine) (err error) {
+		maps.Copy(r.Header, mailbox(id).Owner())
+		a, err = c.try(m, httpPort, r)
+		return err
+	})
+	return a
+}
+
+func (d *deliveries) judge(v *verdict) {
+	for _, id := range []string{eager, late} {
+		last := map[string]int{}
+		for _, got := range d.Got[id] {
+			v.checked++
+			if got.Nth != last[got.Of]+1 {
+				v.find("not once and in order", "%s got %d of %s after %d", id, got.Nth, got.Of, last[got.Of])
+			}
+			last[got.Of] = got.Nth
+		}
+		for _, of := range slices.Sorted(maps.Keys(d.Sent)) {
+			if isFor(id, of) && last[of] != d.Sent[of] {
+				v.find("not once and in order", "%s got %d of %s last, and %d were acknowledged", id, last[of], of, d.Sent[of])
+			}
+		}
+	}
+}

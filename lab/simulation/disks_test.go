@@ -1,0 +1,96 @@
+package simulation
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"vertebra/lab/labdisk"
+	"vertebra/storage"
+)
+
+// diskFaults are those of a disk that is slow or full, or has forgotten what it was given.
+func diskFaults() []faultKind {
+	timed := func(faults func(blow) labdisk.Faults) func(blow) bool {
+		return func(b blow) bool { return locksAreWaits && b.hold(b.breakDisk(faults(b))) }
+	}
+	return []faultKind{
+		{name: "slow disk", weight: 3, longest: 20 * time.Second, strike: timed(func(b blow) labdisk.Faults {
+			return labdisk.Faults{FsyncDelay: labdisk.Duration(upTo(b.dice, oneOf(b.dice, 50*time.Millisecond, slowestSync)))}
+		})},
+		{name: "hanging disk", weight: 2, longest: 25 * time.Second, strike: timed(func(blow) labdisk.Faults { return labdisk.Faults{Hangs: true} })},
+		{name: "hanging reads", weight: 1, longest: 25 * time.Second, strike: timed(func(blow) labdisk.Faults { return labdisk.Faults{ReadsHang: true} })},
+		{name: "full disk", weight: 2, longest: 20 * time.Second, strike: timed(func(blow) labdisk.Faults { return labdisk.Faults{WriteError: "ENOSPC"} })},
+		{name: "little room", weight: 1, longest: 20 * time.Second, strike: timed(func(blow) labdisk.Faults {
+			return labdisk.Faults{AvailableBytes: new(uint64(1 << 20))}
+		})},
+		{name: "no search index", weight: 1, longest: 2 * time.Second, strike: func(b blow) bool {
+			b.m.losePower(b.dice.IntN(100), b.dice.Uint64(), false)
+			b.w.check(os.RemoveAll(b.m.indexPath()))
+			return b.hold(b.m.on)
+		}},
+		{name: "empty disk", weight: 1, longest: 5 * time.Second, reach: alone, strike: func(b blow) bool {
+			b.w.noteLoss(b.m, unshippedFor)
+			b.m.losePower(0, 0, false)
+			return b.hold(b.emptyDisk, b.m.on)
+		}},
+		{name: "old disk", weight: 1, longest: 20 * time.Second, reach: alone, strike: func(b blow) bool {
+			old, err := b.m.disk.AfterCrash(100, 0)
+			b.w.check(err)
+			b.hold()
+			b.w.noteLoss(b.m, unshippedFor)
+			b.m.losePower(0, 0, false)
+			b.emptyDisk()
+			b.m.insert(old)
+			b.m.on()
+			return true
+		}},
+		{name: "wrong byte", weight: 1, reach: alone, strike: func(b blow) bool {
+			b.w.noteLoss(b.m, unshippedFor)
+			b.m.losePower(100, 0, true)
+			defer b.m.on()
+			b.m.damaged.Store(true)
+			folder := filepath.Join(b.m.dir, oneOf(b.dice, storage.StateFolder, storage.LogFolder))
+			names, _ := b.m.disk.List(folder) // none if the node has just begun anew
+			slices.Sort(names)
+			for _, i := range b.dice.Perm(len(names)) {
+				path := filepath.Join(folder, names[i])
+				info, err := b.m.disk.Stat(path)
+				if err != nil || info.IsDir() || info.Size() == 0 {
+					continue
+				}
+				file, err := b.m.disk.OpenReadWrite(path, "unspecified")
+				if b.w.check(err); err != nil {
+					continue
+				}
+				at, content := b.dice.Int64N(info.Size()), make([]byte, 1)
+				_, err = file.ReadAt(content, at)
+				b.w.check(err)
+				content[0] ^= byte(1 + b.dice.IntN(255))
+				_, err = file.WriteAt(content, at)
+				b.w.check(err)
+				b.w.check(file.Sync())
+				b.w.check(file.Close())
+				b.w.say("%s has a wrong byte at %d of the %d of %s", b.m.name, at, info.Size(), filepath.Join(filepath.Base(folder), names[i]))
+				return true
+			}
+			return false
+		}},
+	}
+}
+
+// slowestSync is how long a slow disk takes at most.
+const slowestSync = time.Second
+
+// breakDisk gives the machine's disk faults until they are mended.
+func (b blow) breakDisk(f labdisk.Faults) (mend func()) {
+	b.m.breakDisk(f)
+	return func() { b.m.breakDisk(labdisk.Faults{}) }
+}
+
+// emptyDisk gives the machine, which is off, a new disk.
+func (b blow) emptyDisk() {
+	b.m.insert(labdisk.NewVolatile())
+	b.w.check(os.RemoveAll(b.m.indexPath()))
+}

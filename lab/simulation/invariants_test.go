@@ -1,0 +1,93 @@
+package simulation
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"vertebra/cluster/shard"
+)
+
+// inspectEvery is how often the replicas are looked into.
+const inspectEvery = 200 * time.Millisecond
+
+// inspector holds what all replicas say of themselves, at one moment, to the invariants that span nodes. Those within a node
+// are assertions in its code (shard.Assert).
+type inspector struct {
+	*world
+	visible map[*shard.Replica]uint64
+	leaders map[[2]uint64]string // by shard and term
+}
+
+// inspect looks into the replicas again and again, until the cluster is healed.
+func (w *world) inspect() {
+	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}}
+	var replicas []*shard.Replica
+	for w.passUnless(inspectEvery, w.healed) {
+		for id := range w.plan.Shape.Shards + 1 {
+			replicas = replicas[:0]
+			for _, m := range w.machines {
+				if node := m.running(); node != nil {
+					if r := node.Shards[id].Held.Load(); r != nil && r.Group() != nil {
+						replicas = append(replicas, r)
+					}
+				}
+			}
+			in.shard(replicas)
+		}
+	}
+}
+
+// shard looks at the replicas of one shard.
+func (in inspector) shard(replicas []*shard.Replica) {
+	shown := uint64(0)
+	for _, r := range replicas {
+		visible := r.Visible.Load()
+		if before := in.visible[r]; visible < before {
+			in.find("V fell", "shard %d at %s: from %d to %d", r.ID, r.Server, before, visible)
+		}
+		in.visible[r], shown = visible, max(shown, visible)
+	}
+	for _, r := range replicas {
+		// The holder of a lease has all that any replica shows.
+		held := r.Lease.Held.Load()
+		if held != nil && held.Lasts(r.Clock.Base.(*clock).read()) {
+			if has := max(r.Group().LastIndex(), r.Fed.Load()); has < shown {
+				in.find("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
+			}
+		}
+	}
+	for _, r := range replicas {
+		term, marker, leading := r.Tenure()
+		key := [2]uint64{uint64(r.ID), term}
+		if !leading || in.leaders[key] == r.Server {
+			continue
+		}
+		if other, known := in.leaders[key]; known {
+			in.find("two leaders", "shard %d, term %d: %s and %s", r.ID, term, other, r.Server)
+		}
+		in.leaders[key] = r.Server
+		// A majority of the voters has a vote of this term, or of a later one, on disk. One that cannot be asked may have.
+		voters, _ := r.Group().Voters()
+		if r.Group().Members().Index > marker {
+			continue // other voters have elected it
+		}
+		without := 0
+		for _, m := range in.machines {
+			m.mu.RLock()
+			if node := m.running(); node != nil && isAmong(voters, node.Server) {
+				vote, err := node.Store.Log(uint32(r.ID)).Stable("raft/LastVoteTerm")
+				if err == nil && (len(vote) != 8 || binary.LittleEndian.Uint64(vote) < term) {
+					without++
+				}
+			}
+			m.mu.RUnlock()
+		}
+		if without > (len(voters)-1)/2 {
+			in.find("votes not stored", "shard %d: %s leads term %d, and %d of %d voters have stored no vote in it", r.ID, r.Server, term, without, len(voters))
+		}
+	}
+}
+
+// isAmong reports whether a server is one of raft's.
+func isAmong[ID ~string](ids []ID, server string) bool { return slices.Contains(ids, ID(server)) }

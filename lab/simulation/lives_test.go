@@ -1,0 +1,117 @@
+package simulation
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+)
+
+// lives are people who are loaded, restricted, merged and die, two at a time. After each change both are read and searched
+// for, and every answer is that of a plain model: one client does it all, so nothing else is under way.
+type lives struct{ Steps []lifeStep }
+
+// lifeStep is a load that was acknowledged, or a look at a person.
+type lifeStep struct {
+	At   time.Duration
+	Node string
+	// Loaded is what a load said, and Into the place of the person that it merged this one into.
+	Loaded *patient `json:",omitempty"`
+	Into   int      `json:",omitempty"`
+	// Asked is the place of the person whom a look was for.
+	Asked int    `json:",omitempty"`
+	Saw   *sight `json:",omitempty"`
+}
+
+// sight is what a clinician sees of a number.
+type sight struct {
+	patient
+	HasAddress bool
+	// ByPostcode: a search by name, birth date and postcode finds the person that the number stands for.
+	ByPostcode bool
+}
+
+func (l *lives) work(w *world, ready func()) {
+	c := w.client("lives", clinician())
+	defer c.Close()
+	ready()
+	load := func(p patient, into int) bool {
+		line := p.resource("P99999")
+		if into != 0 {
+			line = fmt.Sprintf(`{"resource":%s,"pds":{"supersededBy":%q}}`, line, patient{Place: into}.number())
+		}
+		loaded := c.load(line)
+		l.Steps = append(l.Steps, lifeStep{At: w.bus.now(), Node: c.last.name, Loaded: &p, Into: into})
+		return loaded
+	}
+	var pair [2]patient
+	next, merged := firstLife, true
+	for c.rest(20 * time.Second) {
+		loaded, one := false, &pair[c.dice.IntN(2)]
+		switch roll := c.dice.IntN(3); {
+		case merged:
+			pair, next, merged = [2]patient{{Place: next}, {Place: next + 1}}, next+2, false
+			loaded = load(pair[0], 0) && load(pair[1], 0)
+		case roll == 0 && !one.Restricted:
+			one.Restricted = true
+			loaded = load(*one, 0)
+		case roll == 1 && !one.Dead:
+			one.Dead = true
+			loaded = load(*one, 0)
+		default:
+			loaded, merged = load(pair[0], pair[1].Place), true
+		}
+		if !loaded || !l.look(c, pair[0]) || !l.look(c, pair[1]) {
+			return
+		}
+	}
+	for place := firstLife; place < next && l.look(c, patient{Place: place}); place++ {
+	}
+}
+
+// look reads a number, and searches for the person that it stands for.
+func (l *lives) look(c *client, asked patient) bool {
+	a := c.send(httpPort, asked.read())
+	if !c.expect(http.StatusOK, "a read", a) {
+		return false
+	}
+	step, got := lifeStep{At: c.w.bus.now(), Node: c.last.name, Asked: asked.Place}, gjson.ParseBytes(a.Body)
+	saw := sight{patient{0, got.Get("meta.security.0.code").Str == "R", got.Get("deceasedDateTime").Exists()}, got.Get("address.0").Exists(), false}
+	for place := asked.Place; place <= asked.Place+1; place++ {
+		if (patient{Place: place}).number() == got.Get("id").Str {
+			saw.Place = place
+		}
+	}
+	query := url.Values{"family": {saw.family()}, "gender": {"male"}, "birthdate": {"1980-01-01"}, "address-postalcode": {"LS1 4AP"}}
+	if a = c.send(httpPort, call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode())); !c.expect(http.StatusOK, "a search", a) {
+		return false
+	}
+	_, saw.ByPostcode = call.Found(a.Body, saw.number())
+	step.Saw = &saw
+	l.Steps = append(l.Steps, step)
+	return true
+}
+
+func (l *lives) judge(v *verdict) {
+	people, into := map[int]patient{}, map[int]int{}
+	for _, step := range l.Steps {
+		v.checked++
+		if p := step.Loaded; p != nil {
+			people[p.Place] = *p
+			if into[p.Place] = step.Into; step.Into != 0 { // the one that stays is as restricted as the stricter
+				stays := people[step.Into]
+				stays.Restricted = stays.Restricted || p.Restricted
+				people[step.Into] = stays
+			}
+			continue
+		}
+		p := people[max(step.Asked, into[step.Asked])]
+		if want := (sight{p, !p.Restricted, !p.Restricted}); *step.Saw != want {
+			v.find("person shown wrongly", "at %v, %s: person %d is %+v, not %+v", step.At, step.Node, step.Asked, *step.Saw, want)
+		}
+	}
+}

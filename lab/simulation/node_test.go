@@ -1,0 +1,185 @@
+package simulation
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"vertebra/api"
+	"vertebra/api/access"
+	"vertebra/api/audit"
+	"vertebra/api/audit/archive"
+	"vertebra/api/backend"
+	"vertebra/cluster"
+	"vertebra/consensus"
+	"vertebra/storage"
+)
+
+// The ports of every machine.
+const (
+	peerPort   = 7000
+	gossipPort = 7946
+	httpPort   = 8080
+	grpcPort   = 8081
+	adminPort  = 8082
+)
+
+const (
+	// grace is how long a lost node keeps its place.
+	grace = 30 * time.Second
+	// accessFolder is where in a data folder a node writes accesses down.
+	accessFolder = "audit"
+)
+
+// run runs a node on the machine, as `vertebra serve` does, until the context ends or the node cannot go on.
+func (m *machine) run(ctx context.Context) error {
+	w, s := m.world, m.world.plan.Shape
+	log := slog.New(slog.NewTextHandler(nodeLog{m}, &slog.HandlerOptions{Level: w.level}))
+	peer, gossip := m.host.listen(peerPort), m.host.listen(gossipPort)
+	defer peer.Close()
+	defer gossip.Close()
+	network := &cluster.Network{
+		Cluster: "simulated", Peer: peer, PeerAddress: m.address(peerPort), Dial: m.host.dial, GossipTransport: gossip,
+		Expect: s.Nodes, HTTP: m.address(httpPort), GRPC: m.address(grpcPort),
+	}
+	for _, other := range w.others(m) {
+		network.Join = append(network.Join, other.address(gossipPort))
+	}
+	var limits consensus.Limits
+	if s.ShortLogs {
+		limits = consensus.Limits{SnapshotEntries: 192, TrailingEntries: 16}
+	}
+	services := api.NewNode()
+	config := services.Complete(cluster.Config{
+		NodeID: m.name, DataCentre: s.centreOf(m.number), Dir: m.dir, FS: m.bad.FS, Beside: []string{accessFolder}, Network: network,
+		Shards: s.Shards, Voters: s.Voters, Grace: grace, ElectionTimeout: m.ElectionTimeout, ReadLeases: m.ReadLeases,
+		CacheBytes: 8 << 20, Logger: log, Clock: m.clock,
+	}.AsBuild(m.Knows, limits))
+	config.Timers[alarmTable] = ring
+	node, err := cluster.Start(ctx, config)
+	if err != nil {
+		return err
+	}
+	services.Started(node)
+	m.node.Store(node)
+	serving, stop := context.WithCancelCause(ctx)
+	go func() {
+		select {
+		case err := <-node.Failed():
+			stop(err)
+		case <-serving.Done():
+		}
+	}()
+	stop(m.serve(serving, node, services, log))
+	m.mu.Lock()
+	m.node.Store(nil)
+	m.mu.Unlock()
+	if err := node.Close(); err != nil && ctx.Err() != nil && !m.host.off.Load() {
+		w.find("not closed", "%s: %v", m.name, err)
+	}
+	return context.Cause(serving)
+}
+
+// serve opens the node's audit log and its ports, until the context ends.
+func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.Node, log *slog.Logger) error {
+	over, name := backend.Node{Node: node}, node.Identity().String()
+	options := audit.Options{FS: logFiles{node.Disk()}, Dir: filepath.Join(m.dir, accessFolder), Name: name, Random: rand.Reader, Now: m.clock.Now, Logger: log}
+	for {
+		var known archive.Anchor
+		secret, err := archive.Secret(ctx, over, rand.Reader)
+		if err == nil {
+			known, _, err = archive.ReadAnchor(ctx, over, name)
+		}
+		if options.Secret, options.AtLeast = secret, known.Number; err == nil {
+			break
+		}
+		var retry *cluster.RetryError
+		if !errors.As(err, &retry) && !errors.Is(err, cluster.ErrOutcomeUnknown) || !m.world.passUnless(200*time.Millisecond, ctx.Done()) {
+			return fmt.Errorf("audit: %w", err)
+		}
+	}
+	accesses, err := audit.Open(options)
+	if err != nil {
+		return err
+	}
+	defer accesses.Close()
+	e, err := services.Open(api.Config{
+		Cluster: over, Access: access.Gateway{}, Random: rand.Reader, Log: log, Audit: accesses,
+		Numbers:  api.Numbers(rand.Reader, true),
+		CoreWait: func() time.Duration { return 0 }, // the simulated machine has cores of its own
+	})
+	if err != nil {
+		return err
+	}
+	handler, err := e.Handler()
+	if err != nil {
+		return err
+	}
+	web, admin, rpc := e.Server(handler), &http.Server{Handler: e.Operator()}, grpc.NewServer(e.ServerOptions()...)
+	e.RegisterGRPC(rpc, nil)
+	shipper := &archive.Shipper{
+		Cluster: over, Log: accesses, Keep: 365 * 24 * time.Hour, KeepLocal: 24 * time.Hour, Logger: log,
+		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
+	}
+	var work sync.WaitGroup
+	work.Go(func() { _ = web.Serve(m.host.listen(httpPort)) })
+	work.Go(func() { _ = admin.Serve(m.host.listen(adminPort)) })
+	work.Go(func() { _ = rpc.Serve(m.host.listen(grpcPort)) })
+	shipper.Run(ctx)
+	_, _ = web.Close(), admin.Close() // clients ask again
+	rpc.Stop()
+	work.Wait()
+	return ctx.Err()
+}
+
+// logFiles is a node's disk as its audit log has it.
+type logFiles struct{ storage.FS }
+
+// MakeDir implements audit.FS.
+func (f logFiles) MakeDir(path string) error { return f.MkdirAll(path, 0o700) }
+
+// Create implements audit.FS.
+func (f logFiles) Create(path string) (audit.File, error) { return f.FS.Create(path, "audit") }
+
+// Join implements audit.FS.
+func (f logFiles) Join(elements ...string) string { return f.PathJoin(elements...) }
+
+// SyncDir implements audit.FS.
+func (f logFiles) SyncDir(path string) error {
+	dir, err := f.OpenDir(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// Open implements audit.FS.
+func (f logFiles) Open(path string) (audit.Reading, error) {
+	file, err := f.FS.Open(path)
+	return logFile{file, file, func() (int64, error) {
+		info, err := file.Stat()
+		if err != nil {
+			return 0, err
+		}
+		return info.Size(), nil
+	}}, err
+}
+
+// logFile is a file of the audit log that is read.
+type logFile struct {
+	io.ReaderAt
+	io.Closer
+	size func() (int64, error)
+}
+
+// Size implements audit.Reading.
+func (f logFile) Size() (int64, error) { return f.size() }

@@ -1,0 +1,132 @@
+package simulation
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"vertebra/cluster/shard"
+)
+
+// plan is all that a run is made of. It follows from a seed and a duration alone, before anything runs, and can be kept in
+// a file. So a plan repeats exactly, and faults can be taken out of it while the others stay as they were.
+type plan struct {
+	// Seed also draws what clients do, and how long the network takes.
+	Seed   uint64
+	Shape  shape
+	Faults []fault
+}
+
+// shape is what a cluster and its clients are like.
+type shape struct {
+	Nodes, Shards, Voters int
+	// Centres is how many data centres the nodes are dealt to, and Distance the delay between two, one way.
+	Centres  int
+	Distance time.Duration
+	// ShortLogs are compacted after 192 entries, so that a node that was away needs a copy of the state.
+	ShortLogs bool
+	// Rest is how much longer than their usual time clients rest between two operations.
+	Rest int
+	settings
+}
+
+func (s shape) centreOf(number int) string { return fmt.Sprint("dc", 1+(number-1)%s.Centres) }
+
+// fault is one step of a schedule.
+type fault struct {
+	Kind string
+	// After is the time since the fault before began. A fault also waits until its machine has no other, and for what its
+	// kind's reach asks.
+	After, Lasts time.Duration
+	// Machine is the number of the one that is struck; 0 is the one that leads Shard then.
+	Machine, Shard int
+	// Rush: clients hurry while it begins and while it ends.
+	Rush bool
+	// Seed draws the details.
+	Seed uint64
+}
+
+// drawPlan returns the plan of a seed, with faults for so long. Half of the seeds leave out most kinds of faults: a defect
+// that needs three of one kind in a row is hardly met where all kinds are mixed. With storms there is hardly a quiet
+// time between faults, and clients hurry at one in four: more is found with the same CPU, and less time passes.
+func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
+	d := dice(seed, "shape")
+	s := shape{
+		Nodes: oneOf(d, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 6+d.IntN(4)), Shards: oneOf(d, 1, 1, 2, 2, 2, 3, 4), Voters: 3,
+		Centres: oneOf(d, 1, 3, 3), Distance: oneOf(d, 0, 0, 3*time.Millisecond, 12*time.Millisecond),
+		ShortLogs: d.IntN(3) == 0, Rest: oneOf(d, 2, 4, 6),
+		settings: settings{ElectionTimeout: oneOf(d, 0, time.Second, 2*time.Second), ReadLeases: d.IntN(5) < 2},
+	}
+	if s.Nodes >= 5 && d.IntN(3) == 0 {
+		s.Voters = 5
+	}
+	if d.IntN(5) == 0 {
+		s.Knows = shard.VersionFirst + d.IntN(shard.VersionNewest-shard.VersionFirst)
+	}
+	if storms {
+		s.Rest = 2
+	}
+	p := plan{Seed: seed, Shape: s}
+
+	d = dice(seed, "faults")
+	few, calm, rushes := d.IntN(2) == 0, oneOf(d, 4*time.Minute, 10*time.Minute, 15*time.Minute), 0.07
+	if storms {
+		calm, rushes = 10*time.Second, 0.25
+	}
+	var kinds []faultKind
+	for len(kinds) == 0 {
+		for _, k := range faultKinds() {
+			if (!few || d.IntN(5) == 0) && (k.fits == nil || k.fits(s)) {
+				kinds = append(kinds, slices.Repeat([]faultKind{k}, k.weight)...)
+			}
+		}
+	}
+	for at := time.Duration(0); at < lasts; {
+		k, after := oneOf(d, kinds...), upTo(d, oneOf(d, time.Second, 8*time.Second))
+		if at > 0 && d.IntN(5) == 0 { // faults come in storms, of five on average
+			after = min(upTo(d, calm), lasts-at)
+		}
+		f := fault{
+			Kind: k.name, After: after.Round(time.Millisecond), Lasts: upTo(d, k.longest).Round(time.Millisecond),
+			Machine: oneOf(d, 0, 1+d.IntN(s.Nodes)), Shard: d.IntN(s.Shards + 1), Rush: d.Float64() < rushes, Seed: d.Uint64(),
+		}
+		p.Faults, at = append(p.Faults, f), at+f.After+f.Lasts/2 // about: faults wait for each other
+		if k.reach != overlapping {
+			at += 10 * time.Second
+		}
+	}
+	if s.Knows != 0 { // the upgrade is over by the middle of the run
+		for number := 1; number <= s.Nodes; number++ {
+			upgrade := fault{Kind: upgraded, After: upTo(d, 10*time.Second).Round(time.Millisecond), Machine: number}
+			p.Faults = slices.Insert(p.Faults, d.IntN(len(p.Faults)/2+1), upgrade)
+		}
+	}
+	return p
+}
+
+// A seed gives the same plan each time, and seeds together give every size of cluster and every kind of fault.
+func TestSeedsGivePlans(t *testing.T) {
+	nodes, kinds := map[int]bool{}, map[string]bool{}
+	for seed := range uint64(300) {
+		p := drawPlan(seed, 10*time.Minute, false)
+		if again := drawPlan(seed, 10*time.Minute, false); !reflect.DeepEqual(p, again) {
+			t.Fatalf("seed %d gives %+v, and then %+v", seed, p, again)
+		}
+		nodes[p.Shape.Nodes] = true
+		for _, f := range p.Faults {
+			kinds[f.Kind] = true
+		}
+	}
+	for count := 3; count <= 9; count++ {
+		if !nodes[count] {
+			t.Errorf("no cluster has %d nodes", count)
+		}
+	}
+	for _, k := range faultKinds() {
+		if !kinds[k.name] {
+			t.Errorf("no plan has the fault %q", k.name)
+		}
+	}
+}

@@ -1,0 +1,36 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"vertebra/bench/faults"
+)
+
+// records are the clients of `vertebra bench faults`: one at each node creates, corrects, reads and searches a few people.
+// Each person's history is linearizable, and reads that may be old are no older than they say.
+type records struct{ faults.Observation }
+
+func (r *records) work(w *world, ready func()) {
+	var nodes []faults.Endpoint
+	for _, m := range w.machines {
+		nodes = append(nodes, faults.Endpoint{Node: m.name, Address: m.address(httpPort)})
+	}
+	usual := time.Duration(len(nodes)) * 400 * time.Millisecond
+	c := faults.Config{Seed: w.plan.Seed, Clients: 1, Subjects: 3, Life: 3 * time.Minute, Dial: w.dial, Rest: func(dice *rand.Rand) {
+		ready() // the first people are there
+		w.rest(dice, usual)
+	}}
+	var err error
+	if r.Observation, err = faults.Observe(w.ctx, c, nodes, w.healed); err != nil {
+		w.find("not served", "records: %v", err)
+	}
+}
+
+func (r *records) judge(v *verdict) {
+	var found []faults.Finding
+	v.checked, found = r.Judge()
+	for _, f := range found {
+		v.find(f.Kind, "subject %d: %s", f.Subject, f.Detail)
+	}
+}

@@ -1,0 +1,218 @@
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"vertebra/api"
+	"vertebra/cluster"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "the first seed; 0 is 1, and in a campaign one that follows from the time")
+	seeds     = flag.Int("seeds", 2, "how many seeds TestFaults simulates")
+	lasting   = flag.Duration("for", 0, "how long things go wrong in a run, in simulated time; 0 is two minutes, and in a campaign twenty")
+	storms    = flag.Bool("storms", false, "faults follow each other without quiet times")
+	planFile  = flag.String("plan", "", "a file with the plan to run, or to shrink, in place of a seed")
+	out       = flag.String("out", "", "a folder for the plan, the log, the history and the result of a run; in a campaign of each that fails")
+	traced    = flag.Bool("trace", false, "the log has every event of the bus, and the nodes' debug lines")
+	judged    = flag.String("history", "", "a file with the history of a run, for TestJudgeHistory")
+)
+
+// The files of a run in its folder.
+const (
+	planName    = "plan.json"
+	logName     = "log"
+	historyName = "history.json"
+	resultName  = "result.json"
+)
+
+// result is what a run came to.
+type result struct {
+	// Simulated is the time that passed in the bubble until the clients had done.
+	Simulated time.Duration
+	// Faults are counted by kind, and the operations that were checked by workload.
+	Faults, Checked map[string]int
+	Findings        []finding
+}
+
+// Clients of the services work at every node while machines, disks, links and clocks fail. What they were told keeps the
+// services' promises, and when all is mended everything is served, by replicas that are equal.
+func TestFaults(t *testing.T) {
+	var plans []plan
+	if *planFile != "" {
+		plans = append(plans, readJSON[plan](t, *planFile))
+	}
+	for i := 0; i < *seeds && *planFile == ""; i++ {
+		plans = append(plans, drawPlan(max(*firstSeed, 1)+uint64(i), cmp.Or(*lasting, 2*time.Minute), *storms))
+	}
+	if *out != "" && len(plans) > 1 {
+		t.Fatal("-out is for one run: add -seeds 1")
+	}
+	for _, p := range plans {
+		t.Run(fmt.Sprint(p.Seed), func(t *testing.T) {
+			var log io.Writer = io.Discard
+			if *out != "" {
+				writeJSON(t, filepath.Join(*out, planName), p)
+				file, err := os.Create(filepath.Join(*out, logName))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer file.Close() // not buffered: it is whole after a panic too
+				log = file
+			}
+			r, history := simulate(t, p, log)
+			if *out != "" {
+				writeJSON(t, filepath.Join(*out, historyName), history)
+				writeJSON(t, filepath.Join(*out, resultName), r)
+			}
+			t.Logf("%+v\n%v simulated; faults %v; checked %v", p.Shape, r.Simulated.Round(time.Second), r.Faults, r.Checked)
+			for _, f := range r.Findings {
+				t.Error(f)
+			}
+		})
+	}
+}
+
+// simulate runs a plan, and judges what clients were told.
+func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string]workload) {
+	history = workloads()
+	var ran *world
+	inWorld(t, p, log, func(w *world) {
+		ran = w
+		var ready, working sync.WaitGroup
+		for _, clients := range history {
+			ready.Add(1)
+			isReady := sync.OnceFunc(ready.Done)
+			working.Go(func() {
+				defer isReady()
+				clients.work(w, isReady)
+			})
+		}
+		stuck := time.AfterFunc(healedWithin, func() { w.giveUp("clients cannot begin in a cluster without faults") })
+		ready.Wait()
+		stuck.Stop()
+		working.Go(w.inspect)
+		w.suffer()
+		close(w.healed)
+		working.Wait()
+		r.Simulated = w.bus.now()
+		w.checkStores()
+	})
+	r.Faults, r.Findings = ran.suffered, ran.findings
+	checked, found := judge(history)
+	r.Checked, r.Findings = checked, append(r.Findings, found...)
+	if checked["records"] == 0 {
+		r.Findings = append(r.Findings, finding{"void", "no operation was checked"})
+	}
+	return r, history
+}
+
+// checkStores compares the replicas of all shards, and has each node compare its records, postings and search index.
+func (w *world) checkStores() {
+	w.pass(15 * time.Second) // the last accesses are shipped: a node is checked while nothing is written
+	ctx, cancel := context.WithTimeout(w.ctx, servedWithin)
+	defer cancel()
+	for i, m := range w.machines {
+		m.mu.RLock()
+		node, err := m.running(), errDown
+		if node != nil {
+			_, err = node.Check(ctx, cluster.CheckOptions{Audits: api.Checks(), Found: func(line string) { w.find("check", "%s: %s", m.name, line) }})
+		}
+		if i == 0 && err == nil {
+			var last cluster.Comparison
+			err = node.CompareReplicas(ctx, func(c cluster.Comparison) {
+				if c.Shard != last.Shard {
+					last.Differ = nil
+				}
+				for _, line := range c.Differ[min(len(last.Differ), len(c.Differ)):] {
+					w.find("replicas differ", "%s", line)
+				}
+				if last = c; c.Err != nil {
+					w.find("not compared", "shard %d: %v", c.Shard, c.Err)
+				}
+			})
+		}
+		m.mu.RUnlock()
+		if err != nil && !(errors.Is(err, cluster.ErrDamaged) && m.damaged.Load()) {
+			w.find("not compared", "%s: %v", m.name, err)
+		}
+	}
+}
+
+// judge holds the histories of all workloads to their checks.
+func judge(history map[string]workload) (checked map[string]int, found []finding) {
+	checked = map[string]int{}
+	for _, name := range slices.Sorted(maps.Keys(history)) {
+		var v verdict
+		history[name].judge(&v)
+		checked[name], found = v.checked, append(found, v.findings...)
+	}
+	return checked, found
+}
+
+// readHistory reads what a run kept.
+func readHistory(t *testing.T, path string) map[string]workload {
+	history, kept := workloads(), readJSON[map[string]json.RawMessage](t, path)
+	for name, clients := range history {
+		if kept[name] == nil {
+			delete(history, name)
+		} else if err := json.Unmarshal(kept[name], clients); err != nil {
+			t.Fatalf("%s: %s: %v", path, name, err)
+		}
+	}
+	return history
+}
+
+// The history of an earlier run is held to the checks as they are now.
+func TestJudgeHistory(t *testing.T) {
+	if *judged == "" {
+		t.Skip("name a file with -history")
+	}
+	checked, found := judge(readHistory(t, *judged))
+	t.Logf("checked %v", checked)
+	for _, f := range found {
+		t.Error(f)
+	}
+}
+
+func readJSON[T any](t *testing.T, path string) (value T) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err == nil {
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.DisallowUnknownFields()
+		err = decoder.Decode(&value)
+	}
+	if err != nil {
+		t.Fatalf("%s: %v", path, err)
+	}
+	return value
+}
+
+// listed matches where an object of a list begins. Within a text the quote would be escaped.
+var listed = regexp.MustCompile(`([,[])(\{"[A-Za-z]+":)`)
+
+// writeJSON writes a file, and makes its folder. The members of lists have a line each.
+func writeJSON(t *testing.T, path string, value any) {
+	t.Helper()
+	text, err := json.Marshal(value)
+	text = listed.ReplaceAll(text, []byte("$1\n$2"))
+	if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, append(text, '\n'), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
