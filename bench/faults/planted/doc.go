@@ -4,5 +4,6 @@
 // find it. The product has no switches for this.
 //
 // The package holds tests only. That the table still fits the sources is tested always;
-// the bugs are looked for when the tests are run with -planted.
+// the bugs are looked for when the tests are run with -planted, and by the simulator of
+// lab/simulation when they are run with -simulated.
 package planted

@@ -33,8 +33,8 @@ func TestPlantsFit(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if (p.mix == "") == (p.test == "") {
-				t.Error("a bug is found either by a mix or by a test")
+			if p.mix != "" && p.test != "" || p.mix+p.test == "" && p.unsimulated != "" {
+				t.Error("a bug is found by the simulator, or else by a mix or by a test")
 			}
 		})
 	}
@@ -47,7 +47,10 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	}
 	for _, p := range plants() {
 		t.Run(p.name, func(t *testing.T) {
-			overlay := overlay(t, append(p.edits, p.slow...))
+			if p.mix+p.test == "" {
+				t.Skip("it is left to the simulator")
+			}
+			overlay := overlay(t, mutate(t, append(p.edits, p.slow...)))
 			if p.test != "" {
 				p.foundByTest(t, overlay)
 			} else {
@@ -77,12 +80,12 @@ func mutate(t *testing.T, edits []edit) map[string]string {
 	return texts
 }
 
-// overlay writes the files with the edits made, and the description that go build reads.
-func overlay(t *testing.T, edits []edit) string {
+// overlay writes the texts that stand in for files, and the description that go build reads.
+func overlay(t *testing.T, texts map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	replaced := map[string]string{}
-	for file, text := range mutate(t, edits) {
+	for file, text := range texts {
 		whole, err := filepath.Abs(filepath.Join(root, filepath.FromSlash(file)))
 		if err != nil {
 			t.Fatal(err)
@@ -125,7 +128,7 @@ func (p plant) foundByTest(t *testing.T, overlay string) {
 func (p plant) foundByRuns(t *testing.T, overlaid string) {
 	t.Helper()
 	if len(p.slow) > 0 {
-		if r := p.run(t, built(t, overlay(t, p.slow)), 1); len(r.Findings) > 0 {
+		if r := p.run(t, built(t, overlay(t, mutate(t, p.slow))), 1); len(r.Findings) > 0 {
 			t.Fatalf("found without the bug: %v", r.Findings[0])
 		}
 	}

@@ -5,7 +5,7 @@ import "time"
 // edit replaces a text that a source file has exactly once.
 type edit struct{ file, old, new string }
 
-// plant is a bug and what finds it: a mix of faults on real processes, or a test.
+// plant is a bug and what finds it beside the simulator: a mix of faults on real processes, or a test.
 type plant struct {
 	name  string
 	edits []edit
@@ -18,6 +18,8 @@ type plant struct {
 	during time.Duration
 	// pkg and test are the test that has to fail instead.
 	pkg, test string
+	// unsimulated says why the simulator cannot find it.
+	unsimulated string
 }
 
 // plants are the bugs.
@@ -71,6 +73,7 @@ func plants() []plant {
 			name:  "copies of a restricted person's address leave in answers",
 			edits: []edit{{"api/edge/concealment.go", "if c.concealed == nil {", "if c != nil {"}},
 			pkg:   "./api", test: "^TestWaysOut$",
+			unsimulated: "no simulated client reads pointers or opt-outs",
 		},
 		{
 			name:  "writes wait for no read lease",
@@ -138,14 +141,75 @@ func plants() []plant {
 			pkg:   "./api/prescriptions", test: "^TestNominatedReleaseGivesEachToOne$",
 		},
 		{
-			name:  "what is with a dispenser is released once more",
-			edits: []edit{{"api/prescriptions/machine.go", "row(EventRelease, \"0001\", \"0002\",", "row(EventRelease, \"0001 0002\", \"0002\","}},
-			pkg:   "./api/prescriptions", test: "^TestReleaseOfEveryState$",
+			name: "what is with a dispenser is released once more",
+			edits: []edit{
+				{"api/prescriptions/machine.go", "t.from.has(from) && t.to.has(to) {", "(t.from.has(from) || e == EventRelease && from == WithDispenser) && t.to.has(to) {"},
+				{"api/prescriptions/machine.go", "t.event == e && t.from.has(from) {", "t.event == e && (t.from.has(from) || e == EventRelease && from == WithDispenser) {"},
+			},
+			pkg: "./api/prescriptions", test: "^TestReleaseOfEveryState$",
 		},
 		{
 			name:  "what was to be cancelled is forgotten when it is returned",
 			edits: []edit{{"api/prescriptions/return.go", "\t\t\t\td.cancelIn(place, k, asked)\n", ""}},
 			pkg:   "./api/prescriptions", test: "^TestCancelMarkedAndReturned$",
+			unsimulated: "no simulated client cancels a prescription",
+		},
+		{
+			name:  "a vote is not saved while its term is",
+			edits: []edit{{"consensus/promises.go", "return v.setVote(v.voteIn, value)", "return nil"}},
+		},
+		{
+			name:  "V is raised above what the search index was fed",
+			edits: []edit{{"cluster/shard/replica.go", "\tto := r.Fed.Load()\n", "\tto := r.State.AppliedIndex()\n"}},
+		},
+		{
+			name:  "a delivery that its target does not take is dropped",
+			edits: []edit{{"cluster/jobs/outbox_run.go", "\tfor len(left) > 0 {\n", "\tfor len(left) > 0 && line.queued {\n"}},
+		},
+		{
+			name:  "a delivery overtakes those that wait",
+			edits: []edit{{"cluster/jobs/outbox_run.go", "for len(left) > 0 && !line.queued && ", "for len(left) > 0 && "}},
+		},
+		{
+			name: "the outbox's cursor moves before the deliveries",
+			edits: []edit{{"cluster/jobs/outbox_run.go", "\tif err := o.deliver(ctx, lines); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.advance(ctx, events[matched-1].EventID)",
+				"\tif err := o.advance(ctx, events[matched-1].EventID); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.deliver(ctx, lines)"}},
+		},
+		{
+			name:  "a timer's change is made without a condition",
+			edits: []edit{{"cluster/jobs/due_run.go", "\tfor _, read := range m.Reads {\n", "\tif version > 0 {\n\t\treturn m, nil\n\t}\n\tfor _, read := range m.Reads {\n"}},
+		},
+		{
+			name:  "the scan of timers misses what is due before its place",
+			edits: []edit{{"cluster/jobs/due_run.go", "t.goBackTo(t.jobs.timers.noticed())", "t.jobs.timers.noticed()"}},
+		},
+		{
+			name:  "a timer that has failed is not tried again",
+			edits: []edit{{"cluster/jobs/due_run.go", "t.parked.park(each.timer, t.jobs.Clock.Now().UnixMicro())", "t.parked.free(each.timer)"}},
+		},
+		{
+			name: "a moved replica does not index its copy", nodes: 4,
+			edits: []edit{
+				{"cluster/shard/restore.go", "\tFeeder{r}.HideFromSearch()\n", ""},
+				{"cluster/shard/restore.go", "\t\trebuildNote: {1},\n", ""},
+				{"cluster/shard/restore.go", "\tFeeder{r}.BeginRebuild()\n", "\tr.Searchable.Store(true)\n"},
+			},
+		},
+		{
+			name: "a copy of the control group is not read anew", nodes: 4,
+			edits: []edit{{"cluster/shard/restore.go", "if r.settings != nil {", "if r.settings != nil && atLeast == 0 {"}},
+		},
+		{
+			name:  "a merge leaves the record that stays unrestricted",
+			edits: []edit{{"api/demographics/merged.go", "standing.Security.Stricter(s.noted.security), rec.Version+1", "standing.Security, rec.Version+1"}},
+		},
+		{
+			name:  "accesses that could not be shipped are given up",
+			edits: []edit{{"api/audit/archive/ship.go", "done[i] = err == nil", "done[i] = true"}},
+		},
+		{
+			name:  "a prescription's change is dated by a clock that is behind",
+			edits: []edit{{"api/prescriptions/draft.go", "d.change.At = d.Changes[last].At", "_ = last"}},
 		},
 	}
 }
