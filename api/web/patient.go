@@ -99,10 +99,7 @@ func (p Patient) Born() string {
 }
 
 // Died is the day of death, or empty.
-func (p Patient) Died() string {
-	day, _, _ := strings.Cut(Date(p.Get("deceasedDateTime").Str), ",")
-	return day
-}
+func (p Patient) Died() string { return Day(p.Get("deceasedDateTime").Str) }
 
 // Age is the age today or at death, in the unit that suits it. It is empty without whole dates.
 func (p Patient) Age() string {

@@ -60,7 +60,7 @@ type Templates map[string]*template.Template
 func Parse(files fs.FS) Templates {
 	frame := template.Must(template.New("").Funcs(template.FuncMap{
 		"split": strings.SplitAfter, "join": strings.Join, "isOption": func(word string) bool { return strings.HasPrefix(word, "-") && len(word) < 24 },
-		"number": Number, "date": Date, "count": Count, "latency": Latency, "figure": Figure, "sentence": Sentence, "capital": Capital,
+		"number": Number, "date": Date, "day": Day, "count": Count, "latency": Latency, "figure": Figure, "sentence": Sentence, "capital": Capital,
 		"list": func(items ...string) []string { return items },
 	}).ParseFS(shared, "frame.html"))
 	template.Must(frame.ParseFS(files, "templates/parts.html"))

@@ -35,6 +35,12 @@ func Date(text string) string {
 	return text
 }
 
+// Day is Date without the time.
+func Day(text string) string {
+	day, _, _ := strings.Cut(Date(text), ",")
+	return day
+}
+
 // Count writes a number with its noun, whose plural ends in s.
 func Count(n int, noun string) string {
 	if n != 1 {

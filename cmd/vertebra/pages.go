@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net"
 	"net/http"
 	"time"
 
@@ -17,6 +18,9 @@ func (s settings) recordView(api http.Handler, with parts, now func() time.Time)
 	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.ready, Now: now}
 	if s.Sandbox { // other nodes do not tell their clients where the admin port is
 		c.Console = "http://" + with.admin
+		if _, port, _ := net.SplitHostPort(with.admin); placement.IsEveryHost(with.admin) {
+			c.Console = "http://localhost:" + port
+		}
 	}
 	return recordview.Handler(c)
 }

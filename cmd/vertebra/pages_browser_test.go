@@ -22,7 +22,7 @@ func TestPagesInABrowser(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
 		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix cmd/vertebra/" + folder)
 	}
-	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "6")
+	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4")
 	fillForPages(t, node)
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
 	defer cancel()

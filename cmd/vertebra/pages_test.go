@@ -3,6 +3,7 @@ package main
 import (
 	"html"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +21,7 @@ import (
 	"vertebra/api/access"
 )
 
-// fillForPages gives a sandbox the people of testdata/pages.txt.
+// fillForPages gives a sandbox the record view's example, and the people of testdata/pages.txt.
 func fillForPages(t *testing.T, node *process) *transcriptPlayer {
 	t.Helper()
 	steps, err := os.ReadFile(filepath.Join("testdata", "pages.txt"))
@@ -28,6 +30,9 @@ func fillForPages(t *testing.T, node *process) *transcriptPlayer {
 	}
 	player := &transcriptPlayer{base: node.base(), admin: "http://" + node.admin, seed: []byte(`{"seed":{}}`)}
 	player.play(t, string(steps))
+	for range 2 { // the second time it is there
+		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin; Latex", "1 pointer")
+	}
 	return player
 }
 
@@ -178,11 +183,12 @@ func TestPagesOfASandbox(t *testing.T) {
 
 	t.Run("a record", func(t *testing.T) {
 		v := find(t, "999 500 0008").sees(200, "OKAFOR, Margaret Adaeze (Mrs)", "Needs an interpreter: Igbo", "Ask first", "!Penicillin",
-			"Now: Ready for a pharmacy", "E725A8-A83008-E4287S", "Mental health crisis plan")
+			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")
 		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin; Latex", "Warfarin 3 mg tablets", "High blood pressure, 2018")
-		v.runCommands(5)
-		if strings.Contains(v.html, "onclick") {
-			t.Error("an attribute of the summary's narrative is in the page")
+		v.runCommands(6)
+		_, types := get(t, "http://"+node.admin+"/admin/v1/vaccine-types")
+		if asked, known := v.all(`immunization.target=([A-Z0-9,]+)`)[0], slices.Sorted(maps.Keys(gjson.Parse(types).Map())); asked != strings.Join(known, ",") {
+			t.Errorf("the page asks for the vaccine types %s, and the service has %s", asked, known)
 		}
 		find(t, "okafor").open(v.url.Path).sees(404, "no longer valid", "!OKAFOR")
 		v.open("/records/sign-out", "", "").open("/records/").sees(200, "!You are")
@@ -203,10 +209,10 @@ func TestPagesOfASandbox(t *testing.T) {
 		for deadline := time.Now().Add(time.Minute); !strings.Contains(v.text, "could not be asked") && time.Now().Before(deadline); {
 			v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
 		}
-		v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 999 500 0008 record view: emergency")
+		v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 1 999 500 0008 record view: emergency")
 		v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
 		v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
-		newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "summaries", "!555254239107")
+		newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
 	})
 
 	t.Run("versions", func(t *testing.T) {
@@ -230,7 +236,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		if _, status := get(t, "http://"+node.admin+"/cluster/v1/status"); gjson.Get(status, "nodes.0.state").Str != "active" {
 			t.Fatalf("changed without a confirmation: %s", status)
 		}
-		v.open("", "seen", seen, "sure", " N1 ").sees(200, "n1 (dc1) drains")
+		v.open("", "seen", seen, "sure", " N1 ").sees(200, "has taken your change", "n1 (dc1) drains")
 		v.open("nodes/n1").sees(200, "n1 in dc1 is draining", "Do not stop it now")
 		v.open("../dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 	})
@@ -253,6 +259,7 @@ func TestRecordViewWithStrictAccess(t *testing.T) {
 	v := newVisitor(t, node.base()).sees(200, "with a token only", "!999", "!Jones")
 	v.open("/records/", "q", number).sees(200, "Sign in Access token", "!JONES", "!clinician")
 	v.open("", "persona", "clinician").sees(400, "not an access token")
+	v.open("/records/example", "", "").sees(405, "!OKAFOR").open("/records/sign-in")
 	v.open("", "token", "abc123").sees(401, "not known here")
 	v.open("", "token", tokenOf("app")).sees(403, "an application's own")
 

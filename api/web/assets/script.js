@@ -12,7 +12,7 @@ addEventListener("click", async ({ target }) => {
     target.textContent = "Copied";
   } catch {
     getSelection().selectAllChildren(command);
-    target.textContent = "Selected: copy it with the keyboard";
+    target.textContent = "Selected";
   }
   setTimeout(() => (target.textContent = "Copy"), 2000);
 });
@@ -65,7 +65,7 @@ function keepFresh(main) {
     if (rest && Date.now() - active > rest) return warn("it goes on updating when you use it");
     busy = true;
     try {
-      const answer = await fetch(location.pathname, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(20000) });
+      const answer = await fetch(location.href, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(20000) });
       // The session has ended, or the caller may no longer see this: take it off the screen.
       if (answer.type === "opaqueredirect" || [403, 404].includes(answer.status)) return location.reload();
       if (!answer.ok) return warn("the node cannot update it now");

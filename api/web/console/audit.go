@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,9 +17,9 @@ import (
 )
 
 const (
-	// maxAccesses is how many accesses the page lists.
-	maxAccesses = 300
-	notANumber  = "That is not an NHS number: it has ten digits, and the last one checks the others."
+	// maxRows is how many rows of accesses the page lists.
+	maxRows    = 300
+	notANumber = "That is not an NHS number: it has ten digits, and the last one checks the others."
 )
 
 // auditPage is the body of the page "audit".
@@ -30,16 +31,23 @@ type auditPage struct {
 	TokenCommand     string
 	Problem, Command string
 	// Answer is nil until a question was asked.
-	Answer   *web.Answer
-	Accesses []accessRow
-	Total    int
+	Answer *web.Answer
+	// Total counts accesses. More says that there are more rows than these.
+	Rows  []accessRow
+	Total int
+	More  bool
 }
 
+// accessRow is the accesses of one caller within one minute that had the same reason and outcome. One look at a record is
+// several calls.
 type accessRow struct {
-	When, User, Caller, Operation, Outcome, Reason string
-	People                                         []string
-	Refused                                        bool
+	accessKind
+	Operations, People []string
+	Accesses           int
 }
+
+// accessKind is what the accesses of a row share. Refusal is empty for those that succeeded.
+type accessKind struct{ Minute, User, Caller, Reason, Refusal string }
 
 // audit asks who looked at a person, or at whom a user looked. The question is written down with its reason.
 func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
@@ -76,43 +84,49 @@ func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
 		}
 		p.Command = command(r, line+flag+" --reason "+web.Quote(p.Reason)+" --from "+from.Format(time.RFC3339))
 		answer := c.call(r, "/admin/v1/accesses", question, header)
-		p.Answer, p.Accesses, status = &answer, accessesIn(answer.Body), answer.Status
-		p.Total, p.Accesses = len(p.Accesses), p.Accesses[:min(len(p.Accesses), maxAccesses)]
+		p.Answer, status = &answer, answer.Status
+		p.Rows, p.Total = accessesIn(answer.Body)
+		p.Rows, p.More = p.Rows[:min(len(p.Rows), maxRows)], len(p.Rows) > maxRows
 	}
 	c.pages.Render(w, status, "audit", c.page(r, "Who looked", auditPath, p))
 }
 
-// accessesIn reads an export, and returns each access once, the newest first.
-func accessesIn(export []byte) (rows []accessRow) {
-	at := map[string]int{} // an access to people in several shards has a line for each
+// accessesIn reads an export into rows, the newest first, and counts its accesses.
+func accessesIn(export []byte) (rows []accessRow, total int) {
+	at, counted := map[accessKind]int{}, map[string]bool{} // an access to people in several shards has a line for each
 	for line := range bytes.Lines(export) {
 		event := gjson.ParseBytes(line)
 		if !gjson.ValidBytes(line) || !event.Get("subtype.0.code").Exists() { // cut off, or the signature
 			continue
 		}
-		people := web.Texts(event.Get("entity.#.what.identifier.value"))
-		if i, seen := at[event.Get("id").Str]; seen {
-			rows[i].People = append(rows[i].People, people...)
-			continue
+		kind := accessKind{Minute: fmt.Sprintf("%.16s", utc(event.Get("recorded").Str)), Reason: event.Get("purposeOfEvent.0.text").Str}
+		for i, agent := range event.Get("agent").Array() {
+			if who := web.Organisation(agent.Get("who")); i == 0 {
+				kind.User = who
+			} else {
+				kind.Caller = web.Join(", ", kind.Caller, who)
+			}
 		}
-		var agents []string
-		for _, agent := range event.Get("agent").Array() {
-			agents = append(agents, web.Organisation(agent.Get("who")))
+		if event.Get("outcome").Str != "0" {
+			kind.Refusal = event.Get("outcomeDesc").Str
 		}
-		agents = append(agents, "")
-		at[event.Get("id").Str] = len(rows)
-		rows = append(rows, accessRow{
-			When: event.Get("recorded").Str, User: agents[0], Caller: web.Join(", ", agents[1:]...), Operation: event.Get("subtype.0.code").Str,
-			Outcome: event.Get("outcomeDesc").Str, Reason: event.Get("purposeOfEvent.0.text").Str, People: people, Refused: event.Get("outcome").Str != "0",
-		})
+		if _, seen := at[kind]; !seen {
+			at[kind], rows = len(rows), append(rows, accessRow{accessKind: kind})
+		}
+		row := &rows[at[kind]]
+		row.Operations = append(row.Operations, event.Get("subtype.0.code").Str)
+		row.People = append(row.People, web.Texts(event.Get("entity.#.what.identifier.value"))...)
+		if id := event.Get("id").Str; !counted[id] {
+			counted[id] = true
+			row.Accesses++
+		}
 	}
-	slices.SortStableFunc(rows, func(a, b accessRow) int { return cmp.Compare(b.When, a.When) })
 	for i, row := range rows {
-		rows[i].When = utc(row.When)
-		slices.Sort(row.People)
-		rows[i].People = slices.Compact(row.People)
+		rows[i].Operations, rows[i].People = slices.Compact(slices.Sorted(slices.Values(row.Operations))), slices.Compact(slices.Sorted(slices.Values(row.People)))
 	}
-	return rows
+	slices.Reverse(rows)
+	slices.SortStableFunc(rows, func(a, b accessRow) int { return cmp.Compare(b.Minute, a.Minute) })
+	return rows, len(counted)
 }
 
 // utc writes a FHIR instant as the console writes times.

@@ -83,6 +83,6 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 			c.notice(w, r, done.Status, "The cluster did not confirm the change", done.Reason())
 			return
 		}
-		http.Redirect(w, r, Path, http.StatusSeeOther)
+		http.Redirect(w, r, Path+"?changed", http.StatusSeeOther)
 	}
 }

@@ -47,10 +47,13 @@ type clusterPage struct {
 	Certificates []certificate
 	Traffic      traffic
 	Command      string
+	// Changed says that the operator has just confirmed a change.
+	Changed bool
 }
 
 func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.Status) {
 	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
+	body.Changed = r.URL.Query().Has("changed")
 	body.Rows, body.Certificates = c.measured(s)
 	var lostFor time.Duration
 	for _, n := range s.Nodes {
@@ -104,7 +107,7 @@ func verdictOf(s placement.Status) verdict {
 	}
 	lead := "All shards take writes, and any one node may fail."
 	if len(needed) > 0 {
-		lead = "All shards take writes, but some would not without " + strings.Join(needed, " or ") + "."
+		lead = "All shards take writes. To keep it so, leave these running: " + strings.Join(needed, ", ") + "."
 	}
 	switch {
 	case len(s.Shards) == 0:

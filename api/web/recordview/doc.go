@@ -7,5 +7,5 @@
 //   - No URL and no title has a name or an NHS number. URLs carry them encrypted with a key that only the session's cookie has.
 //   - The node keeps no session: any node of a cluster answers any request.
 //   - "None recorded", "not shown to you" and "could not be read" are three different answers in every panel.
-//   - It changes no record.
+//   - It changes no record, except that a sandbox makes its example on request.
 package recordview

@@ -64,7 +64,7 @@ func (v *view) findForm(w http.ResponseWriter, r *http.Request) {
 func (v *view) find(w http.ResponseWriter, r *http.Request) {
 	s, signedIn := sessionOf(r)
 	if v.Access == Sandbox && (!signedIn || v.client(r, s).Do(web.Request{Target: "/oauth2/userinfo"}).Status == http.StatusUnauthorized) {
-		if s, signedIn = v.persona(w, r, ""); !signedIn {
+		if s, signedIn = v.persona(w, r, clinicianPersona); !signedIn {
 			return
 		}
 		s.begin(w, r)

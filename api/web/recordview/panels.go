@@ -88,7 +88,28 @@ func readPointer(reference gjson.Result) pointer {
 	}
 }
 
-// accesses are those who looked at a patient's own record within Period.
+const vaccinationsPath = "/immunisation-fhir-api/FHIR/R4/Immunization"
+
+// vaccineTypes are those that every cluster knows. The API has no search for all types, and tells users no list of them.
+const vaccineTypes = "3IN1,4IN1,6IN1,BCG,COVID,FLU,HEPB,HIB,HIBMENC,HPV,MENACWY,MENB,MMR,MMRV,PERTUSSIS,PNEUMOCOCCAL,ROTAVIRUS,RSV,SHINGLES"
+
+// vaccination is an Immunization. Status is empty for one that was given.
+type vaccination struct{ Name, Date, Place, Status string }
+
+func findVaccinations(subject string) web.Request {
+	return web.Request{Target: vaccinationsPath + query("patient.identifier", subject, "-immunization.target", vaccineTypes)}
+}
+
+func readVaccination(v gjson.Result) vaccination {
+	one := vaccination{Date: v.Get("occurrenceDateTime").Str, Place: web.Organisation(v.Get("location")),
+		Name: cmp.Or(web.Concept(web.Extension(v, "VaccinationProcedure").Get("valueCodeableConcept")), web.Concept(v.Get("vaccineCode")))}
+	if status := v.Get("status").Str; status != "completed" {
+		one.Status = status
+	}
+	return one
+}
+
+// accesses are the looks at a patient's own record within Period.
 type accesses struct {
 	panel[visit]
 	Period string

@@ -35,6 +35,7 @@ type personPage struct {
 	Summary       summary
 	Prescriptions panel[prescription]
 	Pointers      panel[pointer]
+	Vaccinations  panel[vaccination]
 	Accesses      accesses
 	Timeline      []moment
 }
@@ -99,15 +100,20 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	switch subject := numberSystem + p.Number(); {
 	case p.Own:
 		p.Accesses = readAccesses(client, numberSystem+asked, v.Now())
+		if !p.Restricted() {
+			p.Vaccinations = panelOf(client.Do(findVaccinations(subject)), "Immunization", readVaccination)
+		}
 	case p.Restricted():
 		p.Summary = readSummary(client, client.Do(findSummary(subject)), ground, true)
 	default:
 		answers := client.DoAll(findSummary(subject),
 			web.Request{Target: "/electronic-prescriptions/FHIR/R4/Task" + query("patient:identifier", subject)},
 			web.Request{Target: "/record-locator/consumer/FHIR/R4/DocumentReference" + query("subject:identifier", subject),
-				Header: map[string]string{"NHSD-End-User-Organisation-ODS": s.Organisation}})
+				Header: map[string]string{organisationHeader: s.Organisation}},
+			findVaccinations(subject))
 		p.Summary = readSummary(client, answers[0], ground, false)
 		p.Prescriptions = panelOf(answers[1], "Task", readPrescription)
+		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
 		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	}
@@ -154,6 +160,9 @@ func (p personPage) timeline() (all []moment) {
 	}
 	for _, one := range p.Pointers.Items {
 		add(one.Date, one.Type, "Held by "+one.Custodian)
+	}
+	for _, one := range p.Vaccinations.Items {
+		add(one.Date, one.Name, one.Status)
 	}
 	add(p.Summary.Date, "Summary written", "")
 	born := p.Get("birthDate").Str

@@ -20,6 +20,9 @@ type signInForm struct {
 	Roles []access.UserRole
 }
 
+// clinicianPersona is the user that a sandbox's visitors are unless they sign in.
+const clinicianPersona = "user:clinician"
+
 // endedURL is where a browser goes whose token the API no longer takes.
 const endedURL = signInPath + "?ended"
 
@@ -33,8 +36,11 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	var s session
 	switch pasted := web.Token(r.PostFormValue("token")); {
 	case v.Access == Sandbox && r.PostForm.Has("persona"):
-		var ok bool
-		if s, ok = v.persona(w, r, r.PostFormValue("persona")); !ok {
+		name, ok := clinicianPersona, false
+		if number, isNumber := fhir.ReadNumber(r.PostFormValue("persona")); isNumber {
+			name = "patient-access:" + string(number)
+		}
+		if s, ok = v.persona(w, r, name); !ok {
 			return
 		}
 	case r.PostForm.Has("role"):
@@ -67,6 +73,9 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	case chosen >= 0:
 		s.Role, s.Organisation = roles[chosen].ID, roles[chosen].Organisation
 		s.User += " at " + s.Organisation
+	case v.Access == Sandbox: // its users have no roles that name an organisation
+		caller, _ := access.PersonaCaller(clinicianPersona)
+		s.Organisation = caller.Organisation
 	}
 	s.begin(w, r)
 	if chosen < 0 && len(roles) > 1 {
@@ -76,13 +85,8 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, findPath, http.StatusSeeOther)
 }
 
-// persona asks the sandbox for the token of a clinician, or, given an NHS number, for that of the patient. Where that fails it
-// answers the browser.
-func (v *view) persona(w http.ResponseWriter, r *http.Request, patient string) (s session, ok bool) {
-	name := "user:clinician"
-	if number, isNumber := fhir.ReadNumber(patient); isNumber {
-		name = "patient-access:" + string(number)
-	}
+// persona asks the sandbox for the token of one of its personas. Where that fails it answers the browser.
+func (v *view) persona(w http.ResponseWriter, r *http.Request, name string) (s session, ok bool) {
 	answer := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
 	if !answer.OK() {
 		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox gave no token", Text: answer.Reason(), Calls: []web.Answer{answer}})

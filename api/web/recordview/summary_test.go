@@ -9,7 +9,7 @@ import (
 func TestNarratives(t *testing.T) {
 	const head = "<thead><tr><th>Date</th><th>Description</th></tr></thead>"
 	for div, want := range map[string]string{
-		`<div><p>Pen<b>icillin</b> &amp; latex&nbsp;</p><ul><li>Nuts</li></ul></div>`:                                   `["Penicillin & latex" "Nuts"] ""`,
+		`<div><p>Pen<b onclick="x">icillin</b> &amp; latex&nbsp;</p><ul><li>Nuts</li></ul></div>`:                       `["Penicillin & latex" "Nuts"] ""`,
 		`<div><table>` + head + `<tr><td>2009</td><td>Wasp<br/>sting</td></tr></table></div>`:                           `["Wasp sting"] ""`,
 		`<div><table>` + head + `<tr><td>Latex</td><td/></tr></table></div>`:                                            `["Latex"] ""`,
 		`<table><tr><td>a<table><tr><td>b</td><td>c</td></tr></table></td></tr></table>`:                                `["a b c"] ""`,

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"vertebra/api/web"
@@ -24,6 +25,9 @@ const (
 
 // patientsPath is where the API has people.
 const patientsPath = "/personal-demographics/FHIR/R4/Patient"
+
+// organisationHeader says for which organisation a caller asks.
+const organisationHeader = "NHSD-End-User-Organisation-ODS"
 
 // Access is how callers are identified at a node.
 type Access string
@@ -56,13 +60,18 @@ type Config struct {
 type view struct {
 	Config
 	pages web.Templates
+	// making is held while the example is made.
+	making sync.Mutex
 }
 
 // Handler returns the API with the pages in front of it.
 func Handler(c Config) http.Handler {
-	v := &view{c, web.Parse(templates)}
+	v := &view{Config: c, pages: web.Parse(templates)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", v.start)
+	if c.Access == Sandbox {
+		mux.HandleFunc("POST "+findPath+"example", v.example)
+	}
 	if c.Access != Gateway {
 		mux.HandleFunc("GET "+signInPath, func(w http.ResponseWriter, r *http.Request) { v.askToSignIn(w, r, http.StatusOK, signInForm{}) })
 		mux.HandleFunc("POST "+signInPath, v.signIn)
@@ -150,7 +159,7 @@ func (v *view) sealed(serve func(http.ResponseWriter, *http.Request, session, st
 	}
 }
 
-// query writes parameters for a URL, from names and values in turn. Colons and slashes stay, which keeps commands legible.
+// query writes parameters for a URL, from names and values in turn. Colons, slashes and commas stay, which keeps commands legible.
 func query(pairs ...string) string {
 	var parts []string
 	for i := 0; i < len(pairs); i += 2 {
@@ -158,5 +167,5 @@ func query(pairs ...string) string {
 			parts = append(parts, pairs[i]+"="+url.QueryEscape(pairs[i+1]))
 		}
 	}
-	return "?" + strings.NewReplacer("%3A", ":", "%2F", "/").Replace(strings.Join(parts, "&"))
+	return "?" + strings.NewReplacer("%3A", ":", "%2F", "/", "%2C", ",").Replace(strings.Join(parts, "&"))
 }

@@ -58,7 +58,8 @@ async function inspect(page, name) {
   for (const [suffix, colorScheme, width] of [["-dark", "dark", 1366], ["-phone", "light", 320], ["", "light", 1366]]) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 850 });
-    const { violations } = await page.evaluate((dark) => window.axe.run(dark ? { runOnly: ["color-contrast"] } : {}), colorScheme === "dark");
+    const { violations, passes } = await page.evaluate((dark) => window.axe.run({ resultTypes: ["violations"], ...(dark && { runOnly: ["color-contrast"] }) }), colorScheme === "dark");
+    assert.ok(passes.length > 0, "axe-core has looked");
     for (const { id, nodes } of violations) faults.push(`${name}${suffix}: ${id}: ${nodes[0].html.slice(0, 200)}`);
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.push(`${name}${suffix} scrolls sideways`);
     if (screenshots) await page.screenshot({ path: `${screenshots}/${name}${suffix}.png`, fullPage: true });
@@ -108,7 +109,7 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await change("9995000008", { op: "add", path: "/telecom/-", value: { system: "email", use: "home", value: "m.okafor@example.com" } });
   await shows(page, "m.okafor@example.com");
   assert.equal(await page.locator("#details[data-changed] details[open] summary:focus").count(), 1, "the panel says when, and keeps its fold and the focus");
-  assert.equal(await page.locator("[data-changed]").count(), 1, "no other panel claims a change");
+  assert.deepEqual(await page.locator("[data-changed]").evaluateAll((panels) => panels.map(({ id }) => id)), ["details", "versions"]);
   await inspect(page, "person");
 
   const record = page.url();
@@ -120,6 +121,9 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await page.goto(record);
   await shows(page, "This address is no longer valid");
   await inspect(page, "notice");
+  await follow(page, "Start");
+  await press(page, "open a full record");
+  await shows(page, "Penicillin", ".allergic");
 });
 
 test("odd and restricted records, and a pasted token", async () => {
@@ -198,7 +202,7 @@ test("a leader is transferred, a node drained and added, and a replica moved, ea
   const confirm = async (subject) => {
     await page.getByLabel("To do it, type").fill(subject);
     await press(page, /now$/);
-    await page.waitForURL(ADMIN + "/console/");
+    await shows(page, "has taken your change");
   };
   const dryRun = async (form, choices) => {
     await page.goto(ADMIN + "/console/change");
@@ -226,7 +230,7 @@ test("a leader is transferred, a node drained and added, and a replica moved, ea
   await dryRun("Add a node", { node: "n4" });
   await confirm("n4");
   await shows(page, "serves", "tr:has-text('dc4')");
-  while (!(await status()).settled) await page.waitForResponse(ADMIN + "/console/");
+  while (!(await status()).settled) await page.waitForResponse(/console/);
 
   const held = (await status()).shards[1].replicas.map(({ node }) => node);
   const free = ["n1", "n2", "n3", "n4"].find((node) => !held.includes(node));

@@ -1,0 +1,55 @@
+package recordview
+
+import (
+	"embed"
+	"net/http"
+	"strings"
+	"time"
+
+	"vertebra/api/web"
+)
+
+//go:embed example
+var exampleFiles embed.FS
+
+// exampleNumber is the NHS number in those files.
+const exampleNumber = "9995000008"
+
+// exampleSteps give a sandbox one person with something in every panel: the people that it makes up have only their details.
+var exampleSteps = []struct{ file, persona, target string }{
+	{"person", "user:clinician", "/sandbox/v1/seed"},
+	{"summary", "user:clinician", summariesPath + "/Bundle"},
+	{"prescription", "user:prescriber", "/electronic-prescriptions/FHIR/R4/$process-message"},
+	{"pointer", "user:clinician", "/record-locator/producer/FHIR/R4/DocumentReference"},
+	{"vaccination", "app:imms", vaccinationsPath},
+}
+
+// example opens the example's record as a clinician, and first makes it unless the sandbox has a person of that number.
+func (v *view) example(w http.ResponseWriter, r *http.Request) {
+	v.making.Lock() // a double click must not make it twice
+	defer v.making.Unlock()
+	clinician, ok := v.persona(w, r, clinicianPersona)
+	if !ok {
+		return
+	}
+	steps := exampleSteps
+	if v.client(r, clinician).Do(web.Request{Target: patientsPath + "/" + exampleNumber}).Status != http.StatusNotFound {
+		steps = nil
+	}
+	for _, step := range steps {
+		caller, ok := v.persona(w, r, step.persona)
+		if !ok {
+			return
+		}
+		body, _ := exampleFiles.ReadFile("example/" + step.file + ".json") // embedded
+		answer := v.client(r, caller).Do(web.Request{Method: http.MethodPost, Target: step.target,
+			Body:   strings.ReplaceAll(string(body), "{{today}}", v.Now().UTC().Format(time.DateOnly)),
+			Header: map[string]string{"Content-Type": "application/fhir+json", organisationHeader: caller.Organisation}})
+		if !answer.OK() {
+			v.notice(w, r, answer.Status, web.Notice{Heading: "The example’s " + step.file + " could not be made", Text: answer.Reason(), Calls: []web.Answer{answer}})
+			return
+		}
+	}
+	clinician.begin(w, r)
+	http.Redirect(w, r, clinician.seal(personPath, exampleNumber+" agreed"), http.StatusSeeOther)
+}
