@@ -155,3 +155,16 @@ func TestOrganisationsShareTheirApplicationsLimit(t *testing.T) {
 		}
 	}
 }
+
+// TestAServiceDeclaresItsRate: a registrar may send a hundred events a second where operators have set no limit.
+func TestAServiceDeclaresItsRate(t *testing.T) {
+	r := newRig(t, edge.Limits{})
+	r.tokens[access.TokenID("registrar1")], _ = access.PersonaCaller("app:registrar")
+	base := r.serve(t).URL
+	for i := range 101 {
+		status, _, body := askURL(t, "POST", base+deathsPath, "{}", "Authorization", "Bearer registrar1", "Content-Type", plain)
+		if want := []int{400, 429}[i/100]; status != want {
+			t.Fatalf("event %d: %d %s", i, status, body)
+		}
+	}
+}

@@ -27,6 +27,7 @@ var tableOf = map[string]string{
 	"Safeguarding": "safeguarding", "Deidentify": "deidentify", "EventMessages": "events", "EventSignals": "events", "Prescriptions": "prescriptions",
 	"Locator": "locator", "AccessRecord": "audit",
 	"Immunisations": "immunisations",
+	"Deaths":        "deaths",
 }
 
 // TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
@@ -176,6 +177,11 @@ func samples() []sample {
 		{"preferences", "UpdateConsent", "PUT", optOut + anID, "{}", "W", "", ndo, "", ""},
 		{"safeguarding", "StorePlan", "PUT", cpis + "/plans/" + self + "/LAC", "{}", "A", "cpis:local-authority", "", "", ""},
 		{"safeguarding", "FindPlans", "GET", cpis + "/CareTeam?patient=" + self + "&setting=ED&care=scheduled", "", "W", "", cp, "", ""},
+		{"deaths", "RegisterDeath", "POST", deathsPath, "{}", "AP", "deaths:register", "", "Content-Type: application/json", ""},
+		{"deaths", "ListDeaths", "GET", deathsPath, "", "W", "", "civil-registration", "", ""},
+		{"deaths", "ReadDeath", "GET", deathsPath + "/1", "", "W", "", "civil-registration", "", ""},
+		{"deaths", "ResolveDeath", "POST", deathsPath + "/1/resolution", "{}", "W", "", "civil-registration", "Content-Type: application/json", ""},
+		{"deaths", "ReadDeathFigures", "GET", deathsPath + "/figures", "", "W", "", "civil-registration", "", ""},
 		{"deidentify", "Pseudonymise", "POST", "/de-id/v1/pseudonymise", `{"domain":"dars-0001","type":"nhs-number","values":["` + self + `"]}`, "WAP", "deid:pseudonymise:dars-0001", "", "Content-Type: application/json", ""},
 		{"deidentify", "Reidentify", "POST", "/de-id/v1/reidentify", `{"domain":"dars-0001","type":"nhs-number","values":[]}`, "WAP", "deid:reidentify:dars-0001", "", "Content-Type: application/json", ""},
 		{"events", "CreateSubscription", "POST", nems + "/Subscription", "{}", "WAP", "patient/Subscription.read patient/Subscription.write patient/Subscription.*", "", "InteractionID: " + synchronising + "Post", ""},
@@ -228,7 +234,7 @@ func callerOf(mode access.Mode, scopes ...string) access.Caller {
 	c := access.Caller{Mode: mode, Application: "app", Organisation: "A83008", Scopes: scopes}
 	switch mode {
 	case access.HealthcareWorker:
-		c.User, c.RoleIDs, c.Roles = "1", []string{"11"}, []string{"R8010"}
+		c.User, c.RoleIDs, c.Roles = "1", []string{"11"}, []string{"R8010", "R8015"}
 	case access.Patient:
 		c.Patient, c.IdentityProofing = self, "P9.Cp.Cd"
 	}

@@ -12,6 +12,8 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/audit"
 	"vertebra/api/backend"
+	"vertebra/api/batchtrace"
+	"vertebra/api/deaths"
 	"vertebra/api/deidentify"
 	"vertebra/api/demographics"
 	"vertebra/api/edge"
@@ -78,6 +80,10 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, immunisations.Service(), func(on service.Edge) vertebrav1.ImmunisationsServer {
 			return immunisations.Serve(on, func() bool { return !backend.HasOlder(e.cluster, cluster.VersionImmunisations) })
 		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
+		edge.Mount(e.Edge, deaths.Service(cluster.VersionMatching), func(on service.Edge) vertebrav1.DeathsServer {
+			return deaths.Serve(on, deaths.People{Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath})
+		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
+		edge.MountInbox(e.Edge, batchtrace.Service(cluster.VersionMatching), func(on service.Edge) service.Recipient { return batchtrace.Serve(on, demographics.Index{}) }),
 	)
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))

@@ -41,6 +41,12 @@ func (w *waysOut) pointer(id string) string {
 		"content":[{"attachment":{"contentType":"application/pdf","url":"https://example.org/my-doc.pdf"}}]}`, id, w.number, w.copied("me"), relative, story)
 }
 
+// undatedDeath is a new registration of the person's death. It has no date, so that the person lives on for the other requests.
+func (w *waysOut) undatedDeath() string {
+	w.deaths++
+	return deathEvent(w.deaths, "", "", details{"", "Quincey", "Jane", "female", "1984-03-02", "LS1 6AE"})
+}
+
 func (w *waysOut) summary() string {
 	return fmt.Sprintf(`{"resourceType":"Bundle","id":"b","identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"type":"document","timestamp":"2026-11-20T11:00:00+00:00","entry":[
 		{"fullUrl":"urn:uuid:me","resource":%s},{"fullUrl":"urn:uuid:gp","resource":%s},{"fullUrl":"urn:uuid:r","resource":%s},
@@ -161,6 +167,10 @@ func requests() map[string]func(*waysOut) wayOut {
 	prescription := func(name string) func(*waysOut) string {
 		return func(w *waysOut) string { return w.prescription(name) }
 	}
+	registered := func(w *waysOut) string {
+		w.ask("Deaths/RegisterDeath", "application", "HTTP", w.asking["Deaths/RegisterDeath"](w))
+		return strconv.Itoa(w.deaths)
+	}
 	nemsID := func(w *waysOut) string { return w.idIn("EventMessages/CreateSubscription", "/Subscription/", "]") }
 	return map[string]func(*waysOut) wayOut{
 		"Demographics/SearchPatients":     reading(pds + "/Patient?family=Quincey&given=Jane&gender=female&birthdate=1984-03-02"),
@@ -221,6 +231,12 @@ func requests() map[string]func(*waysOut) wayOut {
 
 		"Safeguarding/StorePlan": sending("PUT", cpis+"/plans/NUMBER/CPP", saying(`{"nhsNumber":"NUMBER","planType":"CPP","startDate":"2024-01-01","localAuthority":{"code":"A83008","name":"City Council","officeHoursPhone":"01130000001","emergencyDutyTeamPhone":"01130000002"}}`)),
 		"Safeguarding/FindPlans": reading(cpis + "/CareTeam?patient=NUMBER&setting=ED&care=unscheduled"),
+
+		"Deaths/RegisterDeath":    sending("POST", deathsPath, (*waysOut).undatedDeath, "Content-Type", plain),
+		"Deaths/ListDeaths":       with(registered, reading(deathsPath+"?limit=2")),
+		"Deaths/ReadDeath":        with(registered, reading(deathsPath+"/ID!")),
+		"Deaths/ResolveDeath":     with(registered, sending("POST", deathsPath+"/ID!/resolution", saying(`{"dismiss":true}`), "Content-Type", plain)),
+		"Deaths/ReadDeathFigures": reading(deathsPath + "/figures?from=2026-11-01&to=2026-11-30"),
 
 		"Deidentify/Pseudonymise": sending("POST", "/de-id/v1/pseudonymise", saying(`{"domain":"dars-0001","type":"nhs-number","values":["NUMBER"]}`), "Content-Type", plain),
 		"Deidentify/Reidentify": with(func(w *waysOut) string { return w.idIn("Deidentify/Pseudonymise", `"values":["`, `"`) },

@@ -141,6 +141,7 @@ type waysOut struct {
 	outbox             *delivery.Outbox
 	accesses           *archive.Shipper
 	ids, written       int    // prescriptions and people that were made, and letters
+	deaths             int    // registrations that were made
 	child              string // the number of the person's newborn
 	release            string
 	asking             map[string]func(*waysOut) wayOut
@@ -191,7 +192,7 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	w.edge.RegisterGRPC(w.server, nil)
 	scopes := []string{"eps:prescribing", "eps:dispensing", "mns:subscribe", "events:create:gpreg-*", "patient/Subscription.*", "patient/x.write", "cpis:local-authority",
 		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope,
-		"imms:*.CRUDS"}
+		"imms:*.CRUDS", "deaths:register"}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}
 	for name, c := range w.callers {

@@ -140,6 +140,7 @@ const (
 	VersionSessionEnds   = shard.VersionSessionEnds
 	VersionStatedRoles   = shard.VersionStatedRoles
 	VersionTidyPeople    = shard.VersionTidyPeople
+	VersionMatching      = shard.VersionMatching
 )
 
 // The errors of shards, which have their meaning there.

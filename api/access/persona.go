@@ -36,10 +36,10 @@ func application(name string, scopes ...string) Caller {
 // Personas are the words that PersonaCaller knows, for who has to choose one.
 func Personas() []string {
 	return []string{
-		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:dispenser:ORGANISATION",
+		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:backoffice", "user:dispenser:ORGANISATION",
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
-		"app:imms", "app:imms-flu",
+		"app:imms", "app:imms-flu", "app:registrar",
 	}
 }
 
@@ -87,6 +87,12 @@ func plainPersona(persona string) (Caller, bool) {
 		return worker("R8003", "eps:dispensing"), true
 	case "user:ndop":
 		return worker("R8010"), true
+	case "user:backoffice":
+		caller := worker(BackOfficeRole)
+		caller.Organisation = "X26"
+		return caller, true
+	case "app:registrar":
+		return application("sandbox-registrar", "deaths:register"), true
 	case "application-restricted", "app":
 		return application("sandbox-application"), true
 	case "privileged-application-restricted":

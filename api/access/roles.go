@@ -93,3 +93,6 @@ func (c Caller) Refreshed(asked, last *StatedRoles) (Caller, error) {
 	}
 	return c, nil
 }
+
+// BackOfficeRole is the role code of the national back office, whose users resolve what matching leaves open.
+const BackOfficeRole = "R8015"

@@ -69,7 +69,8 @@ const (
 func (u *update) checkDeath() error {
 	was, is := deathNotification(u.before), deathNotification(u.tree)
 	added := u.before.Get("deceasedDateTime") == nil && u.tree.Get("deceasedDateTime") != nil
-	if added && is == nil || was == nil && is != nil && u.tree.Get("deceasedDateTime") == nil {
+	notified := func(n *fhir.Value) bool { return n != nil && deathCode(n) != deathRemoved }
+	if added && !notified(is) || !notified(was) && notified(is) && u.tree.Get("deceasedDateTime") == nil {
 		return issues.InvalidUpdate("deceasedDateTime and death notification must be added in the same request")
 	}
 	if !u.touched("deceasedDateTime") {

@@ -49,6 +49,7 @@ const (
 // The values of argAsks, and of switches that are on.
 const (
 	asksSearch     = "search"
+	asksMatch      = "match"
 	asksDuplicates = "duplicates"
 	argOn          = "1"
 )
@@ -69,6 +70,11 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 	switch d.First(argAsks) {
 	case asksSearch:
 		q = searchFrom(d).query() // of an older build it has the search's own limit
+	case asksMatch:
+		s := searchFrom(d)
+		limit, _ := strconv.Atoi(d.First(argLimit))
+		s.limit, s.fuzzy = min(limit, maxMatchLimit), true
+		q = *s.matchQuery()
 	case asksDuplicates:
 		q = Newcomer{
 			family: d.First(argFamily), given: d.First(argGiven), gender: d.First(argGender),
@@ -88,8 +94,8 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 
 // args is what the search is made again from. The caller stays behind: what may be
 // shown is decided where the answer is made, and matching asks nobody who calls.
-func (s Search) args() []byte {
-	d := index.Document{}.With(argAsks, asksSearch).With(argFamily, s.family)
+func (s Search) args(asks string) []byte {
+	d := index.Document{}.With(argAsks, asks).With(argFamily, s.family)
 	for _, name := range s.given {
 		d = d.With(argGiven, name)
 	}

@@ -130,17 +130,22 @@ func (a *sounded) fitsInitial(name, folded string) float64 {
 	return 0
 }
 
-// fuzzyNames compares names as a fuzzy search does, as they were asked for and
-// transposed, and takes the better. The penalty is for recorded given names that
-// were not asked for.
-func (m *matcher) fuzzyNames(d index.Document, total *score) (penalty float64, ok bool) {
-	family, given, extra := m.namesFit(d)
+// bestNames compares names as they were asked for and transposed, and takes the better. extra is how many recorded given
+// names were not asked for.
+func (m *matcher) bestNames(d index.Document) (family, given float64, extra int) {
+	family, given, extra = m.namesFit(d)
 	if m.family != "" && len(m.fuzzyGiven) > 0 {
 		f, g := m.transposedFit(d)
 		if f*g > 0 && weightFamily*f+weightGiven*g > weightFamily*family+weightGiven*given {
 			family, given = f, g
 		}
 	}
+	return family, given, extra
+}
+
+// fuzzyNames compares names as a fuzzy search does. The penalty is for recorded given names that were not asked for.
+func (m *matcher) fuzzyNames(d index.Document, total *score) (penalty float64, ok bool) {
+	family, given, extra := m.bestNames(d)
 	if m.family != "" {
 		total.add(weightFamily, family)
 		ok = family > 0

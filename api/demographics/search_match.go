@@ -93,9 +93,17 @@ func newMatcher(s Search) *matcher {
 }
 
 func (m *matcher) check(d index.Document) (index.Match, bool) {
-	var total score
 	// Whatever else matches, a restricted person is no match where that would tell something of them (1.6.3).
-	if d.First(fieldOf) == "" || m.wouldTell(documentSecurity(d)) || !m.filters(d, &total) {
+	if d.First(fieldOf) == "" || m.wouldTell(documentSecurity(d)) {
+		return index.Match{}, false
+	}
+	return m.scored(d)
+}
+
+// scored is check for a person of any confidentiality.
+func (m *matcher) scored(d index.Document) (index.Match, bool) {
+	var total score
+	if !m.filters(d, &total) {
 		return index.Match{}, false
 	}
 	names, place := m.exactNames, m.exactPlace

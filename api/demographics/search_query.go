@@ -30,7 +30,7 @@ func (s Search) query() index.Query {
 		candidates, narrow = m.fuzzyCandidates, m.fuzzyNarrow
 	}
 	return index.Query{Profile: Profile(), Any: candidates(), Narrow: narrow(), Check: m.check, Limit: s.limit,
-		Name: QueryName, Args: s.args()}
+		Name: QueryName, Args: s.args(asksSearch)}
 }
 
 // exactCandidates finds by family name and birth date, current or past. What is

@@ -132,7 +132,7 @@ func (s *batches) loads(l *service.Loading) *decision {
 	return &decision{subject: l.Subject, rule: func(v record.Reader) (fhir.Decision, error) {
 		decision, err := l.Rule(v)
 		if err == nil {
-			err = s.edge.services.follow(v, &decision.Mutation, now)
+			err = s.edge.follow(v, &decision.Mutation, now)
 		}
 		return decision, err
 	}}

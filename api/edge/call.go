@@ -102,7 +102,7 @@ func (s *steps) Look(ctx context.Context, subject record.Subject, look func(reco
 
 // Decide implements service.Steps.
 func (s *steps) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error) {
-	decided, err := s.call.edge.cluster.Decide(ctx, subject, request, func(v record.Reader) (record.Mutation, error) { return rule(v) })
+	decided, err := s.call.edge.cluster.Decide(ctx, subject, request, s.call.edge.Followed(rule))
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (c *call) DecidePerson(ctx context.Context, n fhir.Number, request record.R
 				v = watchedReader{v, ctx}
 			}
 			if made, err = rule(v, n); err == nil {
-				err = c.edge.services.follow(v, &made.Mutation, now)
+				err = c.edge.follow(v, &made.Mutation, now)
 			}
 			return made.Mutation, err
 		})

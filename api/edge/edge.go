@@ -130,12 +130,21 @@ type Offer struct {
 func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	e.services, e.failer, e.pages = o.Services, &failer{o.Services.Errors(), e.random}, o.Pages
 	maps.Copy(e.rules, o.Rules)
-	e.rates.named = o.Named
+	e.rates.named, e.rates.declared = o.Named, map[string]int{}
+	for _, s := range o.Services {
+		if s.PerSecond > 0 {
+			e.rates.declared[s.Name] = s.PerSecond
+		}
+	}
 	if metrics == nil {
 		return nil
 	}
 	m := e.metrics
-	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes} {
+	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes}
+	for _, s := range o.Services {
+		all = append(all, s.metrics...)
+	}
+	for _, c := range all {
 		if err := metrics.Register(c); err != nil {
 			return err
 		}

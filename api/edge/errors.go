@@ -32,6 +32,8 @@ var (
 	ErrTooManyCalls = errors.New("api: too many calls in progress")
 	// ErrBodyTooLarge: a request body over its limit.
 	ErrBodyTooLarge = errors.New("api: request body over the limit")
+	// ErrNotUpgraded: a call of a service that some node of the cluster does not have yet.
+	ErrNotUpgraded = errors.New("api: the service begins when every node is upgraded")
 	// ErrBatchTooLarge: a batch or a list of names over its limit.
 	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
 	// ErrAnswerTooLarge: an operation of a batch whose answer is as large as it may be.
@@ -145,6 +147,8 @@ func (all Services) Errors() []service.Row {
 		{Name: "api.ErrBodyTooLarge", Is: service.Equals(ErrBodyTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The request body is too large"))},
 		{Name: "api.ErrBatchTooLarge", Is: service.Equals(ErrBatchTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The batch has too many operations"))},
 		{Name: "api.ErrAnswerTooLarge", Is: service.Equals(ErrAnswerTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-costly", "The answer to the batch is too large for this operation: send it with the next"))},
+		{Name: "api.ErrNotUpgraded", Is: service.Equals(ErrNotUpgraded), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "service.ErrCrowded", Is: service.Equals(service.ErrCrowded), Fault: true},
 		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: always(issues.WithStatus(http.StatusRequestURITooLong, "too-long", "The path and query are too long"))},
 		{Name: "api.ErrMalformedQuery", Is: service.Equals(ErrMalformedQuery), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The query is malformed"))},
 		{Name: "api.ErrBodyUnread", Is: service.Equals(ErrBodyUnread), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The request body is incomplete"))},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"vertebra/api/service"
@@ -37,6 +38,8 @@ type Mounted struct {
 	inbox   service.Inbox
 	Tasks   map[record.Table]service.Task
 	Operate []service.OperatorCall
+	// metrics are its own.
+	metrics []prometheus.Collector
 }
 
 // has notes what the server of a service does beside answering clients.
@@ -50,6 +53,9 @@ func (m Mounted) has(server any) Mounted {
 	m.keeper, _ = server.(service.Keeper)
 	if worker, ok := server.(service.Worker); ok {
 		m.Tasks = worker.Tasks()
+	}
+	if measured, ok := server.(service.Measured); ok {
+		m.metrics = measured.Metrics()
 	}
 	if operated, ok := server.(service.Operated); ok {
 		m.Operate = operated.Operate()
@@ -77,6 +83,11 @@ func Mount[S any](e *Edge, s service.Service, serve func(service.Edge) S, calls 
 func MountBatches[S any](e *Edge, s service.Service, serve func(service.Batches) S, calls func(grpc.ServiceRegistrar, S)) Mounted {
 	server := serve(&batches{served: e.on(s)})
 	return Mounted{Service: s, Calls: func(r grpc.ServiceRegistrar) { calls(r, server) }}.has(server)
+}
+
+// MountInbox is a service that has no calls, and is reached through a mailbox.
+func MountInbox(e *Edge, s service.Service, serve func(service.Edge) service.Recipient) Mounted {
+	return Mounted{Service: s, Calls: func(grpc.ServiceRegistrar) {}}.has(serve(e.on(s)))
 }
 
 // MountHTTP is a service that answers HTTP itself.
@@ -175,13 +186,25 @@ func (all Services) Notifier(workflow string) string {
 }
 
 // follow adds to a mutation what follows from it in each service.
-func (all Services) follow(r record.Reader, m *record.Mutation, now time.Time) error {
-	for i := range all {
-		if follow := all[i].Follow; follow != nil {
-			if err := follow(r, m, now); err != nil {
+func (e *Edge) follow(r record.Reader, m *record.Mutation, now time.Time) error {
+	for i := range e.services {
+		if s := &e.services[i]; s.Follow != nil && e.knows(s.Since) {
+			if err := s.Follow(r, m, now); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// Followed returns the rule with what follows from its mutation in each service.
+func (e *Edge) Followed(rule func(record.Reader) (record.Mutation, error)) func(record.Reader) (record.Mutation, error) {
+	now := e.cluster.Now()
+	return func(r record.Reader) (record.Mutation, error) {
+		m, err := rule(r)
+		if err == nil {
+			err = e.follow(r, &m, now)
+		}
+		return m, err
+	}
 }

@@ -24,6 +24,8 @@ type rates struct {
 	// named returns what people call an application, "" for one without a name.
 	named  func(ctx context.Context, application string) (string, error)
 	limits atomic.Pointer[dated[quota.Limits]]
+	// declared are the spikes that services allow an application where operators say nothing.
+	declared map[string]int
 
 	mu   sync.RWMutex
 	owns map[string]*dated[ownRate]
@@ -76,7 +78,7 @@ func (r *rates) take(ctx context.Context, x *Exchange, op operation, application
 		limits = read
 	}
 	own := r.own(ctx, application, now)
-	v := r.ledger.Take(&limits.value, quota.Ask{Application: application, Service: op.service, Operation: op.path(), Own: own.value.Limit})
+	v := r.ledger.Take(&limits.value, quota.Ask{Application: application, Service: op.service, Operation: op.path(), Own: own.value.Limit, Spike: r.declared[op.service]})
 	if v.Quota.Requests > 0 {
 		x.answer(headerRateLimit, strconv.Itoa(v.Quota.Requests))
 		x.answer(headerRateRemaining, strconv.FormatInt(v.Remaining, 10))

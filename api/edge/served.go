@@ -19,6 +19,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"vertebra/api/access"
+	"vertebra/api/audit"
+	"vertebra/api/backend"
 	"vertebra/api/fhir"
 	"vertebra/api/people"
 	"vertebra/api/service"
@@ -77,6 +79,9 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 	}
 	if unreadable != nil {
 		return refuse(unreadable)
+	}
+	if !s.Enabled() {
+		return refuse(ErrNotUpgraded)
 	}
 	a, err := answer(ctx, c)
 	if err == nil {
@@ -264,8 +269,31 @@ func (s *served) Unknown(err error) bool { return errors.Is(err, cluster.ErrOutc
 
 // Change implements service.Cluster.
 func (s *served) Change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-	_, err := s.edge.cluster.Decide(ctx, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return rule(v) })
+	_, err := s.edge.cluster.Decide(ctx, subject, record.RequestID{}, s.edge.Followed(rule))
 	return err
+}
+
+// Enabled implements service.Edge.
+func (s *served) Enabled() bool { return s.edge.knows(s.Service.Since) }
+
+// knows reports whether every node knows a cluster version.
+func (e *Edge) knows(version int) bool { return version == 0 || !backend.HasOlder(e.cluster, version) }
+
+// Steps implements service.Edge.
+func (s *served) Steps() service.Steps {
+	return &steps{call: &call{Exchange: &Exchange{}, edge: s.edge}}
+}
+
+// Account implements service.Edge.
+func (s *served) Account(operation string, caller access.Caller, people []record.Subject) error {
+	if s.edge.audit == nil || len(people) == 0 {
+		return nil
+	}
+	return s.edge.audit.Append(audit.Entry{
+		Time: s.Now().UnixMicro(), Service: s.Name, Operation: operation, Status: http.StatusOK,
+		Mode: string(caller.Mode), Application: caller.Application, Organisation: caller.Organisation,
+		Subjects: slices.Compact(slices.Sorted(slices.Values(people))),
+	})
 }
 
 // Each implements service.Cluster. It runs in goroutines of its own, where a panic would end the process.
@@ -287,6 +315,19 @@ func (s *served) Log() *slog.Logger { return s.edge.log }
 // Search implements service.Cluster.
 func (s *served) Search(ctx context.Context, q *index.Query) (service.Found, error) {
 	found, err := s.edge.cluster.Search(ctx, q, cluster.Freshness{})
+	return foundBy(found), err
+}
+
+// SearchWithin implements service.Cluster.
+func (s *served) SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (service.Found, error) {
+	var freshness cluster.Freshness
+	if age > 0 {
+		freshness = cluster.Freshness{Level: cluster.Bounded, MaxAge: age}
+	}
+	found, err := s.edge.cluster.Search(ctx, q, freshness)
+	if errors.Is(err, cluster.ErrTooBroad) {
+		return service.Found{TooMany: true}, nil
+	}
 	return foundBy(found), err
 }
 

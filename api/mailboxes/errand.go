@@ -1,6 +1,7 @@
 package mailboxes
 
 import (
+	"bytes"
 	"time"
 
 	"vertebra/storage/record"
@@ -67,4 +68,13 @@ func FinishErrand(v record.Reader, key record.Key, now time.Time) (record.Mutati
 	}
 	remove(&change, note)
 	return change, nil
+}
+
+// PostponeErrand has an errand done again at a time.
+func PostponeErrand(v record.Reader, key record.Key, until time.Time) (change record.Mutation, err error) {
+	note, found, err := v.Get(key)
+	if err == nil && found {
+		put(&change, note, record.Write{Key: key, Body: bytes.Clone(note.Body), Postings: []record.Posting{record.Due(until)}})
+	}
+	return change, err
 }

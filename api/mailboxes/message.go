@@ -239,6 +239,12 @@ func current(v record.Reader, id string) (h held, found bool, err error) {
 	}
 }
 
+// FindOwn returns a message that a service has sent, or has begun to, under an id.
+func FindOwn(v record.Reader, id string) (Message, bool, error) {
+	h, found, err := current(v, id)
+	return h.Message, found, err
+}
+
 // SentAgain is the id under which Deliver and Commit keep a message of an id: that one, unless what had it came to nothing.
 func SentAgain(v record.Reader, id string) (string, error) {
 	h, _, err := current(v, id)

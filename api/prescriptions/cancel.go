@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/api/people"
 	"vertebra/storage/record"
 )
 
@@ -177,7 +178,7 @@ func Death(r record.Reader, person record.Subject, now time.Time) (record.Mutati
 // recorded. That holds for loads too, of which nobody is told.
 func StopAtDeath(r record.Reader, m *record.Mutation, now time.Time) error {
 	dies := slices.ContainsFunc(m.Writes, func(w record.Write) bool {
-		return w.Key.Table == record.Demographics && HasDied(w.Body)
+		return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead
 	})
 	if !dies {
 		return nil

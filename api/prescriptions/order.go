@@ -1,13 +1,9 @@
 package prescriptions
 
 import (
-	"bytes"
-	"strings"
 	"time"
 
-	"github.com/tidwall/gjson"
-
-	"vertebra/api/fhir"
+	"vertebra/api/people"
 	"vertebra/storage/record"
 )
 
@@ -173,29 +169,7 @@ func deceased(r record.Reader, person record.Subject) (death, error) {
 	if err != nil || !found {
 		return death{read: record.Read{Key: key}}, err
 	}
-	return death{HasDied(rec.Body), record.Read{Key: key, Version: rec.Version}}, nil
-}
-
-// HasDied reports whether a stored Patient is of somebody who has died. Most are not, and say so
-// nowhere; the word alone may be a line of an address.
-//
-// A death may be known without its day: by a notification, or by the boolean that other servers write.
-func HasDied(patient []byte) bool {
-	const date, known, notification = "deceasedDateTime", "deceasedBoolean", "DeathNotificationStatus"
-	switch {
-	case bytes.Contains(patient, []byte(date)) && fhir.MemberText(patient, date) != "",
-		bytes.Contains(patient, []byte(known)) && gjson.GetBytes(patient, known).Type == gjson.True:
-		return true
-	case !bytes.Contains(patient, []byte(notification)):
-		return false
-	}
-	dead := false
-	gjson.GetBytes(patient, "extension").ForEach(func(_, e gjson.Result) bool {
-		status := e.Get(`extension.#(url=="deathNotificationStatus").valueCodeableConcept.coding.0.code`).Str
-		dead = strings.HasSuffix(e.Get("url").Str, notification) && (status == "1" || status == "2")
-		return !dead
-	})
-	return dead
+	return death{people.DeathOf(rec.Body).Dead, record.Read{Key: key, Version: rec.Version}}, nil
 }
 
 // replay is the answer to a message that is known already: what it was answered then.

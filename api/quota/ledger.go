@@ -69,6 +69,8 @@ type Ask struct {
 	// Own is what is said of this application alone; what it leaves open the cluster's
 	// Limits say.
 	Own Limit
+	// Spike is the application's within the service, unless the Limits have one for that; 0 for any.
+	Spike int
 }
 
 // Take counts a request and says whether it may go on. One that a later limit refuses
@@ -84,6 +86,9 @@ func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
 		application.Spike = limits.Application.Spike
 	}
 	service := limits.Services[a.Service]
+	if service.Spike == 0 {
+		service.Spike = a.Spike
+	}
 	operation := limits.Operations[a.Operation]
 	if limits.All.IsZero() && operation.IsZero() && application.IsZero() && service.IsZero() {
 		return v

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"vertebra/api/access"
 )
 
 // Recipient is a service that reads a mailbox itself.
@@ -23,6 +25,10 @@ type Inbox struct {
 
 // Letter is a message that arrived in a service's mailbox.
 type Letter struct {
+	// ID is the message's. From is the sender, whose Application is its mailbox.
+	ID   string
+	From access.Caller
+
 	Workflow, Subject string
 	// LocalID is the sender's own name for it.
 	LocalID string
@@ -32,6 +38,12 @@ type Letter struct {
 	// Reply sends the sender a message under the same names. There is one reply however often it is sent, and none to a mailbox
 	// that is gone.
 	Reply func(ctx context.Context, body io.Reader) error
+	// ReplyInChunks is Reply under another workflow, for what may be too large for one turn. Each call sends the first chunk that is
+	// missing, counted from 1, and reports whether the reply is whole. A chunk has 1 byte to 100 MiB.
+	ReplyInChunks func(ctx context.Context, workflow string, chunks int, chunk func(n int) io.Reader) (whole bool, err error)
+	// Later is for work that takes more than the half minute that Receive has: if it returns no error, the message is not
+	// acknowledged, and is handed over again after that time.
+	Later func(after time.Duration)
 }
 
 // CannotUnpack reports whether reading a letter ended because it is not what gzip makes: trying again would not help.

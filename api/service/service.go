@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/access"
@@ -26,6 +27,11 @@ type Service struct {
 	Name string
 	// Prefix is where it answers over HTTP.
 	Prefix string
+	// Since is the cluster version that brought the service; 0 is the first. Until every node knows it, calls are refused with 503
+	// and Follow is not asked: a node of an earlier build would take the service's tables for empty.
+	Since int
+	// PerSecond is how often one application may call the service, unless operators say otherwise; 0 for any rate.
+	PerSecond int
 	// Paths are for a service that answers under several prefixes: one for each, Prefix first.
 	Paths []Path
 	// Words are those of its refusals. Say, where it is not nil, says an issue of the edge in words of the service's own, and
@@ -121,6 +127,8 @@ type Cluster interface {
 	Log() *slog.Logger
 	// Search is linearizable.
 	Search(context.Context, *index.Query) (Found, error)
+	// SearchWithin searches views that are at most so old; 0 is linearizable. Too many candidates are TooMany, and no error.
+	SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (Found, error)
 }
 
 // Found is what a search found.
@@ -142,11 +150,21 @@ type Edge interface {
 	Cluster
 	// Strict reports that callers are known by tokens that were given out, and by nothing else.
 	Strict() bool
+	// Enabled reports whether every node knows Service.Since.
+	Enabled() bool
+	// Account writes to the audit log that a caller is told of people, where that is not by the answer to a call. After an error
+	// the caller must not be told.
+	Account(operation string, caller access.Caller, people []record.Subject) error
+	// Steps are for work that is no call's.
+	Steps() Steps
 	// Correlate gives the call of a context a correlation id where it came without.
 	Correlate(ctx context.Context)
 	// Serve has answer called for a caller who may make the call. Over gRPC and HTTP it is the whole of an operation.
 	Serve(ctx context.Context, o Operation, answer func(context.Context, Call) (fhir.Answer, error)) (*httpbody.HttpBody, error)
 }
+
+// Measured is a service with metrics of its own.
+type Measured interface{ Metrics() []prometheus.Collector }
 
 // Operation is one operation of a service.
 type Operation struct {

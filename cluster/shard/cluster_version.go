@@ -46,6 +46,8 @@ const (
 	VersionTidyPeople
 	// VersionImmunisations brought the tables of vaccination records.
 	VersionImmunisations
+	// VersionMatching brought the searches of matching, registrations of deaths and batch traces.
+	VersionMatching
 
-	VersionNewest = VersionImmunisations
+	VersionNewest = VersionMatching
 )

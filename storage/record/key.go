@@ -172,9 +172,18 @@ const (
 	ImmunisationIdentifiers Table = 81
 	// VaccineTypes: the vaccine types that operators have added. One record of the control group.
 	VaccineTypes Table = 82
+	// DeathRegistrations: a registrar's registration of a death, and how matching it stands. Subject
+	// stands for its number; Rest is empty.
+	DeathRegistrations Table = 100
+	// DeathRegistrationIDs: which registration a person's death stands by. Rest is empty.
+	DeathRegistrationIDs Table = 101
+	// Traces: how far a mailbox's batch trace has come. Subject stands for the mailbox; Rest is empty.
+	Traces Table = 105
+	// TraceParts: rows of its reply. Subject as before; Rest is the part's number.
+	TraceParts Table = 106
 	// LastTable is the highest of the tables that services own. A node sends others the records of
 	// the tables up to its own build's: during an upgrade one above it would seem to be empty.
-	LastTable = VaccineTypes
+	LastTable = TraceParts
 
 	// OutboxCursors: up to which event a shard's outbox has delivered. Subject is the shard's
 	// own, Rest is empty. This and the next five belong to package cluster.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"vertebra/api/access"
 	"vertebra/api/mailboxes"
 	"vertebra/api/service"
 	"vertebra/storage/record"
@@ -26,10 +27,14 @@ func (s *Server) Tasks() map[record.Table]service.Task {
 				return nil, err
 			}
 			return func(ctx context.Context) service.Timer {
-				err := s.run(ctx, errand)
+				var rest time.Duration
+				err := s.run(ctx, errand, func(after time.Duration) { rest = max(after, time.Millisecond) })
 				return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 					if err != nil {
 						return record.Mutation{}, err
+					}
+					if rest > 0 {
+						return mailboxes.PostponeErrand(r, key, now.Add(rest))
 					}
 					return mailboxes.FinishErrand(r, key, now)
 				}
@@ -38,43 +43,69 @@ func (s *Server) Tasks() map[record.Table]service.Task {
 	}
 }
 
-func (s *Server) run(ctx context.Context, errand mailboxes.Errand) error {
-	if errand.Report == nil {
-		inbox, found := s.node.Inbox(errand.Message.To)
-		if !found {
-			return fmt.Errorf("%w", errNoReader)
-		}
-		return inbox.Receive(ctx, s.letter(ctx, errand.Message))
-	}
-	_, registered, err := s.Mailbox(ctx, errand.Message.From)
-	if err != nil || !registered {
+func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(time.Duration)) error {
+	m := errand.Message
+	sender, registered, err := s.Mailbox(ctx, m.From)
+	if err != nil || errand.Report != nil && !registered {
 		return err
 	}
-	now := s.edge.Now()
-	return s.persist(ctx, mailboxes.Subject(errand.Message.From), func(r record.Reader) (record.Mutation, error) {
-		return mailboxes.Deliver(r, now, *errand.Report)
+	if errand.Report != nil {
+		now := s.edge.Now()
+		return s.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) {
+			return mailboxes.Deliver(r, now, *errand.Report)
+		})
+	}
+	inbox, found := s.node.Inbox(m.To)
+	if !found {
+		return fmt.Errorf("%w", errNoReader)
+	}
+	inChunks := func(ctx context.Context, workflow string, chunks int, chunk func(int) io.Reader) (bool, error) {
+		if !registered {
+			return true, nil
+		}
+		return s.sendNext(ctx, mailboxes.Message{
+			ID: mailboxes.MessageID(m.From, "reply:"+m.ID), From: m.To, To: m.From, Workflow: workflow, Chunks: chunks,
+			LocalID: m.LocalID, Subject: m.Subject, FileName: m.FileName, ContentType: m.ContentType,
+		}, chunk)
+	}
+	return inbox.Receive(ctx, service.Letter{
+		ID: m.ID, From: access.Caller{Mode: "mailbox", Application: m.From, Organisation: sender.ODS},
+		Workflow: m.Workflow, Subject: m.Subject, LocalID: m.LocalID, Arrived: time.UnixMicro(m.Arrived),
+		Body: &unpacked{ctx: ctx, on: s, message: m}, Later: later, ReplyInChunks: inChunks,
+		Reply: func(ctx context.Context, body io.Reader) error {
+			_, err := inChunks(ctx, m.Workflow, 1, func(int) io.Reader { return body })
+			return err
+		},
 	})
 }
 
-// letter is a message as the service reads it that it came to.
-func (s *Server) letter(ctx context.Context, m mailboxes.Message) service.Letter {
-	return service.Letter{
-		Workflow: m.Workflow, Subject: m.Subject, LocalID: m.LocalID, Arrived: time.UnixMicro(m.Arrived),
-		Body: &unpacked{ctx: ctx, on: s, message: m},
-		Reply: func(ctx context.Context, body io.Reader) error {
-			_, asks, err := s.Mailbox(ctx, m.From)
-			if err != nil || !asks {
-				return err
-			}
-			return s.Send(ctx, mailboxes.Message{
-				ID: mailboxes.MessageID(m.From, "reply:"+m.ID), From: m.To, To: m.From, Workflow: m.Workflow,
-				LocalID: m.LocalID, Subject: m.Subject, FileName: m.FileName, ContentType: m.ContentType,
-			}, body)
-		},
+// sendNext sends the first chunk that a message of a service's own lacks, and reports whether the message is whole.
+func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(int) io.Reader) (whole bool, err error) {
+	var begun mailboxes.Message
+	var found bool
+	err = s.edge.Within(0)(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (err error) {
+		begun, found, err = mailboxes.FindOwn(r, m.ID)
+		return err
+	})
+	switch {
+	case err != nil:
+		return false, err
+	case !found:
+		return m.Chunks == 1, s.Send(ctx, m, chunk(1))
+	case begun.State != mailboxes.Uploading:
+		return true, nil
 	}
+	content := s.content(chunk(begun.Here+1), func() {}, func() {})
+	defer content.close()
+	if err := content.next(); err != nil {
+		return false, err
+	}
+	begun, err = s.upload(ctx, begun, begun.Here+1, content, func(mailboxes.Sum) string { return begun.ID })
+	return begun.State != mailboxes.Uploading, err
 }
 
 // Send sends a message of a service's own, whose ID was made by mailboxes.MessageID: the same one again changes nothing.
+// Of a message with several Chunks, body is the first.
 func (s *Server) Send(ctx context.Context, m mailboxes.Message, body io.Reader) error {
 	to, found, err := s.Mailbox(ctx, m.To)
 	if err != nil {
@@ -83,7 +114,7 @@ func (s *Server) Send(ctx context.Context, m mailboxes.Message, body io.Reader) 
 	if !found {
 		return mailboxes.UnknownRecipient()
 	}
-	m.Chunks, m.Notify = 1, to.Service
+	m.Chunks, m.Notify = max(1, m.Chunks), to.Service
 	content := s.content(body, func() {}, func() {})
 	defer content.close()
 	if err := content.next(); err != nil {

@@ -1,0 +1,83 @@
+package service
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+)
+
+// What follows is for services that speak plain JSON and not FHIR.
+
+// PlainJSON is their content type.
+const PlainJSON = "application/json"
+
+// AnswerJSON answers with a value.
+func AnswerJSON(status int, value any) (fhir.Answer, error) {
+	body, err := json.Marshal(value)
+	return fhir.Answer{Status: status, ContentType: PlainJSON, Body: body}, err
+}
+
+// BadField is 400 for a member of the body or a parameter. The message must not repeat what was sent.
+func BadField(field, message string) *fhir.Issue {
+	issue := fhir.SpineWords.BadValue(message)
+	issue.Expression = []string{field}
+	return issue
+}
+
+// ErrorList is their Service.Form: an OperationOutcome becomes {"errors":[{"field":…,"message":…}]}.
+func ErrorList(_ Sent, answer []byte) (body []byte, contentType string) {
+	if !bytes.HasPrefix(answer, []byte(`{"resourceType":"OperationOutcome"`)) {
+		return answer, ""
+	}
+	issue := gjson.GetBytes(answer, "issue.0")
+	message := cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.coding.0.display").Str, issue.Get("code").Str)
+	body, err := json.Marshal(map[string][]map[string]string{"errors": {{"field": issue.Get("expression.0").Str, "message": message}}})
+	if err != nil {
+		return answer, ""
+	}
+	return body, PlainJSON
+}
+
+// Query returns the parameters of a request without blanks around them. It refuses one that is not among the known ones or is
+// given twice: a misspelt filter would otherwise widen the answer unnoticed.
+func Query(parameters map[string][]string, known ...string) (map[string]string, error) {
+	query := map[string]string{}
+	for _, name := range known {
+		switch values := parameters[name]; len(values) {
+		case 0:
+		case 1:
+			query[name] = strings.TrimSpace(values[0])
+		default:
+			return nil, BadField(name, "must be given once")
+		}
+	}
+	unknown := ""
+	for name := range parameters {
+		if _, is := query[name]; !is && (unknown == "" || name < unknown) {
+			unknown = name
+		}
+	}
+	if unknown != "" {
+		return nil, BadField(fhir.Shortened(unknown), "is not a parameter of this call, which has "+strings.Join(known, ", "))
+	}
+	return query, nil
+}
+
+// PageLimit reads the parameter limit.
+func PageLimit(text string, otherwise, most int) (int, error) {
+	if text == "" {
+		return otherwise, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > most {
+		return 0, BadField("limit", fmt.Sprintf("must be a number from 1 to %d", most))
+	}
+	return n, nil
+}
