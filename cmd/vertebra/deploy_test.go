@@ -31,7 +31,9 @@ func deployFile(t *testing.T, name string) string {
 
 // parses reports what the program would say of a command line before it ran it.
 func parses(arguments []string) error {
-	cmd, rest, err := newTestProgram().rootCommand().Find(arguments)
+	root := newTestProgram().rootCommand()
+	root.InitDefaultCompletionCmd()
+	cmd, rest, err := root.Find(arguments)
 	if err != nil {
 		return err
 	}
@@ -194,5 +196,18 @@ func TestDeployComposeIsThreeDataCentres(t *testing.T) {
 	}
 	if !slices.Contains(services["certs"].command, strings.Join(nodes, ",")) {
 		t.Errorf("certificates are not those of %v: %v", nodes, services["certs"].command)
+	}
+}
+
+// The settings that the Debian package installs serve as they are, where its unit looks for them.
+func TestDeployPackagedSettingsFitTheUnit(t *testing.T) {
+	unit := unitValues(deployFile(t, "vertebra.service"))
+	s, err := nodeSettingsOf(nil, "--config", filepath.Join(deployDir, "debian", "node.yaml"))
+	if err != nil || s.Access != accessStrict || s.Data != "/var/lib/"+unit["StateDirectory"][0] {
+		t.Errorf("%+v, %v", s, err)
+	}
+	command := strings.Fields(unit["ExecStart"][0])
+	if !strings.Contains(deployFile(t, "debian/nfpm.yaml"), "src: debian/node.yaml, dst: "+command[len(command)-1]+",") {
+		t.Errorf("the package has no %s", command[len(command)-1])
 	}
 }

@@ -113,7 +113,11 @@ func TestDocumentedMetricsExist(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for page, text := range documents(t) {
+	pages := documents(t)
+	for _, name := range []string{"alerts.yaml", "dashboard.json"} {
+		pages[name] = deployFile(t, name)
+	}
+	for page, text := range pages {
 		for _, name := range metricPattern.FindAllString(text, -1) {
 			family := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, "")
 			if !strings.Contains(made.String(), strconv.Quote(family)) && !strings.Contains(made.String(), strconv.Quote(name)) {

@@ -97,7 +97,7 @@ func commandsTried(data, token, file string) map[string]string {
 func eachCommand(of *cobra.Command, words string, do func(words string)) {
 	for _, command := range of.Commands() {
 		switch name := strings.TrimSpace(words + " " + command.Name()); {
-		case name == "bench", name == "certs", name == "dev", name == "generate", name == "serve":
+		case name == "bench", name == "certs", name == "dev", name == "generate", name == "manual", name == "serve":
 		case command.HasSubCommands():
 			eachCommand(command, name, do)
 		default:

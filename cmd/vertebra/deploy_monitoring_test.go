@@ -1,0 +1,90 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/gjson"
+	"go.yaml.in/yaml/v3"
+)
+
+// monitoringQueries are the expressions of the alert rules and of the dashboard.
+func monitoringQueries(t *testing.T) (queries []string) {
+	var file struct {
+		Groups []struct {
+			Rules []struct{ Alert, Expr string }
+		}
+	}
+	dashboard := deployFile(t, "dashboard.json")
+	if err := yaml.Unmarshal([]byte(deployFile(t, "alerts.yaml")), &file); err != nil || !gjson.Valid(dashboard) {
+		t.Fatalf("the rules are no YAML (%v), or the dashboard is no JSON", err)
+	}
+	for _, rule := range file.Groups[0].Rules {
+		if queries = append(queries, rule.Expr); !strings.Contains(deployFile(t, "alerts_test.yaml"), `"`+rule.Alert+`"`) {
+			t.Errorf("alerts_test.yaml does not have %s", rule.Alert)
+		}
+	}
+	for _, query := range gjson.Get(dashboard, "panels.#.targets.#.expr|@flatten").Array() {
+		queries = append(queries, strings.ReplaceAll(query.Str, "$__rate_interval", "5m"))
+	}
+	if len(queries) < 40 {
+		t.Fatalf("only %d queries", len(queries))
+	}
+	return queries
+}
+
+// TestDeployQueriesFitTheMetrics: what the rules and the dashboard ask for is on the metrics page of a node, with the labels that they
+// name. Of a metric that appears only with its cause, TestDocumentedMetricsExist checks the name.
+func TestDeployQueriesFitTheMetrics(t *testing.T) {
+	t.Parallel()
+	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_requests_shed_|storage_damage_|transport_refused_|cluster_watchdog_|cluster_peer_|cluster_follower_)`)
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "10")
+	_, page := get(t, "http://"+node.admin+"/metrics")
+	labels := regexp.MustCompile(`(?:by|without) \(([^)]*)\)|(\w+)=~?"`)
+	for _, query := range monitoringQueries(t) {
+		var series string
+		names := regexp.MustCompile(`\b(?:vertebra|process)_\w+`).FindAllString(query, -1)
+		if slices.ContainsFunc(names, withCause.MatchString) {
+			continue
+		}
+		for _, name := range names {
+			found := regexp.MustCompile(`(?m)^` + name + `[{ ].*`).FindString(page)
+			if series += found; found == "" {
+				t.Errorf("a node has no %s", name)
+			}
+		}
+		for _, named := range labels.FindAllStringSubmatch(query, -1) {
+			for label := range strings.SplitSeq(named[1]+named[2], ", ") {
+				if label != "job" && label != "instance" && !strings.Contains(series, label+`="`) { // those two are Prometheus's own
+					t.Errorf("%s: there is no label %s", query, label)
+				}
+			}
+		}
+	}
+}
+
+// TestDeployRulesWithPromtool runs the tests of the alert rules, and has the dashboard's queries parsed.
+func TestDeployRulesWithPromtool(t *testing.T) {
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip("promtool is not installed; it comes with Prometheus")
+	}
+	rules := "groups:\n- name: all\n  rules:\n"
+	for i, query := range monitoringQueries(t) {
+		rules += fmt.Sprintf("  - {record: query%d, expr: %q}\n", i, query)
+	}
+	file := filepath.Join(t.TempDir(), "queries.yaml")
+	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, arguments := range [][]string{{"check", "rules", file, filepath.Join(deployDir, "alerts.yaml")}, {"test", "rules", filepath.Join(deployDir, "alerts_test.yaml")}} {
+		if out, err := exec.CommandContext(t.Context(), "promtool", arguments...).CombinedOutput(); err != nil {
+			t.Errorf("promtool %s: %v\n%s", arguments[0], err, out)
+		}
+	}
+}

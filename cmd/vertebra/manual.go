@@ -1,0 +1,77 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func manualCommand() *cobra.Command {
+	var cmd *cobra.Command
+	cmd = command("manual DIR", "Write a man page for each command into a folder", cobra.ExactArgs(1), func(_ context.Context, args []string) error {
+		if err := os.MkdirAll(args[0], 0o755); err != nil {
+			return err
+		}
+		return writeManual(cmd.Root(), args[0])
+	})
+	return cmd
+}
+
+// writeManual writes the help texts of a command, and of those below it, as man(7) has them.
+func writeManual(cmd *cobra.Command, dir string) error {
+	name := func(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
+	var page strings.Builder
+	fmt.Fprintf(&page, ".TH %s 1 \"\" Vertebra\n.nh\n.ad l\n.SH NAME\n%s \\- %s\n", roff(strings.ToUpper(name(cmd))), roff(name(cmd)), roff(cmd.Short))
+	fmt.Fprintf(&page, ".SH SYNOPSIS\n%s\n.SH DESCRIPTION\n", roff(cmd.UseLine()))
+	for paragraph := range strings.SplitSeq(cmp.Or(cmd.Long, cmd.Short+"."), "\n\n") {
+		if strings.Contains("\n"+paragraph, "\n  ") { // a table or a command line, which keeps its lines
+			fmt.Fprintf(&page, ".PP\n.nf\n%s\n.fi\n", roff(paragraph))
+		} else {
+			fmt.Fprintf(&page, ".PP\n%s\n", roff(paragraph))
+		}
+	}
+	section := ".SH COMMANDS\n"
+	for _, below := range cmd.Commands() {
+		if !below.IsAvailableCommand() {
+			continue
+		}
+		fmt.Fprintf(&page, "%s.TP\n.BR %s (1)\n%s\n", section, roff(name(below)), roff(below.Short))
+		section = ""
+		if err := writeManual(below, dir); err != nil {
+			return err
+		}
+	}
+	section = ".SH OPTIONS\n"
+	for _, flags := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Hidden || f.Name == "help" {
+				return
+			}
+			value, usage := pflag.UnquoteUsage(f)
+			if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "[]" {
+				usage += " (default " + f.DefValue + ")"
+			}
+			fmt.Fprintf(&page, "%s.TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", section, roff("--"+f.Name), roff(value), roff(usage))
+			section = ""
+		})
+	}
+	if cmd.Example != "" {
+		fmt.Fprintf(&page, ".SH EXAMPLES\n.nf\n%s\n.fi\n", roff(cmd.Example))
+	}
+	if cmd.HasParent() {
+		fmt.Fprintf(&page, ".SH SEE ALSO\n.BR %s (1)\n", roff(name(cmd.Parent())))
+	}
+	return os.WriteFile(filepath.Join(dir, name(cmd)+".1"), []byte(page.String()), 0o644)
+}
+
+// roff is text that is printed as it stands: no line of it is a request, and dashes and quotes can be pasted into a shell.
+func roff(text string) string {
+	escaped := strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "\n.", "\n\\&.").Replace("\n" + text)
+	return escaped[1:]
+}

@@ -1,0 +1,163 @@
+# Alert rules for Prometheus (rule_files). They take one job for each cluster, whose name begins with "vertebra", with the admin
+# ports of its nodes as targets. RUNBOOK.md#alerts has the reasons; alerts_test.yaml the tests.
+groups:
+  - name: vertebra
+    rules:
+      - alert: VertebraNodeDown
+        expr: up{job=~"vertebra.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot reach {{ $labels.instance }}."
+          description: "Read its log, and run vertebra cluster status."
+      - alert: VertebraShardWithoutLeader
+        expr: sum by (job) (vertebra_consensus_leading_shards) < count by (job) (count by (job, shard) (vertebra_cluster_applied_index))
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "A shard has no leader and takes no writes."
+          description: "Bring back the nodes that vertebra cluster status names as an outage."
+      - alert: VertebraAuditLogFails
+        expr: increase(vertebra_audit_failures_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log, and refuses access."
+          description: "Look at its disk."
+      - alert: VertebraServerErrors
+        expr: sum by (job) (rate(vertebra_api_requests_total{status=~"5.."}[5m])) / sum by (job) (rate(vertebra_api_requests_total[5m])) > 0.001
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests fail."
+          description: "Run vertebra cluster status, and find the request ids in the logs."
+      - alert: VertebraDiskFull
+        expr: vertebra_cluster_read_only == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full: it leads nothing and takes no writes."
+          description: "Free some space. The node recovers by itself."
+      - alert: VertebraDiskFillsUp
+        expr: predict_linear(vertebra_storage_disk_free_bytes[6h], 3 * 86400) < 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within three days."
+          description: "Give it a larger disk, or add nodes."
+      - alert: VertebraDiskDamaged
+        expr: vertebra_storage_damage_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage on its disk ({{ $labels.part }}) since it started."
+          description: "Run vertebra cluster status, and replace the disk."
+      - alert: VertebraNodeSlow
+        expr: vertebra_cluster_slow == 1 or sum without (cause) (increase(vertebra_cluster_watchdog_handovers_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is slow to write, and hands its shards to other leaders."
+          description: "Look at its disk, and at what shares it."
+      - alert: VertebraSyncsSlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(vertebra_consensus_fsync_seconds_bucket[5m]))) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "One sync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}."
+          description: "Look at its disk, and at what shares it."
+      - alert: VertebraLogLinesDropped
+        expr: increase(vertebra_log_dropped_lines_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops lines of its log."
+          description: "Look at the log service, or the container's runtime."
+      - alert: VertebraClockOff
+        expr: abs(vertebra_cluster_clock_ahead_seconds) > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off."
+          description: "Repair the machine's time service. The node needs no restart."
+      - alert: VertebraFollowerBehind
+        expr: vertebra_cluster_follower_lag_entries > 2000 and deriv(vertebra_cluster_follower_lag_entries[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} falls behind in shard {{ $labels.shard }}."
+          description: "Look at its disk and its network."
+      - alert: VertebraNetworkSlow
+        expr: vertebra_cluster_peer_round_trip_seconds > 2 * quantile_over_time(0.5, vertebra_cluster_peer_round_trip_seconds[1d]) > 0.005
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The round trip from {{ $labels.instance }} to {{ $labels.peer }} is twice the usual."
+          description: "Look at the network."
+      - alert: VertebraPeersRefused
+        expr: increase(vertebra_transport_refused_connections[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections of other nodes."
+          description: "Its log says whose and why: a certificate may have expired."
+      - alert: VertebraWritesQueue
+        expr: vertebra_consensus_queue_payloads > 1000
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to shard {{ $labels.shard }} arrive faster than they are replicated."
+          description: "Spread the leaders, or add nodes."
+      - alert: VertebraSearchIndexBehind
+        expr: vertebra_index_lag_seconds > 10 or increase(vertebra_index_refused_writes[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The search index of {{ $labels.instance }} falls behind."
+          description: "Look at its CPU and its disk."
+      - alert: VertebraRequestsShed
+        expr: sum without (class) (rate(vertebra_api_requests_shed_total[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because it has too many."
+          description: "Spread the clients, or add nodes."
+      - alert: VertebraTooFewCores
+        expr: vertebra_api_core_wait_seconds > 0.01
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests wait for a core on {{ $labels.instance }}."
+          description: "Spread the clients, or add nodes."
+      - alert: VertebraEventsLate
+        expr: vertebra_cluster_outbox_behind_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Events of shard {{ $labels.shard }} are {{ $value | humanizeDuration }} late."
+          description: "Run vertebra cluster status: the shard of a mailbox may have no leader."
+      - alert: VertebraWebhookFails
+        expr: sum without (le) (increase(vertebra_api_webhook_wait_seconds_bucket{le="+Inf"}[2h])) > sum without (le) (increase(vertebra_api_webhook_wait_seconds_bucket{le=~"3600(.0)?"}[2h]))
+        labels: {severity: warning}
+        annotations:
+          summary: "Signals wait for over an hour for the webhook {{ $labels.webhook }}."
+          description: "vertebra events webhook list says since when it fails, and why."
+      - alert: VertebraReadsCrossDataCentres
+        expr: sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sends {{ $value | humanizePercentage }} of its reads to other data centres."
+          description: "Run vertebra cluster status: local replicas may be away."
+      - alert: VertebraCertificateEndsSoon
+        expr: vertebra_certs_end_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.instance }} ends within 30 days."
+          description: "Rotate it as the runbook says."
+      - alert: VertebraCertificateEnds
+        expr: vertebra_certs_end_timestamp_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.instance }} ends within three days, or has ended."
+          description: "Rotate it as the runbook says."
+      - alert: VertebraRevocationsOverdue
+        expr: vertebra_certs_revocations_overdue_seconds > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The list of revoked prescribers on {{ $labels.instance }} is out of date."
+          description: "Get the authority's newest list."
