@@ -231,13 +231,15 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 		say(Note, "is joining: it gets shards when it is added")
 	}
 	if n.Busy.ReadOnly && n.Up && n.State != Removed {
-		say(Risk, "is read-only: its disk is full or failing, %s free", size(n.Busy.DiskFreeBytes))
+		say(Risk, "is read-only: its disk is full or failing, %s free; it needs a reserve of room to take writes", size(n.Busy.DiskFreeBytes))
 	}
 	if n.Busy.ClockAhead && n.Up && n.State != Removed {
 		say(Risk, "has a clock over five minutes ahead of most others, and goes by theirs: set it right")
 	}
 	switch {
 	case !n.Up || n.State == Removed:
+	case n.Busy.Slow && len(s.Nodes) == 1:
+		say(Note, "is slow to write: look at its disk")
 	case n.Busy.ClockBehind:
 		say(Risk, "has a clock over five minutes behind most others, and others lead in its place: set it right")
 	case n.Busy.Slow:
