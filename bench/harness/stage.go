@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"vertebra/bench"
@@ -26,6 +27,8 @@ type Stage struct {
 	samples  *samples
 	began    time.Time
 	run      outcome.Run
+	// progress ticks when it is time to say how the run goes.
+	progress <-chan time.Time
 }
 
 // Prepare starts the plan's cluster, loads people, and connects clients.
@@ -43,7 +46,7 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.began = time.Now()
+	s.began, s.progress = time.Now(), time.Tick(progressEvery)
 	s.recorder = outcome.NewRecorder(s.began)
 	if s.crowd, err = bench.NewCrowd(targets, p.Crowd, s.recorder); err != nil {
 		return s, err
@@ -161,6 +164,21 @@ func (s *Stage) Play(ctx context.Context, name string, rate float64) (outcome.Ph
 }
 
 func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) (outcome.Phase, error) {
+	var saying sync.WaitGroup
+	played := make(chan struct{})
+	defer func() { close(played); saying.Wait() }()
+	saying.Go(func() {
+		for {
+			select {
+			case <-played:
+				return
+			case <-s.progress:
+				now := time.Now()
+				answered, p99, failed := s.recorder.Lately(now)
+				s.plan.Said(fmt.Sprintf("%3.0f s, %s: %d/s answered, worst p99 %.1f ms, %d failed so far", s.recorder.Since(now), name, answered, p99/1000, failed))
+			}
+		}
+	})
 	if s.plan.WarmUp > 0 && warm {
 		if _, err := drive.Run(ctx, s.crowd.Clients(), s.paced(rate, s.plan.WarmUp, true), s.plan.WarmUp); err != nil {
 			return outcome.Phase{}, err
@@ -187,6 +205,9 @@ func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) 
 	s.run.Phases = append(s.run.Phases, phase)
 	return phase, nil
 }
+
+// progressEvery is how often a run says how it goes.
+const progressEvery = 5 * time.Second
 
 // PlayTurns divides the plan's measure into turns: only the first one is warmed up.
 func (s *Stage) PlayTurns(ctx context.Context, turns int) error {

@@ -113,3 +113,20 @@ func TestReadRefusesWhatIsNoRun(t *testing.T) {
 		}
 	}
 }
+
+// Progress is that of the last whole second, and asking for it takes nothing from the second that is being counted.
+func TestLately(t *testing.T) {
+	began := time.Unix(0, 0)
+	r := NewRecorder(began)
+	c := r.Counter("read", KindRead, "dc1")
+	c.Wrong(began, "timeout", 1)
+	c.Right(began.Add(time.Second), time.Millisecond, 3)
+	c.Right(began.Add(2*time.Second), time.Second, 1)
+	if answered, p99, failed := r.Lately(began.Add(2500 * time.Millisecond)); answered != 3 || p99 < 990 || p99 > 1010 || failed != 1 {
+		t.Errorf("%d answered, p99 %v µs, %d failed", answered, p99, failed)
+	}
+	c.Right(began.Add(2600*time.Millisecond), time.Millisecond, 1)
+	if slowest := r.Series(began.Add(3 * time.Second))[0].Max[2]; slowest < 990_000 {
+		t.Errorf("the slowest answer of that second took %v µs", slowest)
+	}
+}

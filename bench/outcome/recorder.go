@@ -66,6 +66,23 @@ func (r *Recorder) Series(until time.Time) (series []Series) {
 	return series
 }
 
+// Lately returns the right answers of the last whole second, the highest p99 among its operations in microseconds, and all that
+// have failed since the start. Unlike Series it may be called while clients count.
+func (r *Recorder) Lately(now time.Time) (answered int64, p99 float64, failed int64) {
+	for _, c := range r.all() {
+		c.mu.Lock()
+		c.roll(now)
+		if whole := len(c.series.Count) - 2; whole >= 0 {
+			answered, p99 = answered+c.series.Count[whole], max(p99, c.series.P99[whole])
+		}
+		for _, n := range c.series.Errors {
+			failed += n
+		}
+		c.mu.Unlock()
+	}
+	return answered, p99, failed
+}
+
 // Counter counts one operation. It is safe for concurrent use.
 type Counter struct {
 	name       string

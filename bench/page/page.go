@@ -40,6 +40,7 @@ func Write(w io.Writer, runs []outcome.Run) error {
 // shownRun is a run as the page has it.
 type shownRun struct {
 	Title, Started string
+	Result         result
 	Facts          [][2]string
 	Findings       []string
 	Rows           []row
@@ -51,7 +52,7 @@ type shownRun struct {
 }
 
 func show(i int, r outcome.Run) shownRun {
-	s := shownRun{Title: fmt.Sprintf("%d. %s", i+1, describe(r)), Started: r.Environment.Started.Format(time.RFC3339), Findings: r.Findings,
+	s := shownRun{Title: fmt.Sprintf("%d. %s", i+1, describe(r)), Started: r.Environment.Started.Format(time.RFC3339), Findings: r.Findings, Result: resultOf(r),
 		Rows: rows(r.Phases, false), Command: r.Settings.Command}
 	if several(r) {
 		s.DataCentres = rows(r.Phases, true)
@@ -163,32 +164,33 @@ func ratePlot(runs []outcome.Run) (template.HTML, bool) {
 	return p.svg(), len(p.lines) > 0
 }
 
-// timelinePlots are the run second by second, faults included.
+// timelinePlots are the run second by second, with a line for each kind of operation and the faults shaded.
 func timelinePlots(r outcome.Run) (plots []template.HTML) {
 	var bands []band
 	for _, m := range r.Marks {
 		bands = append(bands, band{m.At, m.Until, m.Text})
 	}
 	answered, wrong := plot{title: "Answered each second", x: axis{label: "seconds"}, bands: bands, height: 160}, plot{title: "Wrong or not answered each second", x: axis{label: "seconds"}, bands: bands, height: 90}
-	latency := plot{title: "p99 of each second", x: axis{label: "seconds"}, y: axis{label: "ms", logarithmic: true}, bands: bands, height: 200}
+	latency := plot{title: "p99 of each second, of the slowest operation and data centre", x: axis{label: "seconds"}, y: axis{label: "ms", logarithmic: true}, bands: bands, height: 200}
 	failed := false
-	for _, s := range r.Timeline.Operations {
-		name := s.Name
-		if several(r) {
-			name += " in " + s.DataCentre
-		}
+	for _, kind := range []outcome.Kind{outcome.KindRead, outcome.KindSearch, outcome.KindWrite} {
+		name := map[outcome.Kind]string{outcome.KindRead: "reads", outcome.KindSearch: "searches", outcome.KindWrite: "writes"}[kind]
 		count, errors, p99 := line{name: name}, line{name: name}, line{name: name}
-		for i := range s.Count {
-			at := float64(i) + 0.5
-			count.points, errors.points = append(count.points, point{at, float64(s.Count[i])}), append(errors.points, point{at, float64(s.Errors[i])})
-			slow := math.NaN()
-			if s.P99[i] > 0 {
-				slow = s.P99[i] / 1000
+		for _, s := range r.Timeline.Operations {
+			for i := 0; s.Kind == kind && i < len(s.Count); i++ {
+				if i == len(count.points) {
+					second := point{x: float64(i) + 0.5}
+					count.points, errors.points, p99.points = append(count.points, second), append(errors.points, second), append(p99.points, second)
+				}
+				count.points[i].y += float64(s.Count[i])
+				errors.points[i].y += float64(s.Errors[i])
+				p99.points[i].y = max(p99.points[i].y, s.P99[i]/1000) // 0, without an answer, is a gap on a logarithmic axis
+				failed = failed || s.Errors[i] > 0
 			}
-			p99.points = append(p99.points, point{at, slow})
-			failed = failed || s.Errors[i] > 0
 		}
-		answered.lines, wrong.lines, latency.lines = append(answered.lines, count), append(wrong.lines, errors), append(latency.lines, p99)
+		if count.points != nil {
+			answered.lines, wrong.lines, latency.lines = append(answered.lines, count), append(wrong.lines, errors), append(latency.lines, p99)
+		}
 	}
 	plots = []template.HTML{answered.svg(), latency.svg()}
 	if failed {

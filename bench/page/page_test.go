@@ -135,3 +135,55 @@ func TestNumbers(t *testing.T) {
 		}
 	}
 }
+
+// The result comes first: in the table's first line, and on the page before any plot.
+func TestResultComesFirst(t *testing.T) {
+	searched := twoCentres(100, 200)
+	searched.Phases[1].Unsent = 7
+	for want, run := range map[string]outcome.Run{
+		"2,000/s answered of 2,002/s offered, p50 2.00 ms, p99 21.0 ms, server CPU 50.0 µs an operation, 4 failed\n": twoCentres(100, 100),
+		"2,000/s answered in a closed loop, ": twoCentres(0),
+		"2,000/s answered of 2,006/s offered": searched,
+	} {
+		var b strings.Builder
+		if err := WriteText(&b, run); err != nil || !strings.HasPrefix(b.String(), want) {
+			t.Errorf("%v: want %q at the start of\n%s", err, want, b.String())
+		}
+	}
+	before, _, _ := strings.Cut(written(t, twoCentres(100)), "<svg")
+	if !strings.Contains(before, "<td>2,002</td><td>2,000</td>") {
+		t.Errorf("no result in\n%s", before)
+	}
+}
+
+// Operations and data centres of one kind are one line.
+func TestTimelineHasALineForEachKind(t *testing.T) {
+	run := twoCentres(100)
+	run.Timeline.Operations = append(run.Timeline.Operations,
+		outcome.Series{Name: "order", Kind: outcome.KindWrite, Count: []int64{1}, Errors: []int64{0}, P99: []float64{5}})
+	plot := string(timelinePlots(run)[0])
+	if strings.Count(plot, `class="line"`) != 2 || !strings.Contains(plot, ">reads<") || !strings.Contains(plot, ">writes<") || !strings.Contains(plot, ">2,000<") || !strings.Contains(plot, `class="band"`) {
+		t.Error(plot)
+	}
+}
+
+func TestMarkdown(t *testing.T) {
+	later := twoCentres(100, 200)
+	later.Environment.Version = "v2"
+	for _, test := range []struct {
+		runs []outcome.Run
+		want []string
+	}{
+		{[]outcome.Run{twoCentres(0), twoCentres(0)}, []string{"Measured on 2026-11-20 with v1, go1, linux/amd64, 2 cores.\n\n## ", "vertebra bench '<script>'\n",
+			"| patient-read | dc2 | 1,000 | ", `- a client was \<i\>late\</i\>`}},
+		{[]outcome.Run{twoCentres(0), later}, []string{"not of one build on one day", "with v2", "| step | 200 | 2,000 | "}},
+	} {
+		var b strings.Builder
+		err := WriteMarkdown(&b, test.runs)
+		for _, want := range test.want {
+			if err != nil || !strings.Contains(b.String(), want) {
+				t.Errorf("%v: %q is not in\n%s", err, want, b.String())
+			}
+		}
+	}
+}

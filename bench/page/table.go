@@ -94,10 +94,10 @@ func milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// WriteText writes a run as a table for a terminal.
+// WriteText writes a run for a terminal: its result in one line, then a line for each operation.
 func WriteText(w io.Writer, r outcome.Run) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n", describe(r))
+	fmt.Fprintf(&b, "%s\n%s\n", resultOf(r), describe(r))
 	if len(r.Phases) > 1 && differ(r.Phases) {
 		fmt.Fprintf(&b, "%-12s %10s %10s %9s %9s %10s %8s\n", "", "offered/s", "ops/s", "p50 ms", "p99 ms", "CPU µs/op", "unsent")
 		for _, p := range r.Phases {
@@ -106,8 +106,8 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		}
 	}
 	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %6s\n", "operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "wrong")
-	for _, row := range rows(r.Phases, true) {
-		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %6d  %s\n", row.Operation, row.DataCentre, row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Wrong, row.Errors)
+	for _, row := range rows(r.Phases, len(r.Settings.Links)+len(r.Marks) > 0) { // only distance and faults make data centres differ
+		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"), row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Wrong, row.Errors)
 	}
 	cpu, clients, seconds := 0.0, 0.0, 0.0
 	for _, p := range r.Phases {

@@ -26,12 +26,13 @@ func (p *program) benchReportCommand() *cobra.Command {
 		Args:  cobra.MinimumNArgs(1),
 	}
 	html := cmd.Flags().String("html", "", "file for the page")
+	markdown := cmd.Flags().Bool("markdown", false, "print Markdown, with a table for each run, in place of the table for a terminal")
 	cmd.RunE = failing(func(_ *cobra.Command, files []string) error {
 		runs, err := readRuns(files)
 		if err != nil {
 			return err
 		}
-		return p.keepRuns(runSettings{HTML: *html}, runs)
+		return p.keepRuns(runSettings{HTML: *html, markdown: *markdown}, runs)
 	})
 	return cmd
 }

@@ -55,6 +55,8 @@ type runSettings struct {
 	Token    string        `koanf:"token"`
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
+	// markdown is of bench report.
+	markdown bool
 }
 
 func (p *program) benchRunCommand() *cobra.Command {
@@ -282,8 +284,12 @@ func parseRate(text string) (rate float64, err error) {
 // keepRuns prints a run and writes the files that were asked for.
 func (p *program) keepRuns(s runSettings, runs []outcome.Run) error {
 	var failed []error
-	for _, r := range runs {
-		failed = append(failed, page.WriteText(p.stdout, r), outcome.WriteRecoveries(p.stdout, r))
+	if s.markdown {
+		failed = append(failed, page.WriteMarkdown(p.stdout, runs))
+	} else {
+		for _, r := range runs {
+			failed = append(failed, page.WriteText(p.stdout, r), outcome.WriteRecoveries(p.stdout, r))
+		}
 	}
 	if s.JSON != "" {
 		failed = append(failed, p.writeTo(s.JSON, runs[0].Write))

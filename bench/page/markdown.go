@@ -1,0 +1,84 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/bench/outcome"
+)
+
+var (
+	markupPattern = regexp.MustCompile("[\\\\`*_<>\\[\\]|#&]")
+	// wordPattern is what a shell takes as one word without quotes.
+	wordPattern = regexp.MustCompile(`^[\w./:,=+-]+$`)
+)
+
+// WriteMarkdown writes runs as sections of a document, each with its command, its result and one table: of its rates where it
+// played several, and otherwise of its operations. Runs that are not of one build, day and machine each say their own.
+func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
+	text := func(s string) string {
+		return markupPattern.ReplaceAllString(strings.Join(strings.Fields(s), " "), `\$0`)
+	}
+	measured := func(r outcome.Run) string {
+		e := r.Environment
+		return text(fmt.Sprintf("Measured on %s with %s, %s, %s, %d cores.", e.Started.Format(time.DateOnly), e.Version, e.Go, e.System, e.CPUs))
+	}
+	var b strings.Builder
+	line := func(cells ...string) {
+		for _, cell := range cells {
+			fmt.Fprintf(&b, "| %s ", text(cell))
+		}
+		b.WriteString("|\n")
+	}
+	mixed := slices.ContainsFunc(runs, func(r outcome.Run) bool { return measured(r) != measured(runs[0]) })
+	for i, r := range runs {
+		if i == 0 && mixed {
+			b.WriteString("These runs are not of one build on one day: compare within a table only.\n")
+		} else if i == 0 {
+			b.WriteString(measured(r) + "\n")
+		}
+		fmt.Fprintf(&b, "\n## %s\n\n", text(describe(r)))
+		if words := slices.Clone(r.Settings.Command); len(words) > 0 {
+			for k, word := range words {
+				if !wordPattern.MatchString(word) {
+					words[k] = "'" + strings.NewReplacer("'", `'\''`, "\n", " ").Replace(word) + "'"
+				}
+			}
+			fmt.Fprintf(&b, "```sh\nvertebra %s\n```\n\n", strings.Join(words, " "))
+		}
+		if mixed {
+			b.WriteString(measured(r) + " ")
+		}
+		fmt.Fprintf(&b, "%s.\n\n", resultOf(r))
+		if differ(r.Phases) {
+			b.WriteString("| phase | offered/s | answered/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
+			for _, p := range r.Phases {
+				one := resultOf(outcome.Run{Phases: []outcome.Phase{p}})
+				line(p.Name, offered(p), one.Answered, one.P50, one.P99, fmt.Sprint(one.Failed))
+			}
+		} else {
+			b.WriteString("| operation | in | answered/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
+			for _, o := range rows(r.Phases, len(r.Settings.Links) > 0) {
+				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(math.Round(o.PerSecond)), o.P50, o.P99, fmt.Sprint(o.Wrong))
+			}
+		}
+		notes := slices.Clone(r.Findings)
+		for _, m := range r.Marks {
+			notes = append(notes, fmt.Sprintf("at %.0f s: %s", m.At, m.Text))
+		}
+		for k, note := range notes {
+			if k == 0 {
+				b.WriteString("\n")
+			}
+			fmt.Fprintf(&b, "- %s\n", text(note))
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

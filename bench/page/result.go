@@ -1,0 +1,45 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"vertebra/bench/outcome"
+)
+
+// result is what a run comes to over all of its phases and operations. Rates are a second, latencies in milliseconds.
+type result struct {
+	Offered, Answered, P50, P99, CPU string
+	// Failed counts the operations that were answered wrongly or not at all, and those that were not begun.
+	Failed int64
+}
+
+// closedLoop is what is offered where clients ask as fast as they are answered.
+const closedLoop = "closed loop"
+
+func resultOf(r outcome.Run) result {
+	var seconds, rates float64
+	var right, failed int64
+	latency := outcome.NewHistogram()
+	for _, p := range r.Phases {
+		seconds, rates, right, failed = seconds+p.Seconds, rates+p.Rate, right+p.Right(), failed+p.Wrong()+p.Unsent
+		latency.Add(p.Latency())
+	}
+	rate := func(n int64) string { return number(math.Round(float64(n) / max(seconds, 1e-9))) }
+	all := result{Offered: closedLoop, Answered: rate(right), Failed: failed, CPU: costText(r.Phases),
+		P50: cmp.Or(milliseconds(latency.At(50)), "-"), P99: cmp.Or(milliseconds(latency.At(99)), "-")}
+	if rates > 0 { // what arrived: the rate of the settings is the peak where a workload follows a day's curve
+		all.Offered = rate(right + failed)
+	}
+	return all
+}
+
+// String is the result in one line.
+func (r result) String() string {
+	offered := "of " + r.Offered + "/s offered"
+	if r.Offered == closedLoop {
+		offered = "in a " + closedLoop
+	}
+	return fmt.Sprintf("%s/s answered %s, p50 %s ms, p99 %s ms, server CPU %s, %d failed", r.Answered, offered, r.P50, r.P99, r.CPU, r.Failed)
+}
