@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,7 +64,7 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 		} else {
 			b.WriteString("| operation | in | answered/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
 			for _, o := range rows(r.Phases, len(r.Settings.Links) > 0) {
-				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(math.Round(o.PerSecond)), o.P50, o.P99, fmt.Sprint(o.Wrong))
+				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(roughly(o.PerSecond)), o.P50, o.P99, fmt.Sprint(o.Wrong))
 			}
 		}
 		notes := slices.Clone(r.Findings)

@@ -26,7 +26,7 @@ func resultOf(r outcome.Run) result {
 		seconds, rates, right, failed = seconds+p.Seconds, rates+p.Rate, right+p.Right(), failed+p.Wrong()+p.Unsent
 		latency.Add(p.Latency())
 	}
-	rate := func(n int64) string { return number(math.Round(float64(n) / max(seconds, 1e-9))) }
+	rate := func(n int64) string { return number(roughly(float64(n) / max(seconds, 1e-9))) }
 	all := result{Offered: closedLoop, Answered: rate(right), Failed: failed, CPU: costText(r.Phases),
 		P50: cmp.Or(milliseconds(latency.At(50)), "-"), P99: cmp.Or(milliseconds(latency.At(99)), "-")}
 	if rates > 0 { // what arrived: the rate of the settings is the peak where a workload follows a day's curve
@@ -42,4 +42,12 @@ func (r result) String() string {
 		offered = "in a " + closedLoop
 	}
 	return fmt.Sprintf("%s/s answered %s, p50 %s ms, p99 %s ms, server CPU %s, %d failed", r.Answered, offered, r.P50, r.P99, r.CPU, r.Failed)
+}
+
+// roughly rounds a rate, and keeps a rare operation from looking like none.
+func roughly(rate float64) float64 {
+	if rate < 10 {
+		return math.Round(rate*100) / 100
+	}
+	return math.Round(rate)
 }

@@ -106,7 +106,7 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		}
 	}
 	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %6s\n", "operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "wrong")
-	for _, row := range rows(r.Phases, len(r.Settings.Links)+len(r.Marks) > 0) { // only distance and faults make data centres differ
+	for _, row := range rows(r.Phases, len(r.Settings.Links) > 0) { // without distance, data centres differ by faults alone, which have their own table
 		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"), row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Wrong, row.Errors)
 	}
 	cpu, clients, seconds := 0.0, 0.0, 0.0
