@@ -18,6 +18,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/quota"
 	"vertebra/api/registry"
+	"vertebra/api/service"
 	"vertebra/api/tokens"
 	"vertebra/api/tokens/published"
 	"vertebra/cluster"
@@ -120,5 +121,7 @@ func New(c Config) (*Edge, error) {
 	return e, nil
 }
 
-// Operator returns the handler of operators' calls, for the admin port alone.
-func (e *Edge) Operator() http.Handler { return e.Edge.Operator(operatorCalls(e)) }
+// Operator returns the handler of operators' calls, for the admin port alone. more are calls that no service brings.
+func (e *Edge) Operator(more ...service.OperatorCall) http.Handler {
+	return e.Edge.Operator(append(operatorCalls(e), more...))
+}

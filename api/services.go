@@ -228,3 +228,9 @@ func PrepareOrder(order []byte, now time.Time) ([]byte, error) {
 	}
 	return message.Prepare(b, now)
 }
+
+// AfterRestore is what a restore changes in the control group for the services: the tables that it empties, and the records that
+// it writes. Tokens and sessions end, since one that was revoked after the moment would be good again. Webhooks are paused.
+func AfterRestore() (drop []record.Table, set map[record.Key][]byte) {
+	return []record.Table{record.Tokens, record.Sessions}, map[record.Key][]byte{delivery.PauseKey(): []byte("restored")}
+}

@@ -46,6 +46,7 @@ func operating(w *waysOut) map[string]string {
 		"POST /admin/v1/events/webhook":     `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`,
 		"GET /admin/v1/events/webhooks":     "",
 		"GET /admin/v1/events/dead-letters": "",
+		"POST /admin/v1/events/resume":      `{}`,
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
 	}

@@ -58,6 +58,8 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 		return shard.SayVerdict(n.Control.Answer(ctx, kind, body))
 	case shard.CallOutbox:
 		return shard.SayVerdict(shard.AnswerJSON(body, func(q jobs.OutboxRequest) (jobs.OutboxAnswer, error) { return n.AnswerOutbox(ctx, q) }))
+	case shard.CallBackup:
+		return shard.SayVerdict(n.Backups.Answer(ctx, body))
 	case shard.CallHistory:
 		return shard.SayVerdict(shard.AnswerJSON(body, n.answerHistory))
 	}

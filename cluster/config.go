@@ -108,6 +108,8 @@ type Config struct {
 
 	// limits are the groups'; a test has its logs compacted sooner.
 	limits consensus.Limits
+	// backupPace is how often cuts are made; 0 is each second. Tests have them sooner.
+	backupPace time.Duration
 	// pace is what the watchdog calls slow.
 	pace shard.PaceRules
 	// unsafeSkipLogSync is the bug that the power-loss test plants.

@@ -90,7 +90,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (m *nodeMetrics) collectors() []prometheus.Collector {
-	return append(append(m.node.Counts.Collectors(), m.node.All.Collector(), m.handOvers), m.node.folder.Collectors()...)
+	return append(append(m.node.Counts.Collectors(), m.node.All.Collector(), m.handOvers, m.node.Backups), m.node.folder.Collectors()...)
 }
 
 // Collect implements prometheus.Collector.

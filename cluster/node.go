@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"vertebra/cluster/backup"
 	"vertebra/cluster/control"
 	"vertebra/cluster/folder"
 	"vertebra/cluster/jobs"
@@ -25,6 +26,8 @@ type Node struct {
 	jobs.All
 	*control.Control
 	*holder
+	// Backups takes the cluster's backups while this node leads the control group.
+	Backups  *backup.Service
 	folder   *folder.Folder
 	config   Config
 	identity folder.Identity
@@ -76,6 +79,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	n.Run(func() { n.watch.run(n.Ctx) })
 	n.folder.Tend(formats, n.Places.Version)
 	n.Tend()
+	n.Run(func() { n.Backups.Tend(n.Ctx) })
 	if config.Network != nil {
 		n.Run(func() { n.pullLoop(n.Ctx) })
 		n.Run(func() { n.tidyLoop(n.Ctx, follow) })
@@ -113,6 +117,7 @@ func (n *Node) beginHost() {
 	})
 	h.Failed = n.failedGroup
 	n.holder.Control = n.Control
+	n.Backups = backup.New(n.Control, c.Keys, c.backupPace)
 }
 
 // indexPersisted is told that the search index has everything of a shard up to
@@ -144,6 +149,15 @@ func (n *Node) route() {
 // Failed yields the first error after which the node cannot go on: a log that
 // cannot be written, a state that cannot be applied to. Close the node then.
 func (n *Node) Failed() <-chan error { return n.Control.Failed() }
+
+// Status is the control group's, with how old the last backup is.
+func (n *Node) Status(ctx context.Context) (placement.Status, error) {
+	status, err := n.Control.Status(ctx)
+	if report, unknown := n.Backups.Report(ctx); err == nil && unknown == nil {
+		report.Describe(&status)
+	}
+	return status, err
+}
 
 // Identity returns the node that the data folder belongs to.
 func (n *Node) Identity() folder.Identity { return n.identity }

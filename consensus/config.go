@@ -192,6 +192,8 @@ type Config struct {
 	// Limits.HeldEntries and HeldBytes. It must return at once and not call the group's
 	// methods that change anything. Nil: none is ever.
 	KeepFrom func() uint64
+	// KeepForArchive is KeepFrom for the log that backups have not copied yet. Each of the two is bounded by itself.
+	KeepForArchive func() uint64
 	// Compresses is asked before each entry: whether all who get the log, and all who will, can read
 	// compressed entries. Builds from before there were any cannot. Nil: nobody knows.
 	Compresses func() bool

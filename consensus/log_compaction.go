@@ -82,20 +82,26 @@ func (c *compactor) Snapshot() error {
 // longer than the log is kept for would be too old when it is there, and would begin
 // again, for ever. It is bounded, since a copy that does not get on must not fill the
 // disk; what would go beyond the bound is not kept in part, which would help nobody.
+// The same holds for what a backup has still to copy.
 func (c *compactor) spare(to, last uint64) uint64 {
-	if c.config.KeepFrom == nil {
-		return to
-	}
-	from := c.config.KeepFrom()
-	if from == 0 || from > to {
-		return to
-	}
 	c.mu.Lock()
 	average := c.average
 	c.mu.Unlock()
-	if held := last - from + 1; held > c.config.Limits.HeldEntries || held*average > c.config.Limits.HeldBytes {
-		c.config.Logger.Warn("the log is not kept any longer for a member that is being filled", "from", from, "entries", held)
-		return to
+	keep := func(needs func() uint64, givenUp string) uint64 {
+		if needs == nil {
+			return to
+		}
+		from := needs()
+		if from == 0 || from > to {
+			return to
+		}
+		if held := last - from + 1; held > c.config.Limits.HeldEntries || held*average > c.config.Limits.HeldBytes {
+			c.config.Logger.Warn(givenUp, "from", from, "entries", held)
+			return to
+		}
+		return from - 1
 	}
-	return from - 1
+	return min(
+		keep(c.config.KeepFrom, "the log is not kept any longer for a member that is being filled"),
+		keep(c.config.KeepForArchive, "the log is not kept any longer for the archive of backups"))
 }

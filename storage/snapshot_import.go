@@ -345,6 +345,21 @@ func WriteFile(fs FS, path string, content []byte) error {
 	return syncDir(fs, fs.PathDir(path))
 }
 
+// MakeFolder makes a folder that only its owner may enter, with those above it that are missing, and makes that durable.
+func MakeFolder(fs FS, path string) error {
+	var changed []string
+	for at := path; at != fs.PathDir(at); at = fs.PathDir(at) {
+		if _, err := fs.Stat(at); !errors.Is(err, os.ErrNotExist) {
+			break
+		}
+		changed = append(changed, fs.PathDir(at))
+	}
+	if err := fs.MkdirAll(path, 0o700); err != nil {
+		return err
+	}
+	return SyncFolders(fs, changed...)
+}
+
 // SyncFolders makes durable which files are in some folders.
 func SyncFolders(fs FS, folders ...string) error {
 	for _, folder := range folders {

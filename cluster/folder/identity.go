@@ -112,6 +112,9 @@ func (f *Folder) identify() (Identity, error) {
 	if under, err := log.Stable(recoveryNote); err != nil || len(under) > 0 {
 		return Identity{}, cmp.Or(err, ErrRecovering)
 	}
+	if under, err := log.Stable(restoreNote); err != nil || len(under) > 0 {
+		return Identity{}, cmp.Or(err, ErrRestoring)
+	}
 	var found Identity
 	if err := json.Unmarshal(raw, &found); err != nil {
 		return Identity{}, fmt.Errorf("cluster: identity of the data folder: %w", err)

@@ -26,6 +26,8 @@ type Status struct {
 	Healthy bool `json:"healthy"`
 	// Settled: no move is under way, and none is due.
 	Settled bool `json:"settled"`
+	// Backups says how old the newest backup is; nil where the node does not say.
+	Backups *Backups `json:"backups,omitempty"`
 }
 
 // NodeStatus is a node with what it holds.

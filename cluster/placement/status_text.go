@@ -24,7 +24,7 @@ func (s Status) Text() string {
 		from = ", as " + s.From + " sees it"
 	}
 	nodes := s.Members()
-	fmt.Fprintf(&b, "placement %d at %s%s: %s\n%s\n\n", s.Version, s.At.UTC().Format(time.DateTime), from, s.health(), s.Census())
+	fmt.Fprintf(&b, "placement %d at %s%s: %s\n%s\n%s\n", s.Version, s.At.UTC().Format(time.DateTime), from, s.health(), s.Census(), s.Backups.line(s.At))
 	if len(s.Problems) > 0 {
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		for _, p := range s.Problems {

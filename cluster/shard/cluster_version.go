@@ -48,6 +48,8 @@ const (
 	VersionImmunisations
 	// VersionMatching brought the searches of matching, registrations of deaths and batch traces.
 	VersionMatching
+	// VersionBackups brought CallBackup, and the pause of webhooks after a restore.
+	VersionBackups
 
-	VersionNewest = VersionMatching
+	VersionNewest = VersionBackups
 )

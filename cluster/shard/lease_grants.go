@@ -26,6 +26,8 @@ type leaseGrants struct {
 	Blocked atomic.Bool
 	// waking: a timer looks again when the next lease ends.
 	waking bool
+	// hold keeps V where it is while a cut is made.
+	hold hold
 }
 
 // LeaseGrant is a lease, and how well its holder keeps up.
@@ -58,6 +60,9 @@ func (r *Replica) RaiseAs(term, marker, applied uint64) (visible uint64, raised,
 	before := r.Visible.Load()
 	if !g.begin(r, term) {
 		return before, false, false // it led again meanwhile, and has exposed as that leader
+	}
+	if g.hold.term == term {
+		return before, false, false // the release exposes again
 	}
 	raised = r.Visible.raise(g.free(r, applied))
 	visible = r.Visible.Load()

@@ -42,10 +42,11 @@ func (r *Replica) Join(servers []raft.Server) error {
 		Group: uint32(r.ID), ServerID: r.Server, Address: r.Server,
 		Log: WatchedLog{h.Store.Log(uint32(r.ID)), r}, Machine: Machine{r}, Bootstrap: servers,
 		ElectionTimeout: h.ElectionTimeout, Limits: h.Limits, Logger: h.Log,
-		OnLeadership: func(bool, uint64) { r.Expose(); r.Jobs.Wake() },
-		OnFailure:    func(err error) { h.Failed(r, err) },
-		Observers:    h.Counts.observers(r.ID),
-		Compresses:   func() bool { return h.Places.Version() >= VersionCompressed },
+		OnLeadership:   func(bool, uint64) { r.Expose(); r.Jobs.Wake() },
+		OnFailure:      func(err error) { h.Failed(r, err) },
+		KeepForArchive: Source{r}.keepForArchive,
+		Observers:      h.Counts.observers(r.ID),
+		Compresses:     func() bool { return h.Places.Version() >= VersionCompressed },
 	}
 	group, err := h.Peers.Group(r.ID)
 	if err != nil {

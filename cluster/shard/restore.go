@@ -43,12 +43,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	}
 	hop.snapshot(manifest)
 	Feeder{r}.HideFromSearch()
-	// What the search index has is of the state that goes: one note says that the index is
-	// to be rebuilt, and stays until that is on disk, the other what its queue begins at.
-	_, err = importer.Commit(map[string][]byte{
-		droppedNote: binary.AppendUvarint(nil, manifest.Index),
-		rebuildNote: {1},
-	})
+	_, err = importer.Commit(ImportNotes(manifest.Index))
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
@@ -67,6 +62,12 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	r.Expose()
 	Feeder{r}.BeginRebuild()
 	return nil
+}
+
+// ImportNotes go with a state that is imported. What the search index has is of the state that goes: one note says that the
+// index is to be rebuilt, and stays until that is on disk, the other what its queue begins at.
+func ImportNotes(index uint64) map[string][]byte {
+	return map[string][]byte{droppedNote: binary.AppendUvarint(nil, index), rebuildNote: {1}}
 }
 
 // SnapshotSources are the replicas that a state is pulled from: the nearest, and another

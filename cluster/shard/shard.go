@@ -25,6 +25,8 @@ type Shard struct {
 	Held atomic.Pointer[Replica]
 	// told is the server that was last said to lead, for as long as no replica here knows.
 	told atomic.Pointer[string]
+	// Unarchived is what backups still need of the log here; nil is nothing.
+	Unarchived atomic.Pointer[LogClaim]
 }
 
 // Serving returns this node's replica if reads may be answered from it.

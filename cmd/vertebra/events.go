@@ -137,6 +137,9 @@ func (o *operator) webhookCommand() *cobra.Command {
 			if err := o.call(ctx, http.MethodGet, "events/webhooks?behind="+behind, nil, &page); err != nil {
 				return err
 			}
+			if page.Paused && behind == "" {
+				fmt.Fprintln(o.stderr, "webhooks are paused since a restore: vertebra events webhook resume")
+			}
 			if len(page.Webhooks) == 0 {
 				return nil
 			}
@@ -152,5 +155,15 @@ func (o *operator) webhookCommand() *cobra.Command {
 			}
 		}
 	})
-	return group("webhook", "Have signals sent to a URL, signed as standardwebhooks.com has it", add, end, list)
+	resume := o.eventsCall("resume", "Have a restored cluster call webhooks, beginning with the signals that wait", cobra.NoArgs, "resume",
+		func([]string) (api.EventsRequest, error) { return api.EventsRequest{}, nil },
+		func(a api.EventsAnswer) error {
+			text := "webhooks were not paused"
+			if a.Paused {
+				text = "webhooks are called again"
+			}
+			_, err := fmt.Fprintln(o.stdout, text)
+			return err
+		})
+	return group("webhook", "Have signals sent to a URL, signed as standardwebhooks.com has it", add, end, list, resume)
 }

@@ -166,7 +166,7 @@ func (p *ports) open(s settings, with parts) error {
 		return err
 	}
 	p.tokens = tokens
-	p.operator = auditing(p.node, edge.Operator())
+	p.operator = auditing(p.node, edge.Operator(backupCalls(p.node.Backups)...))
 	services, err := edge.Handler()
 	if err != nil {
 		return err

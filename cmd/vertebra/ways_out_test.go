@@ -32,63 +32,75 @@ func hiddenDetail(text string) string {
 	return ""
 }
 
-// wholeRecordCommand prints all of a record, which docs/threat-model.md allows it by name.
-const wholeRecordCommand = "history"
+// printsWholeRecord reports whether a command prints all of a record, which docs/threat-model.md allows it by name.
+func printsWholeRecord(command string) bool {
+	return command == "history" || command == "backup person"
+}
 
 // commandsTried is how each command is run that asks a node or reads its folder. One that begins with ! is refused here. Standard input
 // is an NHS number and another line.
 func commandsTried(data, token, file string) map[string]string {
 	return map[string]string{
-		"access app":           "a --scope eps:dispensing",
-		"access domain":        "dars-0002",
-		"access issuer add":    "https://example.org --jwks-url https://example.org/keys --audience a",
-		"access issuer remove": "https://example.org",
-		"access issuer show":   "!https://example.com",
-		"access key add":       "!a " + file,
-		"access key new":       "a " + file + ".key",
-		"access token":         "!a --key " + file,
-		"access key remove":    "a k",
-		"access limit":         "each --quota 30000/1m",
-		"access list":          "",
-		"access remove":        "!b",
-		"access limits":        "",
-		"access org add":       "RR8",
-		"access org remove":    "RR8",
-		"access org show":      "!RR9",
-		"access permission":    "a A83008 --type http://snomed.info/sct|736253002",
-		"access session end":   "9990000042",
-		"access show":          "a",
-		"audit export":         "--token-file " + token,
-		"audit person":         "--token-file " + token,
-		"audit user":           "1 --token-file " + token,
-		"audit verify":         "--data " + data,
-		"check":                "--data " + data,
-		"cluster add":          "!n9",
-		"cluster check":        "",
-		"cluster drain":        "!n9",
-		"cluster explain":      "",
-		"cluster move":         "!1 --to n9",
-		"cluster nodes":        "",
-		"cluster reload":       "",
-		"cluster remove":       "!n9",
-		"cluster shards":       "",
-		"cluster status":       "",
-		"cluster transfer":     "!1 --to n9",
-		"events area":          "--postcode LS2 --authority E08000035",
-		"events dead-letters":  "",
-		"events replay":        "!--mailbox M1 --since 2026-11-20T12:00:00Z",
-		"events resend":        "!1",
-		"events stage":         "vaccinations-1 deprecated",
-		"events system":        "--asid 200000000115 --ods A83008",
-		"events webhook add":   "--criteria eventType=pds-change-of-gp-2 --url http://127.0.0.1:1/a",
-		"events webhook end":   "!1",
-		"events webhook list":  "",
-		"history":              "",
-		"load":                 "!" + file,
-		"mailbox add":          "M1 --ods A83008",
-		"mailbox list":         "",
-		"recover":              "--data " + data,
-		"version":              "",
+		"access app":            "a --scope eps:dispensing",
+		"access domain":         "dars-0002",
+		"access issuer add":     "https://example.org --jwks-url https://example.org/keys --audience a",
+		"access issuer remove":  "https://example.org",
+		"access issuer show":    "!https://example.com",
+		"access key add":        "!a " + file,
+		"access key new":        "a " + file + ".key",
+		"access token":          "!a --key " + file,
+		"access key remove":     "a k",
+		"access limit":          "each --quota 30000/1m",
+		"access list":           "",
+		"access remove":         "!b",
+		"access limits":         "",
+		"access org add":        "RR8",
+		"access org remove":     "RR8",
+		"access org show":       "!RR9",
+		"access permission":     "a A83008 --type http://snomed.info/sct|736253002",
+		"access session end":    "9990000042",
+		"access show":           "a",
+		"audit export":          "--token-file " + token,
+		"audit person":          "--token-file " + token,
+		"audit user":            "1 --token-file " + token,
+		"audit verify":          "--data " + data,
+		"backup cancel":         "!",
+		"backup create":         data + "-archive",
+		"backup delete":         "!" + data + "-archive none",
+		"backup list":           data + "-archive",
+		"backup person":         data + "-archive",
+		"backup restore":        data + "-archive --data " + data + "-restored --node-id n1 --dc dc1",
+		"backup schedule":       "--off",
+		"backup status":         "",
+		"backup verify":         data + "-archive",
+		"check":                 "--data " + data,
+		"cluster add":           "!n9",
+		"cluster check":         "",
+		"cluster drain":         "!n9",
+		"cluster explain":       "",
+		"cluster move":          "!1 --to n9",
+		"cluster nodes":         "",
+		"cluster reload":        "",
+		"cluster remove":        "!n9",
+		"cluster shards":        "",
+		"cluster status":        "",
+		"cluster transfer":      "!1 --to n9",
+		"events area":           "--postcode LS2 --authority E08000035",
+		"events dead-letters":   "",
+		"events replay":         "!--mailbox M1 --since 2026-11-20T12:00:00Z",
+		"events resend":         "!1",
+		"events stage":          "vaccinations-1 deprecated",
+		"events system":         "--asid 200000000115 --ods A83008",
+		"events webhook add":    "--criteria eventType=pds-change-of-gp-2 --url http://127.0.0.1:1/a",
+		"events webhook end":    "!1",
+		"events webhook list":   "",
+		"events webhook resume": "",
+		"history":               "",
+		"load":                  "!" + file,
+		"mailbox add":           "M1 --ods A83008",
+		"mailbox list":          "",
+		"recover":               "--data " + data,
+		"version":               "",
 	}
 }
 
@@ -162,7 +174,7 @@ func TestOperatorsWaysOut(t *testing.T) {
 		if refused {
 			t.Logf("%s: %s", words, out.String())
 		}
-		if detail := hiddenDetail(out.String()); (detail != "") != (words == wholeRecordCommand) {
+		if detail := hiddenDetail(out.String()); (detail != "") != printsWholeRecord(words) {
 			t.Errorf("%s tells %q: %.2000s", words, detail, out.String())
 		}
 	}

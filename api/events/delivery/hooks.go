@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -55,6 +56,8 @@ type hookBook struct {
 	wait *prometheus.HistogramVec
 	// ended says that a webhook is no more; nil for none.
 	ended func(id string) bool
+	// resumed: the cluster is known not to have paused its webhooks.
+	resumed atomic.Bool
 
 	mu   sync.Mutex
 	of   map[string]*hookStanding // by the webhook's id

@@ -67,6 +67,8 @@ type Answer struct {
 	Note string `json:"note,omitempty"`
 	// Webhooks are those behind one, without their secrets.
 	Webhooks []Webhook `json:"webhooks,omitempty"`
+	// Paused: no webhook is called, as after a restore. The answer to resume says whether that was so.
+	Paused bool `json:"paused,omitempty"`
 }
 
 // Webhook is what an operator is shown of one.
@@ -88,10 +90,12 @@ type Webhook struct {
 //	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}
 //	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
 //	POST /admin/v1/events/webhook {"criteria", "url"}, or {"id"} to end one
+//	POST /admin/v1/events/resume {}
 //	GET  /admin/v1/events/webhooks?behind=
 func (d *Deliverer) Operate() (all []service.OperatorCall) {
 	for path, answer := range map[string]func(context.Context, Request) (Answer, error){
 		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
+		"resume": d.resume,
 	} {
 		all = append(all, service.OperatorCall{Pattern: "POST /admin/v1/events/" + path, Most: 4 << 10, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var request Request
@@ -116,6 +120,9 @@ func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err 
 		page, err := events.ListHooks(v, behind)
 		for _, s := range page {
 			a.Webhooks = append(a.Webhooks, Webhook{ID: s.ID, Criteria: s.Criteria, URL: s.Endpoint})
+		}
+		if err == nil {
+			_, a.Paused, err = v.Get(PauseKey())
 		}
 		return err
 	})

@@ -24,6 +24,9 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.
 	if events.IsTransfer(key) {
 		return d.transfer(v, key)
 	}
+	if paused, err := d.paused(context.Background()); paused || err != nil {
+		return nil, cluster.ErrLater
+	}
 	hook, since, err := events.HookWaits(v, key)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,302 @@
+package archive
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/consensus"
+	"vertebra/storage/record"
+)
+
+// Cut is one moment of a cluster: a log index for each shard, such that no client had been shown more of any.
+type Cut struct {
+	// Time is the cluster's. The cut has every write that was acknowledged before it.
+	Time time.Time `json:"time"`
+	// Version is the cluster version: a build has to know it to read the shards.
+	Version int `json:"version"`
+	// Shards are in the order of their numbers, the control group first.
+	Shards []ShardCut `json:"shards"`
+}
+
+// ShardCut is one shard in a cut.
+type ShardCut struct {
+	Shard uint16      `json:"shard"`
+	Low   record.Slot `json:"low"`
+	High  record.Slot `json:"high"`
+	consensus.Mark
+	// Chain names the chain that has the shard, once the cut is in an archive.
+	Chain string `json:"chain,omitempty"`
+}
+
+// Backup is a cut whose chains are whole.
+type Backup struct {
+	// ID begins with the time at which the backup was asked for.
+	ID string `json:"id"`
+	// Cluster is the id of the cluster.
+	Cluster string `json:"cluster"`
+	Cut
+	// Bytes is what a restore reads, and Added how much of that the backup wrote.
+	Bytes int64 `json:"bytes"`
+	Added int64 `json:"added"`
+	// Bases is how many shards got a new base: all in a full backup.
+	Bases int `json:"bases"`
+	// Key is the oldest version of the key that the backup needs; 0 in the clear.
+	Key uint32 `json:"key,omitempty"`
+}
+
+// Kind says whether the backup is full or incremental.
+func (b Backup) Kind() string {
+	if b.Bases == len(b.Shards) {
+		return "full"
+	}
+	return "incremental"
+}
+
+// Times in names sort as text.
+const (
+	idTime   = "20060102T150405Z"
+	cutsTime = "20060102T150405.000Z"
+)
+
+// Other files, such as drafts and what an operator's tools leave behind, are passed over.
+var (
+	idPattern      = regexp.MustCompile(`^\d{8}T\d{6}Z-[a-z0-9]{4}$`)
+	clusterPattern = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
+)
+
+// NewID returns the id of a backup that is asked for at a time.
+func NewID(at time.Time) string {
+	return at.UTC().Format(idTime) + "-" + strings.ToLower(rand.Text()[:4])
+}
+
+// Cluster is one cluster's part of an archive. A cluster that was restored or recovered has a new id.
+type Cluster struct {
+	archive *Archive
+	// ID is the cluster's id, in hexadecimal.
+	ID string
+}
+
+// Cluster returns the part of a cluster.
+func (a *Archive) Cluster(id string) Cluster { return Cluster{a, path.Base(id)} }
+
+// Clusters lists the parts that there are.
+func (a *Archive) Clusters(ctx context.Context) (clusters []Cluster, err error) {
+	items, err := a.store.list(ctx, "")
+	for _, found := range items {
+		if found.folder && clusterPattern.MatchString(found.name) {
+			clusters = append(clusters, a.Cluster(found.name))
+		}
+	}
+	return clusters, err
+}
+
+// ids lists the objects or folders in a folder that are named by ids.
+func (c Cluster) ids(ctx context.Context, folder string) (ids []string, err error) {
+	items, err := c.archive.store.list(ctx, path.Join(c.ID, folder))
+	for _, found := range items {
+		if idPattern.MatchString(found.name) {
+			ids = append(ids, found.name)
+		}
+	}
+	return ids, err
+}
+
+// BackupName is the name of the object of a backup.
+func (c Cluster) BackupName(id string) string { return path.Join(c.ID, "backups", id) }
+
+// JobName is the name of the object that stands while a backup is being taken.
+func (c Cluster) JobName(id string) string { return path.Join(c.ID, "jobs", id) }
+
+// Probe reads an object and drops it. A node that succeeds sees the same archive as the node that wrote it, and has its key.
+func (a *Archive) Probe(ctx context.Context, name string) error {
+	_, err := a.get(ctx, name)
+	return err
+}
+
+// Backup reads one backup.
+func (c Cluster) Backup(ctx context.Context, id string) (b Backup, err error) {
+	err = c.archive.getJSON(ctx, c.BackupName(id), &b)
+	return b, err
+}
+
+// PutBackup writes a backup, after all that it needs.
+func (c Cluster) PutBackup(ctx context.Context, b Backup) error {
+	return c.archive.putJSON(ctx, c.BackupName(b.ID), b)
+}
+
+// Unreadable is a backup whose own object cannot be read.
+type Unreadable struct {
+	Cluster, ID string
+	Err         error
+}
+
+// Backups reads the cluster's backups, the oldest first.
+func (c Cluster) Backups(ctx context.Context) (backups []Backup, unreadable []Unreadable, err error) {
+	ids, err := c.ids(ctx, "backups")
+	for _, id := range ids {
+		switch b, err := c.Backup(ctx, id); {
+		case err == nil:
+			backups = append(backups, b)
+		case errors.Is(err, ErrMissing): // deleted since the listing
+		case errors.Is(err, ErrDamaged), errors.Is(err, ErrKey), errors.Is(err, ErrNewer):
+			unreadable = append(unreadable, Unreadable{c.ID, id, err})
+		default:
+			return nil, nil, err
+		}
+	}
+	slices.SortStableFunc(backups, func(a, b Backup) int { return a.Time.Compare(b.Time) })
+	return backups, unreadable, err
+}
+
+// Backups reads the backups of all clusters, the oldest first.
+func (a *Archive) Backups(ctx context.Context) (backups []Backup, unreadable []Unreadable, err error) {
+	clusters, err := a.Clusters(ctx)
+	for _, c := range clusters {
+		found, bad, err := c.Backups(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		backups, unreadable = append(backups, found...), append(unreadable, bad...)
+	}
+	slices.SortStableFunc(backups, func(a, b Backup) int { return a.Time.Compare(b.Time) })
+	return backups, unreadable, err
+}
+
+// PutCuts writes cuts that follow a backup, after the segments that they need. The object is named by the first.
+func (c Cluster) PutCuts(ctx context.Context, backup string, cuts []Cut) error {
+	return c.archive.putJSON(ctx, path.Join(c.ID, "cuts", backup, cuts[0].Time.UTC().Format(cutsTime)), cuts)
+}
+
+// cutNames lists the objects with the cuts that follow a backup, and the time of the first cut in each.
+func (c Cluster) cutNames(ctx context.Context, backup string) (names []string, times []time.Time, err error) {
+	folder := path.Join(c.ID, "cuts", backup)
+	items, err := c.archive.store.list(ctx, folder)
+	for _, found := range items {
+		if at, err := time.Parse(cutsTime, found.name); err == nil {
+			names, times = append(names, folder+"/"+found.name), append(times, at)
+		}
+	}
+	return names, times, err
+}
+
+// Around returns, of a backup's own cut and those that follow it, the newest at or before a time, and the time of the next; that
+// is zero where there is none. The zero time asks for the newest of all.
+func (c Cluster) Around(ctx context.Context, b Backup, at time.Time) (before Cut, next time.Time, err error) {
+	names, times, err := c.cutNames(ctx, b.ID)
+	if err != nil {
+		return before, next, err
+	}
+	if later := slices.IndexFunc(times, func(t time.Time) bool { return !at.IsZero() && t.After(at) }); later >= 0 {
+		names, next = names[:later], times[later]
+	}
+	if len(names) == 0 {
+		return b.Cut, next, nil
+	}
+	var cuts []Cut
+	if err := c.archive.getJSON(ctx, names[len(names)-1], &cuts); err != nil {
+		return before, next, err
+	}
+	before = b.Cut
+	for _, cut := range cuts {
+		if !at.IsZero() && cut.Time.After(at) {
+			return before, cut.Time, nil
+		}
+		before = cut
+	}
+	return before, next, nil
+}
+
+// IdleCutEvery is how often a cluster in which nothing changes writes a cut all the same. So a longer time without one is a
+// time of which the archive knows nothing.
+const IdleCutEvery = time.Minute
+
+// Moment is a cut that can be restored.
+type Moment struct {
+	// Backup is the one that the cut is, or follows.
+	Backup Backup
+	Cut    Cut
+}
+
+// Choice says which moment is wanted. The zero value is the newest.
+type Choice struct {
+	// Backup is the id of a backup, and At a time; at most one of them is given.
+	Backup string
+	At     time.Time
+	// Cluster is the id of the cluster. It is needed where the backups of several come into question.
+	Cluster string
+}
+
+// ErrSeveral: a Choice has to name the cluster.
+var ErrSeveral = errors.New("the archive has backups of several clusters")
+
+// Find returns the moment that is wanted. Where the archive has nothing of a time, the error names the nearest that it has.
+func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
+	all, unreadable, err := a.Backups(ctx)
+	if err != nil {
+		return m, err
+	}
+	all = slices.DeleteFunc(all, func(b Backup) bool {
+		return want.Cluster != "" && b.Cluster != want.Cluster || want.Backup != "" && b.ID != want.Backup
+	})
+	// newest is the last backup of each cluster at or before the time, and next the first one after it.
+	newest := map[string]Backup{}
+	var next time.Time
+	for _, b := range all {
+		if want.At.IsZero() || !b.Time.After(want.At) {
+			newest[b.Cluster], m.Backup = b, b
+		} else if next.IsZero() {
+			next = b.Time
+		}
+	}
+	for _, bad := range unreadable { // one that might be the right one is not passed over in silence
+		later := bad.ID > m.Backup.ID && (want.At.IsZero() || bad.ID < want.At.UTC().Add(time.Second).Format(idTime))
+		if (want.Cluster == "" || want.Cluster == bad.Cluster) && (bad.ID == want.Backup || want.Backup == "" && later) {
+			return m, bad.Err
+		}
+	}
+	switch {
+	case len(all) == 0:
+		return m, errors.New("there is no such backup in the archive")
+	case len(newest) == 0:
+		return m, fmt.Errorf("the archive has nothing so old: its oldest moment is %s", Stamp(next))
+	case want.Backup != "":
+		return Moment{m.Backup, m.Backup.Cut}, nil
+	}
+	var fits []string
+	var before time.Time
+	for id, b := range newest {
+		cut, after, err := a.Cluster(id).Around(ctx, b, want.At)
+		if err != nil {
+			return m, err
+		}
+		if want.At.IsZero() || want.At.Sub(cut.Time) <= 2*IdleCutEvery {
+			fits, m = append(fits, id), Moment{b, cut}
+		}
+		if cut.Time.After(before) {
+			before = cut.Time
+		}
+		if !after.IsZero() && (next.IsZero() || after.Before(next)) {
+			next = after
+		}
+	}
+	slices.Sort(fits)
+	switch {
+	case len(fits) > 1:
+		return m, fmt.Errorf("%w, %s", ErrSeveral, strings.Join(fits, " and "))
+	case len(fits) == 1:
+		return m, nil
+	case next.IsZero():
+		return m, fmt.Errorf("the archive has nothing of that time: its newest moment is %s", Stamp(before))
+	}
+	return m, fmt.Errorf("the archive has nothing of that time: the nearest moments are %s and %s", Stamp(before), Stamp(next))
+}
+
+// Stamp is the time of a cut as it is shown, which names the same cut when it is given back.
+func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -1,0 +1,50 @@
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"vertebra/lab/labbucket"
+)
+
+func TestABucket(t *testing.T) {
+	endpoint := labbucket.Start(t)
+	open := func(name string) *Archive { return must(Open("s3://"+name+"?endpoint="+endpoint, keys(1, "a"))) }
+	a := open(labbucket.Bucket + "/a prefix/ö")
+	lifeOfAnArchive(t, a)
+	if found, err := open(labbucket.Bucket + "/a").Clusters(t.Context()); err != nil || len(found) > 0 {
+		t.Errorf("a prefix of the prefix has %v: %v", found, err)
+	}
+
+	root := open(labbucket.Bucket)
+	large := bytes.Repeat([]byte("0123456789abcdef"), 34<<16) // as the largest part, which the library would upload in pieces
+	must(root.put(t.Context(), "large", large))
+	if got := must(root.get(t.Context(), "large")); !bytes.Equal(got, large) {
+		t.Errorf("%d bytes of %d", len(got), len(large))
+	}
+	const many = 1100 // a listing has a thousand on a page
+	var putting errgroup.Group
+	putting.SetLimit(readAhead)
+	for i := range many {
+		putting.Go(func() error { return root.store.put(t.Context(), fmt.Sprintf("many/%04d", i), []byte{1}) })
+	}
+	check(t, putting.Wait())
+	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (item{"1099", 1, false}) {
+		t.Errorf("%d objects are listed", len(items))
+	}
+
+	// Neither must look like an archive that is empty.
+	if _, _, err := open("no-such-bucket").Backups(t.Context()); err == nil || IsFinding(err) {
+		t.Errorf("a bucket that is not there: %v", err)
+	}
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong-secret")
+	_, err := open(labbucket.Bucket).get(t.Context(), "large")
+	if err == nil || errors.Is(err, ErrMissing) || !strings.Contains(err.Error(), "AWS_SECRET_ACCESS_KEY") || strings.Contains(err.Error(), "wrong-secret") {
+		t.Errorf("a wrong secret: %v", err)
+	}
+}

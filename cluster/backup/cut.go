@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/shard"
+	"vertebra/consensus"
+	"vertebra/storage/record"
+)
+
+// A cut is made in three steps:
+//
+//  1. every node is asked to hold: the leader of each shard stops raising V, and answers with its term and V
+//  2. when the leaders of all shards have answered, the time is noted and all are released
+//  3. the cut counts if each leader held until the release, and proves after it that it leads in the same term
+//
+// So at the noted time no shard had shown more than its V. Time stamps could not do this: the clocks of leaders differ, and
+// a cut by them may have a delivery without its event.
+
+// cutter lets a node make one cut at a time.
+type cutter struct {
+	// turn is taken for a cut, and guards the rest.
+	turn chan struct{}
+	// rested is when writes have had their time since the last hold.
+	rested time.Time
+	last   time.Time // of the last cut
+}
+
+const (
+	// restFactor is how many times as long as a hold writes go on before the next one, up to restMost paces.
+	restFactor = 50
+	restMost   = 4
+	// holdPatience is how long leaders may take to answer. They release themselves soon after.
+	holdPatience = shard.HoldMost * 4 / 5
+)
+
+// Cut returns one moment of all shards: it has every write that was acknowledged before the call, and no effect of a write that
+// it lacks. Acknowledgements wait for about a round trip to the farthest leader. It fails while a shard has no leader.
+func (s *Service) Cut(ctx context.Context) (archive.Cut, error) { return s.cut(ctx, holdRequest{}) }
+
+func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err error) {
+	c := &s.cutter
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return cut, ctx.Err()
+	}
+	if !s.wait(ctx, c.rested.Sub(s.now().Now())) {
+		return cut, ctx.Err()
+	}
+	q.ID, cut.Version = rand.Uint64()|1, s.node.Places.Version()
+	type held struct {
+		server string
+		shards []archive.ShardCut
+	}
+	servers, began := s.up(), s.now().Now()
+	answers, released := make(chan held, len(servers)), make(chan struct{})
+	proofs := make(chan held, len(servers))
+	for _, server := range servers {
+		// Each node is released when it has answered, however late: a release must not overtake its hold.
+		s.node.Run(func() {
+			ctx, cancel := context.WithTimeout(s.node.Ctx, shard.ProofPatience)
+			defer cancel()
+			a, _ := s.ask(ctx, server, request{Hold: &q}) // a node that is silent leads nothing that counts
+			if answers <- (held{server, a.Held}); len(a.Held) > 0 {
+				<-released
+				a, _ = s.ask(ctx, server, request{Release: q.ID})
+			}
+			proofs <- held{server, a.Held}
+		})
+	}
+
+	shards, leaders := map[uint16]archive.ShardCut{}, map[uint16]string{}
+	late := s.now().After(holdPatience)
+	for waiting := len(servers); waiting > 0 && covers(shards) != nil; waiting-- {
+		select {
+		case a := <-answers:
+			for _, of := range a.shards {
+				if of.Term > shards[of.Shard].Term { // a deposed leader may answer too
+					shards[of.Shard], leaders[of.Shard] = of, a.server
+				}
+			}
+		case <-late:
+			waiting = 0
+		}
+	}
+	// Rounded up, so that the time as it is printed names this cut. The times of cuts never go back.
+	cut.Time = s.node.Now().Add(time.Millisecond).Truncate(time.Millisecond)
+	close(released)
+	took := s.now().Now().Sub(began)
+	c.rested = s.now().Now().Add(min(restFactor*took, restMost*s.pace))
+	s.meters.holds.Observe(took.Seconds())
+	if err := covers(shards); err != nil {
+		return cut, err
+	}
+
+	for len(leaders) > 0 {
+		select {
+		case a := <-proofs:
+			for _, of := range a.shards {
+				if leaders[of.Shard] == a.server {
+					delete(leaders, of.Shard)
+				}
+			}
+			for id, server := range leaders {
+				if server == a.server {
+					return cut, fmt.Errorf("%s has not proved that it led shard %d throughout", nodeOf(server), id)
+				}
+			}
+		case <-ctx.Done():
+			return cut, ctx.Err()
+		}
+	}
+	if !cut.Time.After(c.last) {
+		cut.Time = c.last.Add(time.Millisecond)
+	}
+	c.last = cut.Time
+	cut.Shards = slices.SortedFunc(maps.Values(shards), func(a, b archive.ShardCut) int { return cmp.Compare(a.Shard, b.Shard) })
+	return cut, nil
+}
+
+// covers returns nil if some shards have every slot exactly once, that of the control group included.
+func covers(shards map[uint16]archive.ShardCut) error {
+	next := record.Slot(0)
+	for _, of := range slices.SortedFunc(maps.Values(shards), func(a, b archive.ShardCut) int { return cmp.Compare(a.Low, b.Low) }) {
+		if of.Low < next {
+			return fmt.Errorf("slot %d is in two shards: it is being handed over", of.Low)
+		} else if of.Low > next {
+			break
+		}
+		next = of.High + 1
+	}
+	switch {
+	case next < record.ControlSlot:
+		return fmt.Errorf("the shard with slot %d has no leader that answers in time", next)
+	case next == record.ControlSlot:
+		return errors.New("the control group has no leader that answers in time")
+	}
+	return nil
+}
+
+// hold holds the shards that this node leads, and has all its replicas keep their logs.
+func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
+	replicas := s.replicas()
+	if q.Archive != "" {
+		s.claim(q, replicas)
+	}
+	for id, r := range replicas {
+		term, visible, err := r.Hold(q.ID)
+		if err != nil {
+			continue
+		}
+		of := archive.ShardCut{Shard: id, Mark: consensus.Mark{Index: visible, Term: term}}
+		of.Low, of.High = r.State.Slots()
+		if entry, found, _ := consensus.ReadLogged(s.node.Store.Log(uint32(id)), visible); found { // else the sum is not known
+			of.Sum = entry.Mark().Sum
+		}
+		held = append(held, of)
+	}
+	return held
+}
+
+// release ends a hold, and returns the shards for which it counts.
+func (s *Service) release(ctx context.Context, id uint64) (proved []archive.ShardCut) {
+	var mu sync.Mutex
+	var proving sync.WaitGroup
+	for of, r := range s.replicas() {
+		prove := r.Release(id)
+		proving.Go(func() {
+			if prove(ctx) == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				proved = append(proved, archive.ShardCut{Shard: of})
+			}
+		})
+	}
+	proving.Wait()
+	return proved
+}

@@ -1,0 +1,175 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/control"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/storage/sealed"
+)
+
+// Service is a node's part in backups. Its methods may be called from any goroutine.
+type Service struct {
+	node *control.Control
+	keys *sealed.Keyring
+	// pace is the time between cuts; all other intervals of a run are multiples of it.
+	pace time.Duration
+
+	cutter cutter
+	source source
+	meters meters
+
+	mu sync.Mutex
+	// archives are open ones by their location, and runs what this node does for each while it leads the control group.
+	archives map[string]*archive.Archive
+	runs     map[string]*run
+}
+
+// New returns the service of a node. Objects are sealed with its keys, which may be nil. A pace of 0 is a second.
+func New(node *control.Control, keys *sealed.Keyring, pace time.Duration) *Service {
+	return &Service{
+		node: node, keys: keys, pace: cmp.Or(pace, time.Second), meters: newMeters(),
+		cutter:   cutter{turn: make(chan struct{}, 1)},
+		source:   source{claims: map[string]claims{}},
+		archives: map[string]*archive.Archive{}, runs: map[string]*run{},
+	}
+}
+
+// Tend has a run for each archive that the plan names, while this node leads the control group. It returns when ctx ends.
+func (s *Service) Tend(ctx context.Context) {
+	for s.wait(ctx, s.pace) {
+		var wanted []string
+		if r := s.node.Shards[0].Held.Load(); r != nil && r.Established() {
+			p, err := s.plan()
+			if err != nil {
+				continue
+			}
+			if p.Schedule != nil {
+				wanted = append(wanted, p.Schedule.Archive)
+			}
+			if p.Job != nil {
+				wanted = append(wanted, p.Job.Archive)
+			}
+		}
+		s.mu.Lock()
+		for location, r := range s.runs {
+			if !slices.Contains(wanted, location) {
+				r.stop()
+				delete(s.runs, location)
+			}
+		}
+		for _, location := range wanted {
+			if s.runs[location] == nil {
+				r := &run{Service: s, location: location}
+				r.life, r.stop = context.WithCancel(ctx)
+				s.runs[location] = r
+				s.node.Run(r.loop)
+			}
+		}
+		s.mu.Unlock()
+	}
+}
+
+// wait returns false when the context ends first.
+func (s *Service) wait(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-s.now().After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// now is the machine's clock, by which intervals are measured.
+func (s *Service) now() shard.Clock { return s.node.Clock.Base }
+
+// maxArchives bounds the archives that stay open.
+const maxArchives = 8
+
+// archiveAt returns an open archive, so that connections to it are used again.
+func (s *Service) archiveAt(location string) (*archive.Archive, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a := s.archives[location]; a != nil {
+		return a, nil
+	}
+	a, err := archive.Open(location, s.keys)
+	if err != nil {
+		return nil, err
+	}
+	if len(s.archives) >= maxArchives {
+		clear(s.archives)
+	}
+	s.archives[location] = a
+	return a, nil
+}
+
+// place is this cluster's part of an archive.
+type place struct {
+	archive.Cluster
+	archive  *archive.Archive
+	location string
+}
+
+func (s *Service) open(ctx context.Context, location string) (at place, err error) {
+	id, err := s.node.ClusterID(ctx)
+	if err != nil {
+		return at, err
+	}
+	a, err := s.archiveAt(location)
+	if err != nil {
+		return at, err
+	}
+	return place{a.Cluster(id), a, location}, nil
+}
+
+// address is how other nodes find the place. They read the probe before they write.
+func (at place) address(probe string) address { return address{at.location, at.ID, probe} }
+
+// members are the nodes that were not removed.
+func (s *Service) members() []placement.Node {
+	return slices.DeleteFunc(slices.Clone(s.node.Directory.Load().Nodes), func(n placement.Node) bool { return n.State == placement.Removed })
+}
+
+// up are the servers of the members that answer, as far as is known.
+func (s *Service) up() (servers []string) {
+	for _, n := range s.members() {
+		if server := n.Server(); server.String() == s.node.Server || s.node.Peers.Alive(server) {
+			servers = append(servers, server.String())
+		}
+	}
+	return servers
+}
+
+// probeAll writes the note of a job and has every node that is up read it. So a folder is refused that is local to each node,
+// and so are keys that differ from node to node. A node that does not answer is checked when it is asked to write.
+func (s *Service) probeAll(ctx context.Context, at place, job string) error {
+	if err := at.PutJob(ctx, job, s.now().Now()); err != nil {
+		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.node.Server), err)
+	}
+	servers, probe := s.up(), at.address(at.JobName(job))
+	errs := make([]error, len(servers))
+	var asking sync.WaitGroup
+	for i, server := range servers {
+		asking.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, probePatience)
+			defer cancel()
+			if _, err := s.ask(ctx, server, request{Probe: &probe}); !errors.Is(err, errSilent) {
+				errs[i] = err
+			}
+		})
+	}
+	asking.Wait()
+	return cmp.Or(errs...)
+}
+
+// probePatience is within the time that an operator's call has.
+const probePatience = 3 * time.Second

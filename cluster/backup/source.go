@@ -1,0 +1,249 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/shard"
+	"vertebra/consensus"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// source is a node as backups are copied from it. It remembers nothing that has to outlive it.
+type source struct {
+	mu sync.Mutex
+	// claims are what each archive lacks of the logs.
+	claims map[string]claims
+	// writing is the one base that the node writes at a time, or wrote last.
+	writing *baseWriter
+}
+
+type claims struct {
+	from  map[uint16]uint64
+	until time.Time
+}
+
+const (
+	// claimLapse is how long a log is kept for an archive without news of it.
+	claimLapse = 10 * time.Minute
+	// baseLapse is how long a base is written on that no leader asks about: longer than it takes another to go on.
+	baseLapse = time.Minute
+	// partPatience bounds the writing of a part.
+	partPatience = 5 * time.Minute
+)
+
+// claim has the replicas here keep their logs for an archive, beside what they keep for others.
+func (s *Service) claim(q holdRequest, replicas map[uint16]shard.Source) {
+	now := s.now().Now()
+	renewed := claims{map[uint16]uint64{}, now.Add(claimLapse)}
+	for id, r := range replicas {
+		if renewed.from[id] = max(r.Visible.Load(), 1); q.Keep[id] != 0 {
+			renewed.from[id] = min(renewed.from[id], q.Keep[id])
+		}
+	}
+	s.source.mu.Lock()
+	defer s.source.mu.Unlock()
+	s.source.claims[q.Archive] = renewed
+	for location, other := range s.source.claims {
+		if now.After(other.until) {
+			delete(s.source.claims, location)
+		}
+	}
+	for id, r := range replicas {
+		claim := shard.LogClaim{From: renewed.from[id], Until: renewed.until}
+		for _, other := range s.source.claims {
+			if from := other.from[id]; from != 0 {
+				claim.From = min(claim.From, from)
+			}
+		}
+		r.Shard.Unarchived.Store(&claim)
+	}
+}
+
+// reach returns the archive at an address, if this node sees there what the node that asks has written.
+func (s *Service) reach(ctx context.Context, at address) (place, error) {
+	a, err := s.archiveAt(at.Archive)
+	if err != nil {
+		return place{}, err
+	}
+	switch err := a.Probe(ctx, at.Probe); {
+	case errors.Is(err, archive.ErrMissing):
+		return place{}, fmt.Errorf("it does not see in %s what another node wrote there: all nodes must reach the same archive under that name", at.Archive)
+	case errors.Is(err, archive.ErrKey):
+		return place{}, fmt.Errorf("its encryption keys do not open what another node wrote: all nodes need the same keys (%w)", err)
+	case err != nil:
+		return place{}, err
+	}
+	return place{a.Cluster(at.Cluster), a, at.Archive}, nil
+}
+
+// ship writes one segment.
+func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
+	entries, err := consensus.ReadRange(s.node.Store.Log(uint32(q.Shard)), q.After, q.Through, archive.SegmentBytes)
+	if err == nil {
+		_, err = Decode(entries)
+	}
+	switch {
+	case errors.Is(err, consensus.ErrCompacted), errors.Is(err, errNotReplayed):
+		return &shipped{Gap: true}, nil
+	case errors.Is(err, consensus.ErrBehind):
+		return &shipped{}, nil
+	case err != nil:
+		return nil, err
+	case len(entries) == 0:
+		return nil, shard.ErrPeerCodec
+	}
+	at, err := s.reach(ctx, q.address)
+	if err != nil {
+		return nil, err
+	}
+	bytes, err := at.Chain(q.Chain).PutSegment(ctx, q.After, entries)
+	s.meters.written.WithLabelValues("log").Add(float64(bytes))
+	if err == nil && filepath.IsAbs(q.Archive) {
+		_, err = s.reach(ctx, q.address) // a folder may have been unmounted meanwhile, and the segment be on this machine's disk
+	}
+	return &shipped{Last: entries[len(entries)-1].Mark(), Bytes: bytes}, err
+}
+
+// errNotReplayed: an entry does more than change the state of its own shard. The chain ends before it, and a new base follows.
+var errNotReplayed = errors.New("an entry cannot be applied to one shard by itself")
+
+// Decode returns entries of a chain as the store applies them.
+func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
+	var entries []consensus.Entry
+	for _, l := range logged {
+		if len(l.Data) == 0 {
+			continue
+		}
+		payloads, err := consensus.EntryPayloads(nil, l.Data)
+		if err != nil {
+			return nil, fmt.Errorf("entry %d: %w", l.Index, err)
+		}
+		entries = append(entries, consensus.Entry{Index: l.Index, Term: l.Term, Payloads: payloads})
+	}
+	batch, err := shard.DecodeEntries(entries)
+	for _, entry := range batch {
+		for i := range entry.Commands {
+			switch entry.Commands[i].Kind {
+			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim:
+			default:
+				return nil, fmt.Errorf("entry %d: %w", entry.Index, errNotReplayed)
+			}
+		}
+	}
+	return batch, err
+}
+
+// baseWriter writes one base. Its members below job are guarded by source.mu.
+type baseWriter struct {
+	job  string
+	stop context.CancelCauseFunc
+
+	progress baseProgress
+	asked    time.Time
+	over     bool
+	err      error
+}
+
+// base says how a base stands, or begins one. It returns nil where the node is not writing it: it has ended, or the node is
+// busy with another or not far enough.
+func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error) {
+	var at place
+	var err error
+	if q.Chain == "" {
+		if at, err = s.reach(ctx, q.address); err != nil {
+			return nil, err
+		}
+	}
+	s.source.mu.Lock()
+	defer s.source.mu.Unlock()
+	w := s.source.writing
+	switch running := w != nil && !w.over; {
+	case running && w.job != q.Job:
+		w.stop(errors.New("another backup is being taken"))
+		return nil, nil
+	case running && w.progress.Shard == q.Shard && (q.Chain == "" || q.Chain == w.progress.Chain):
+		w.asked = s.now().Now()
+		return new(w.progress), nil
+	case w != nil && q.Chain == w.progress.Chain:
+		return nil, w.err
+	case running || q.Chain != "":
+		return nil, nil
+	}
+	r := s.replicas()[q.Shard]
+	if r.Replica == nil || r.State.AppliedIndex() < q.AtLeast {
+		return nil, nil
+	}
+	snapshot, err := r.State.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	chain := at.NewChain(q.Shard, q.Job)
+	writing, stop := context.WithCancelCause(r.Ctx)
+	w = &baseWriter{job: q.Job, stop: stop, asked: s.now().Now()}
+	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, Mark: consensus.Mark{Index: snapshot.Index(), Term: snapshot.Term()}}
+	w.progress.Low, w.progress.High = r.State.Slots()
+	if !s.node.Run(func() {
+		defer stop(nil)
+		err := errors.Join(s.writeBase(writing, w, snapshot, chain, q.Rate), snapshot.Close())
+		s.source.mu.Lock()
+		defer s.source.mu.Unlock()
+		w.over, w.err = true, err
+	}) {
+		stop(nil)
+		return nil, errors.Join(shard.ErrClosed, snapshot.Close())
+	}
+	s.source.writing = w
+	return new(w.progress), nil
+}
+
+// writeBase reads the shard twice at the pace of the node's throttle: once for the manifest, once for the parts. The snapshot
+// keeps files that the store has replaced, so it is given up when the disk runs out of room.
+func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storage.Snapshot, to archive.Chain, rate int64) error {
+	snapshot.Pace = func(bytes int) error {
+		s.source.mu.Lock()
+		asked := w.asked
+		s.source.mu.Unlock()
+		switch {
+		case s.now().Now().Sub(asked) > baseLapse:
+			return errors.New("no node has asked about the base any more")
+		case s.node.Disk.IsReadOnly():
+			return errors.New("its disk has too little room to keep a snapshot")
+		}
+		return s.node.Throttle.Take(ctx, bytes, shard.Unhurried)
+	}
+	manifest, err := snapshot.Manifest()
+	if err != nil {
+		return err
+	}
+	key := to.KeyVersion()
+	for number, info := range manifest.Parts {
+		part, err := snapshot.Part(number)
+		if err != nil {
+			return err
+		}
+		began := s.now().Now()
+		putting, cancel := context.WithTimeout(ctx, partPatience)
+		bytes, err := to.PutPart(putting, number, part)
+		cancel()
+		if err != nil {
+			return err
+		}
+		s.meters.written.WithLabelValues("base").Add(float64(bytes))
+		s.source.mu.Lock()
+		w.progress.Bytes, w.progress.Total = w.progress.Bytes+info.Bytes, manifest.Bytes()
+		s.source.mu.Unlock()
+		if rate > 0 && !s.wait(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)-s.now().Now().Sub(began)) {
+			return context.Cause(ctx)
+		}
+	}
+	putting, cancel := context.WithTimeout(ctx, partPatience)
+	defer cancel()
+	return to.PutBase(putting, manifest, key)
+}

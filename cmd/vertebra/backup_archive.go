@@ -1,0 +1,194 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/cluster/backup/archive"
+	"vertebra/storage/sealed"
+)
+
+// archiveCommand makes a command that works on the archive which its first argument names. What the archive lacks or has
+// damaged ends it with the status of findings.
+func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, args []string) error) *cobra.Command {
+	var source keySource
+	name := "backup " + strings.Fields(use)[0]
+	cmd := command(use, short, args, func(ctx context.Context, args []string) error {
+		keys, err := source.open(ctx)
+		if err != nil {
+			return misuse(err)
+		}
+		a, err := archive.Open(args[0], keys)
+		if err != nil {
+			return misuse(err)
+		}
+		switch err := run(ctx, a, keys, args); {
+		case err == nil, errors.As(err, new(*statusError)):
+			return err
+		case archive.IsFinding(err):
+			return &statusError{exitFindings, fmt.Errorf("%s: %w", name, err)}
+		case errors.Is(err, archive.ErrKey):
+			return fmt.Errorf("%s: %w; --%s or --%s names the keys of the cluster", name, err, keyFileFlag, keyCommandFlag)
+		default:
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	})
+	source.flags(cmd.Flags())
+	return cmd
+}
+
+// backupsIn reads the backups of an archive, or the one with an id. It fails where there is none.
+func backupsIn(ctx context.Context, a *archive.Archive, args []string) ([]archive.Backup, []archive.Unreadable, error) {
+	backups, unreadable, err := a.Backups(ctx)
+	if err == nil && len(backups)+len(unreadable) == 0 {
+		err = fmt.Errorf("there is no backup in %s", args[0])
+	}
+	if err != nil || len(args) < 2 {
+		return backups, unreadable, err
+	}
+	id := strings.TrimSpace(args[1])
+	backups = slices.DeleteFunc(backups, func(b archive.Backup) bool { return !strings.EqualFold(b.ID, id) })
+	unreadable = slices.DeleteFunc(unreadable, func(b archive.Unreadable) bool { return !strings.EqualFold(b.ID, id) })
+	if len(backups)+len(unreadable) == 0 {
+		err = fmt.Errorf("there is no backup %q in %s: vertebra backup list shows the ids", id, args[0])
+	}
+	return backups, unreadable, err
+}
+
+// listedBackup is a line of backup list.
+type listedBackup struct {
+	ID      string    `json:"id"`
+	Cluster string    `json:"cluster"`
+	Time    time.Time `json:"time"`
+	// Until is the newest cut that follows it.
+	Until time.Time `json:"until"`
+	Kind  string    `json:"kind"`
+	Bytes int64     `json:"bytes"`
+	Added int64     `json:"added"`
+	Key   uint32    `json:"key,omitempty"`
+}
+
+func listBackupsCommand(p *program) *cobra.Command {
+	var asJSON bool
+	cmd := archiveCommand("list ARCHIVE", "List the backups in an archive, and the times that can be restored", cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
+		backups, unreadable, err := backupsIn(ctx, a, args)
+		if err != nil {
+			return err
+		}
+		var errs []error
+		for _, bad := range unreadable {
+			errs = append(errs, bad.Err)
+		}
+		lines := []listedBackup{}
+		for _, b := range backups {
+			newest, _, err := a.Cluster(b.Cluster).Around(ctx, b, time.Time{})
+			if err != nil {
+				errs, newest = append(errs, err), b.Cut
+			}
+			lines = append(lines, listedBackup{b.ID, b.Cluster, b.Time, newest.Time, b.Kind(), b.Bytes, b.Added, b.Key})
+		}
+		if asJSON {
+			return errors.Join(append(errs, printJSON(p.stdout, lines))...)
+		}
+		table := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(table, "BACKUP\tCLUSTER\tMOMENT\tLOG UNTIL\tKIND\tSIZE\tNEW\tKEYS")
+		for _, b := range lines {
+			until, keys := "-", "none"
+			if b.Until.After(b.Time) {
+				until = archive.Stamp(b.Until)
+			}
+			if b.Key != 0 {
+				keys = fmt.Sprintf("from %d", b.Key)
+			}
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", b.ID, b.Cluster, archive.Stamp(b.Time), until, b.Kind, bytesText(b.Bytes), bytesText(b.Added), keys)
+		}
+		return errors.Join(append(errs, table.Flush())...)
+	})
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func verifyBackupsCommand(p *program) *cobra.Command {
+	return archiveCommand("verify ARCHIVE [BACKUP]", "Read all that backups need, and name what is missing or damaged", cobra.RangeArgs(1, 2), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
+		backups, unreadable, err := backupsIn(ctx, a, args)
+		if err != nil {
+			return err
+		}
+		unsound := 0
+		report := func(id string, findings ...error) {
+			unsound++
+			for _, finding := range findings {
+				fmt.Fprintf(p.stdout, "%s  %v\n", id, finding)
+			}
+		}
+		verifier := archive.Verifier{Archive: a}
+		for _, b := range backups {
+			switch newest, findings, err := verifier.Verify(ctx, b); {
+			case err != nil:
+				return err
+			case len(findings) > 0:
+				report(b.ID, findings...)
+			default:
+				fmt.Fprintf(p.stdout, "%s  is whole, from %s to %s\n", b.ID, archive.Stamp(b.Time), archive.Stamp(newest.Time))
+			}
+		}
+		for _, bad := range unreadable {
+			if !archive.IsFinding(bad.Err) {
+				return bad.Err
+			}
+			report(bad.ID, bad.Err)
+		}
+		if unsound > 0 {
+			return &statusError{exitFindings, fmt.Errorf("backup verify: %d of %d backups are not whole: take one with --full", unsound, len(backups)+len(unreadable))}
+		}
+		return nil
+	})
+}
+
+func deleteBackupCommand(p *program) *cobra.Command {
+	var force bool
+	cmd := archiveCommand("delete ARCHIVE BACKUP", "Delete a backup, the log that follows it, and what no other backup needs", cobra.ExactArgs(2), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
+		backups, unreadable, err := backupsIn(ctx, a, args)
+		if err != nil {
+			return err
+		}
+		for _, b := range backups {
+			unreadable = append(unreadable, archive.Unreadable{Cluster: b.Cluster, ID: b.ID})
+		}
+		doomed := unreadable[0]
+		if doomed.Err != nil && !archive.IsFinding(doomed.Err) && !force { // it may be whole
+			return fmt.Errorf("%w (--force deletes it unread)", doomed.Err)
+		}
+		of := a.Cluster(doomed.Cluster)
+		all, _, err := of.Backups(ctx)
+		if err != nil {
+			return err
+		}
+		if len(all) > 0 && all[len(all)-1].ID == doomed.ID && !force {
+			return fmt.Errorf("%s is the newest backup of its cluster: --force deletes it all the same", doomed.ID)
+		}
+		if err := of.Delete(ctx, doomed.ID); err != nil {
+			return err
+		}
+		freed, err := of.Sweep(ctx, time.Now())
+		if errors.Is(err, archive.ErrNotSwept) {
+			_, err = fmt.Fprintf(p.stdout, "%s is deleted; %v\n", doomed.ID, err)
+			return err
+		}
+		if err != nil {
+			return fmt.Errorf("%s is deleted, and some of its objects are left until the next backup: %w", doomed.ID, err)
+		}
+		_, err = io.WriteString(p.stdout, doomed.ID+" is deleted, and "+bytesText(freed)+" are free\n")
+		return err
+	})
+	cmd.Flags().BoolVar(&force, "force", false, "delete the newest backup of a cluster too, and one that cannot be read")
+	return cmd
+}

@@ -1,0 +1,218 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"vertebra/cluster/backup"
+	"vertebra/cluster/backup/archive"
+	"vertebra/lab/labbucket"
+)
+
+// pageWalk runs the commands of a page as a reader would, with names of this machine in place of the page's.
+type pageWalk struct {
+	t      *testing.T
+	binary string
+	// admin is of the node that is asked, and names are what stands for the page's folders, ids and times.
+	admin string
+	names map[string]string
+}
+
+func (w *pageWalk) run(stdin string, arguments ...string) (status int, out string) {
+	var said lockedBuffer
+	p := program{stdout: &said, stderr: &said, stdin: strings.NewReader(stdin), environ: []string{"VERTEBRA_ADMIN=" + w.admin}}
+	return p.run(w.t.Context(), arguments), said.String()
+}
+
+func (w *pageWalk) must(arguments ...string) string {
+	w.t.Helper()
+	status, out := w.run("", arguments...)
+	if status != 0 {
+		w.t.Fatalf("%v: status %d: %s", arguments, status, out)
+	}
+	return out
+}
+
+var (
+	consolePattern = regexp.MustCompile("(?s)```console\n(.*?)```")
+	// varyingPattern: words with a digit or a slash, and units.
+	varyingPattern = regexp.MustCompile(`\S*[0-9/]\S*|\b(B|KiB|MiB)\b`)
+)
+
+// walk runs each command, and looks for the lines that the page shows below it. before is told of a command first, and
+// reports whether it has dealt with it.
+func (w *pageWalk) walk(page string, before func(command string) (done bool)) {
+	shape := func(line string) string {
+		return strings.Join(strings.Fields(varyingPattern.ReplaceAllString(line, "")), " ")
+	}
+	for _, block := range consolePattern.FindAllStringSubmatch(page, -1) {
+		for _, step := range strings.Split("\n"+strings.TrimSpace(block[1]), "\n$ ")[1:] {
+			lines := strings.Split(step, "\n")
+			if before(lines[0]) {
+				continue
+			}
+			stdin, command, _ := strings.Cut(lines[0], "vertebra ")
+			arguments := strings.Fields(strings.ReplaceAll(command, "'", ""))
+			for i, word := range arguments {
+				arguments[i] = cmp.Or(w.names[word], word)
+			}
+			status, out := w.run(strings.Trim(stdin, "echo |"), arguments...)
+			var shapes []string
+			for line := range strings.Lines(out) {
+				shapes = append(shapes, shape(line))
+			}
+			if status != 0 || slices.ContainsFunc(lines[1:], func(line string) bool { return !slices.Contains(shapes, shape(line)) }) {
+				w.t.Fatalf("the page has\n%s\nand the program ends with status %d after\n%s", step, status, out)
+			}
+		}
+	}
+}
+
+// shipped returns when the archive has all that was acknowledged, and a time that names that moment.
+func (w *pageWalk) shipped() string {
+	now := time.Now()
+	var r backup.Report
+	awaitLong(w.t, "the log is shipped", func() bool {
+		<-time.After(backupPoll)
+		return json.Unmarshal([]byte(w.must("backup", "status", "--json")), &r) == nil && r.Progress != nil && r.Progress.Restorable.After(now)
+	})
+	return archive.Stamp(r.Progress.Restorable)
+}
+
+// TestBackupPages runs docs/backup.md and the runbook's section on real processes. In between, a person gets another
+// phone number before the moment that is restored and again after it, and a webhook is told of each change.
+func TestBackupPages(t *testing.T) {
+	const pageTime, pageBucket, number = "2026-12-24T06:00:00Z", "s3://backups/spine?endpoint=https://s3.example:8333", "9990000042"
+	dir := t.TempDir()
+	folder, data, people := filepath.Join(dir, "backups"), filepath.Join(dir, "restored"), filepath.Join(dir, "people")
+	w := &pageWalk{t: t, binary: builtBinary(t), names: map[string]string{"/mnt/backups": folder, "/var/lib/vertebra": data}}
+	if _, err := exec.LookPath("weed"); err == nil && !testing.Short() {
+		w.names[pageBucket] = "s3://" + labbucket.Bucket + "/spine?endpoint=" + labbucket.Start(t)
+	} else {
+		t.Log("the command with a bucket is left out: it needs SeaweedFS's weed in PATH, and no -short")
+	}
+	node := startServe(t, w.binary, filepath.Join(dir, "live"), "--replicas", "2")
+	w.admin = node.admin
+	person := strings.Replace(restrictedPerson, `"code":"R"`, `"code":"U"`, 1)
+	if err := os.WriteFile(people, []byte(w.madeUp(100)+person+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	w.must("load", people, "--grpc", node.grpc, "--application", "test")
+	var signals atomic.Int32
+	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { signals.Add(1) }))
+	defer receiver.Close()
+	w.must("events", "webhook", "add", "--criteria", "eventType=pds-record-change-2", "--url", receiver.URL)
+	change := func(version int, to string) {
+		t.Helper()
+		answer, err := newKillClient(t, node).send(&killWrite{method: http.MethodPatch, path: "/Patient/" + number, id: uuid.NewString(), etag: fmt.Sprintf(`W/"%d"`, version),
+			body: fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/telecom/0/id","value":"3"},{"op":"replace","path":"/telecom/0/value","value":%q}]}`, to)})
+		if err != nil || answer.status != http.StatusOK {
+			t.Fatalf("version %d: %+v, %v", version, answer, err)
+		}
+	}
+
+	page, err := os.ReadFile("../../docs/backup.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.walk(strings.ReplaceAll(string(page), "9000000009", number), func(command string) bool {
+		switch {
+		case strings.Contains(command, "s3://") && w.names[pageBucket] == "":
+			return true
+		case strings.HasSuffix(command, "backup status"):
+			change(1, "01632960002")
+			w.names[pageTime] = w.shipped()
+			change(2, "01632960003")
+			w.shipped()
+		case strings.Contains(command, "backup delete"):
+			w.names[command[strings.LastIndexByte(command, ' ')+1:]] = strings.Fields(w.must("backup", "verify", folder))[0]
+		}
+		return false
+	})
+	for _, c := range []struct{ archive, at, want string }{{folder, w.names[pageTime], "01632960002"}, {folder, "", "01632960003"}, {w.names[pageBucket], "", "01632960587"}} {
+		if status, out := w.run(number, "backup", "person", c.archive, "--at", c.at); c.archive != "" && (status != 0 || !strings.Contains(out, c.want)) {
+			t.Errorf("%+v: %s", c, out)
+		}
+	}
+
+	_, section, _ := strings.Cut(deployFile(t, "RUNBOOK.md"), "\n## Back up and restore\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	gossip, before := freeAddresses(t, 1)[0], int32(0)
+	w.walk(section, func(command string) bool {
+		switch {
+		case strings.HasSuffix(command, "backup status"):
+			w.shipped()
+		case strings.Contains(command, "backup restore"):
+			awaitLong(t, "the live cluster has sent its signals", func() bool { return signals.Load() >= 2 })
+			node.kill()
+			before = signals.Load()
+		case strings.Contains(command, "n1.yaml"):
+			node = startServe(t, w.binary, data, "--dc", "leeds", "--gossip", gossip, "--join", gossip, "--replicas", "2")
+			w.admin = node.admin
+			change(2, "01632960004") // the version of that moment
+			return true
+		case strings.Contains(command, "n2.yaml"):
+			startServe(t, w.binary, filepath.Join(dir, "n2"), "--node-id", "n2", "--join", gossip, "--bootstrap-expect", "0")
+			return true
+		case strings.Contains(command, "webhook resume"):
+			if out := w.must("events", "webhook", "list"); signals.Load() != before || !strings.Contains(out, "paused") {
+				t.Errorf("the restored cluster has sent %d signals, and says %s", signals.Load()-before, out)
+			}
+		}
+		return false
+	})
+	awaitLong(t, "the signal that waited is sent", func() bool { return signals.Load() > before })
+
+	w.shipped()
+	awaitLong(t, "the first backup of the schedule is over", func() bool { return !strings.Contains(w.must("backup", "status"), "is being taken") })
+	parts, _ := filepath.Glob(filepath.Join(folder, "*", "shards", "00001-*", "part-000000"))
+	for _, part := range parts {
+		if err := os.Truncate(part, 100); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restore := []string{"backup", "restore", folder, "--data", filepath.Join(dir, "again"), "--node-id", "n1", "--dc", "dc1"}
+	for _, c := range []struct {
+		arguments []string
+		status    int
+		want      string
+	}{
+		{[]string{"backup", "verify", folder}, exitFindings, "part-000000: it is damaged"},
+		{append(restore[:9:9], "--at", strings.Replace(strings.Replace(w.names[pageTime], "T", " ", 1), "Z", " utc", 1)), exitFindings, "part-000000: it is damaged"},
+		{append(restore[:9:9], "--at", "2020-01-01T00:00:00+01:00"), exitFailed, "its oldest moment is"},
+		{append(restore[:9:9], "--at", "2026-12-24 06:00"), exitUsage, "with seconds and a zone"},
+		{[]string{"backup", "list", dir}, exitFailed, "there is no backup in"},
+		{[]string{"backup", "create", people}, exitFailed, "not a directory"},
+		{[]string{"backup", "create", folder, "--rate", "fast"}, exitUsage, "such as 20MiB"},
+		{[]string{"backup", "schedule", folder, "--every", "1s"}, exitUsage, "apart at least"},
+		{[]string{"backup", "schedule", folder, "--keep", "two weeks"}, exitUsage, "such as 30m, 6h or 14d"},
+		{[]string{"backup", "person", folder}, exitUsage, "no NHS number"},
+	} {
+		if status, out := w.run("", c.arguments...); status != c.status || !strings.Contains(out, c.want) {
+			t.Errorf("%v: status %d: %s", c.arguments, status, out)
+		}
+	}
+}
+
+// madeUp returns a file of made-up people.
+func (w *pageWalk) madeUp(count int) string {
+	out, err := exec.Command(w.binary, "generate", "--patients", fmt.Sprint(count)).Output()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return string(out)
+}
