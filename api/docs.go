@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/klauspost/compress/gzhttp"
+
 	"vertebra/api/openapi"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
@@ -27,7 +29,7 @@ var (
 func Pages(others http.Handler, ready func() error) http.Handler {
 	mux := http.NewServeMux()
 	describe := sync.OnceValues(func() (openapi.Documents, error) { return openapi.Describe(vertebrav1.OpenAPI()) })
-	description := func(w http.ResponseWriter, r *http.Request) {
+	description := gzhttp.GzipHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		documents, err := describe()
 		switch {
 		case err != nil:
@@ -37,7 +39,7 @@ func Pages(others http.Handler, ready func() error) http.Handler {
 		default:
 			writePage(w, "application/json", documents.OpenAPI3.On(time.Now()))
 		}
-	}
+	}))
 	mux.HandleFunc("GET /openapi.json", description)
 	mux.HandleFunc("GET /openapi3.json", description)
 	mux.HandleFunc("GET /docs", func(w http.ResponseWriter, _ *http.Request) {

@@ -22,3 +22,13 @@ func TestPlainRoutesAreDescribed(t *testing.T) {
 		}
 	}
 }
+
+// The page at /docs stays light however many services there are.
+func TestDescriptionIsCompressed(t *testing.T) {
+	request, answer := httptest.NewRequest("GET", "/openapi3.json", nil), httptest.NewRecorder()
+	request.Header.Set("Accept-Encoding", "gzip")
+	api.Pages(nil, nil).ServeHTTP(answer, request)
+	if answer.Code != 200 || answer.Header().Get("Content-Encoding") != "gzip" || answer.Body.Len() > 200_000 {
+		t.Errorf("%d, %d bytes, %v", answer.Code, answer.Body.Len(), answer.Header())
+	}
+}

@@ -42,10 +42,10 @@ func ServiceScopes() []string {
 	return slices.Compact(scopes)
 }
 
-// KnownScopes are all scopes that allow something. One that ends in ":*" stands for all that begin so: an event type or a domain
-// follows.
+// KnownScopes are all scopes that allow something. One that ends in ":*" stands for all that begin so: a name follows that
+// operators choose, such as an event type or a domain.
 func KnownScopes() []string {
-	scopes := []string{"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "patient/Bundle.write", "patient/Subscription.*"}
+	scopes := []string{"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write", "patient/Subscription.*"}
 	for _, table := range Rules() {
 		for _, line := range table {
 			scopes = append(scopes, line.Needs...)

@@ -69,7 +69,7 @@ func describe(generated string, files fs.FS) (Documents, error) {
 	if err := json.Unmarshal([]byte(generated), &source); err != nil {
 		return Documents{}, fmt.Errorf("openapi: the generated description: %w", err)
 	}
-	d := description{tags: source.Tags, schemas: commonSchemas()}
+	d := description{tags: source.Tags, schemas: object{}}
 	for _, path := range slices.Sorted(maps.Keys(source.Paths)) {
 		for method, o := range source.Paths[path] {
 			r := &route{method: method, path: path, id: o.OperationID, tag: o.Tags[0], operation: fhirOperation()}
@@ -98,7 +98,7 @@ func describe(generated string, files fs.FS) (Documents, error) {
 	if err != nil {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}
-	openAPI3, err := json.Marshal(d.openAPI3()) // without indentation, which would double what /docs loads
+	openAPI3, err := json.MarshalIndent(d.openAPI3(), "", "  ")
 	if err != nil {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}

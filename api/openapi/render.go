@@ -28,23 +28,6 @@ func info() object {
 			"The examples work on a new sandbox (`vertebra dev`): x-sandbox has their order and the persona whose token each needs."}
 }
 
-// commonSchemas are those of FHIR. A resource is an open object: its members are HL7's to define.
-func commonSchemas() object {
-	text := object{"type": "string"}
-	open := func(properties object) object {
-		return object{"type": "object", "additionalProperties": true, "properties": properties}
-	}
-	list := func(properties object) object { return object{"type": "array", "items": open(properties)} }
-	resource := open(object{"resourceType": text, "id": text})
-	resource["description"] = "A FHIR resource."
-	outcome := open(object{"resourceType": text, "issue": list(object{
-		"severity": text, "code": text, "diagnostics": text,
-		"details": open(object{"text": text, "coding": list(object{"system": text, "code": text, "display": text})}),
-	})})
-	outcome["description"] = "A FHIR OperationOutcome: what is wrong, or what was done."
-	return object{"Resource": resource, "OperationOutcome": outcome}
-}
-
 // schema refers to the body's schema among those below a path of the document.
 func (b body) schema(below string) object {
 	if b.Schema == binary {

@@ -98,7 +98,17 @@ func TestLoadSignsInAgain(t *testing.T) {
 
 // The scopes that pages tell operators to give are ones that the commands take.
 func TestDocumentedScopesAreKnown(t *testing.T) {
-	for page, text := range documents(t) {
+	pages := documents(t)
+	_, section, _ := strings.Cut(pages["../../docs/access.md"], "\n## Scopes\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	listed := regexp.MustCompile("`([a-z]+:[^`]+|patient/[^`]+)`").FindAllStringSubmatch(section, -1)
+	if len(listed) < 10 {
+		t.Fatalf("only %d scopes are listed", len(listed))
+	}
+	for _, scope := range listed {
+		pages["the list of scopes"] += "--scope " + strings.Replace(scope[1], ":API", ":cpis", 1) + "\n"
+	}
+	for page, text := range pages {
 		for _, scope := range regexp.MustCompile(`--scope (\S+)`).FindAllStringSubmatch(text, -1) {
 			if mistakes, _ := (typedNames{scopes: strings.Split(strings.Trim(scope[1], "`'"), ",")}).judge(registry.Registrations{}); mistakes != nil {
 				t.Errorf("%s: %s", page, mistakes)

@@ -148,7 +148,19 @@ func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 		if answer.StatusCode >= http.StatusInternalServerError || answer.StatusCode == http.StatusTooManyRequests {
 			return "", fmt.Errorf("%s answers %s: %s", endpoint, answer.Status, refusal)
 		}
-		return "", fmt.Errorf("%w: %s answers %s: %s", errNoToken, endpoint, answer.Status, explainNoToken(refusal))
+		switch { // the endpoint speaks of claims: say what that means on the command line
+		case refusal == "":
+			refusal = "--url names the port for clients of a node that checks tokens itself (--access strict)"
+		case strings.Contains(refusal, "'aud'"):
+			refusal += " (--url is neither the node's own address nor one of its --public-url)"
+		case strings.Contains(refusal, "'iss'"):
+			refusal += " (no application has this API key)"
+		case strings.Contains(refusal, "'kid'"):
+			refusal += " (the application has no such key; one of `access key add` needs its --kid)"
+		case strings.Contains(refusal, "'exp'"):
+			refusal += " (this machine's clock and the cluster's differ by minutes)"
+		}
+		return "", fmt.Errorf("%w: %s answers %s: %s", errNoToken, endpoint, answer.Status, refusal)
 	}, nil
 }
 
@@ -170,23 +182,6 @@ func signedStreams(signIn func(context.Context) (string, error), life time.Durat
 		context.AfterFunc(ctx, cancel)
 		return open(signed, desc, conn, method, options...)
 	})
-}
-
-// explainNoToken adds to a refusal of the token endpoint, which speaks of claims, what it means on the command line.
-func explainNoToken(refusal string) string {
-	switch {
-	case refusal == "":
-		return "--url names the port for clients of a node that checks tokens itself (--access strict)"
-	case strings.Contains(refusal, "'aud'"):
-		return refusal + " (--url is neither the node's own address nor one of its --public-url)"
-	case strings.Contains(refusal, "'iss'"):
-		return refusal + " (no application has this API key)"
-	case strings.Contains(refusal, "'kid'"):
-		return refusal + " (the application has no such key; one of `access key add` needs its --kid)"
-	case strings.Contains(refusal, "'exp'"):
-		return refusal + " (this machine's clock and the cluster's differ by minutes)"
-	}
-	return refusal
 }
 
 // readPrivateKey reads an RSA key as `access key new` and OpenSSL write it.

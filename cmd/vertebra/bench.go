@@ -83,7 +83,7 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 		}
 		err := checkAddress(a.value)
 		f.check(err == nil, a.name, "%v", err)
-		f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this build has no TLS, and people do not travel without", a.value)
+		f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command has no TLS, and people do not travel without", a.value)
 	}
 	f.check(s.Patients >= 1 && s.Patients <= maxPatients, "patients", "%d is not between 1 and %d", s.Patients, maxPatients)
 	f.check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
