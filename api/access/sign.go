@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"math/big"
@@ -14,13 +15,13 @@ import (
 	"time"
 )
 
-// PublicJWK returns the JSON Web Key that registers a key, and its kid: the key's thumbprint (RFC 7638), so that the holder of the
-// private key need not remember one.
+// PublicJWK returns the JSON Web Key that registers a key, and its kid: half of the key's thumbprint (RFC 7638), so that the holder of
+// the private key need not remember one.
 func PublicJWK(key *rsa.PublicKey) (jwk json.RawMessage, kid string) {
 	encode := base64.RawURLEncoding.EncodeToString
 	members := fmt.Sprintf(`"e":%q,"kty":"RSA","n":%q`, encode(big.NewInt(int64(key.E)).Bytes()), encode(key.N.Bytes()))
 	sum := sha256.Sum256([]byte("{" + members + "}"))
-	kid = encode(sum[:])
+	kid = hex.EncodeToString(sum[:16]) // in base64 it could begin with a dash, and be taken for a flag
 	return fmt.Appendf(nil, `{"alg":%q,"kid":%q,%s,"use":"sig"}`, algorithm, kid, members), kid
 }
 
