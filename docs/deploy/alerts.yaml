@@ -161,3 +161,24 @@ groups:
         annotations:
           summary: "The list of revoked prescribers on {{ $labels.instance }} is out of date."
           description: "Get the authority's newest list."
+      - alert: VertebraBackupOld
+        expr: time() - max by (job) (vertebra_backup_last_timestamp_seconds) > 2 * max by (job) (vertebra_backup_interval_seconds)
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "The last good backup is older than two intervals of the schedule."
+          description: "vertebra backup status says why."
+      - alert: VertebraBackupMissing
+        expr: time() - max by (job) (vertebra_backup_last_timestamp_seconds) > 7 * 86400 unless max by (job) (vertebra_backup_interval_seconds)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "There is no schedule of backups, and no backup of the last seven days."
+          description: "Schedule backups as the runbook says."
+      - alert: VertebraLogNotShipped
+        expr: time() - max by (job) (vertebra_backup_restorable_timestamp_seconds) > 60 or max by (job) (vertebra_backup_interval_seconds) unless max by (job) (vertebra_backup_restorable_timestamp_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The log does not reach the archive: a restore would lack the newest writes."
+          description: "vertebra backup status says why."

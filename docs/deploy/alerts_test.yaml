@@ -34,6 +34,10 @@ tests:
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="far"}', values: 0+2x90}
       - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="n1.pem"}', values: 86400x90}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
+      - {series: 'vertebra_backup_restorable_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra-2",instance="m1"}', values: -700000x90}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
@@ -62,6 +66,9 @@ tests:
           - {labels: '{alertname="VertebraCertificateEndsSoon"}', value: 1}
           - {labels: '{alertname="VertebraCertificateEnds"}', value: 1}
           - {labels: '{alertname="VertebraRevocationsOverdue"}', value: 1}
+          - {labels: '{alertname="VertebraBackupOld"}', value: 1}
+          - {labels: '{alertname="VertebraBackupMissing"}', value: 1}
+          - {labels: '{alertname="VertebraLogNotShipped"}', value: 1}
   - name: all is well, though counters have risen earlier
     interval: 1m
     input_series:
@@ -95,6 +102,9 @@ tests:
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="far"}', values: 0x90}
       - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="n1.pem"}', values: 3000000x90}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 0x90}
+      - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
+      - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
+      - {series: 'vertebra_backup_restorable_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
