@@ -360,6 +360,6 @@ func TestImmunisationsWaitForTheUpgrade(t *testing.T) {
 	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &upgrading{c, cluster.VersionImmunisations - 1} }, "app:imms")
 	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(503)
 	for _, at := range []string{imms + anID, byPerson + self, bySupplier + "a"} {
-		r.call("app:imms", "GET", at, "").is(503, diagnosis, "~every node")
+		r.call("app:imms", "GET", at, "").is(503, "issue.0.code", "transient")
 	}
 }

@@ -28,6 +28,7 @@ var tableOf = map[string]string{
 	"Locator": "locator", "AccessRecord": "audit",
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
+	"Referrals":     "referrals",
 }
 
 // TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
@@ -140,7 +141,7 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return []sample{
+	return append(referralSamples(), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + someone, "", "WAP", "", demo, "", ""},
@@ -221,7 +222,7 @@ func samples() []sample {
 		{"audit", "FindAccesses", "GET", "/access-record/FHIR/R4/AuditEvent?patient=" + system + self, "", "S", "", "access-record", "", ""},
 		{"audit", "FindAccesses", "GET", "/access-record/FHIR/R4/AuditEvent?patient=" + system + someone, "", "", "", "access-record", "", ""},
 		{"access", "UserInfo", "GET", "/oauth2/userinfo", "", "WS", "", "", "", ""},
-	}
+	}...)
 }
 
 var letters = map[access.Mode]string{access.HealthcareWorker: "W", access.Application: "A", access.PrivilegedApplication: "P", access.Patient: "S"}

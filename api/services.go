@@ -11,7 +11,6 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/audit"
-	"vertebra/api/backend"
 	"vertebra/api/batchtrace"
 	"vertebra/api/deaths"
 	"vertebra/api/deidentify"
@@ -31,6 +30,7 @@ import (
 	"vertebra/api/prescriptions/message"
 	"vertebra/api/prescriptions/operations"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/referrals"
 	"vertebra/api/registry"
 	"vertebra/api/safeguarding"
 	"vertebra/api/service"
@@ -48,6 +48,7 @@ func services(e *Edge) edge.Services {
 	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer)
 	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
 	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople)
+	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}}
 	all := e.List(
 		people,
 		edge.Mount(e.Edge, summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
@@ -77,13 +78,12 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, operations.Service(), func(on service.Edge) vertebrav1.PrescriptionsServer {
 			return operations.Serve(on, e.config.Signatures, edge.Version())
 		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
-		edge.Mount(e.Edge, immunisations.Service(), func(on service.Edge) vertebrav1.ImmunisationsServer {
-			return immunisations.Serve(on, func() bool { return !backend.HasOlder(e.cluster, cluster.VersionImmunisations) })
-		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
+		edge.Mount(e.Edge, immunisations.Service(cluster.VersionImmunisations), immunisations.Serve, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
 		edge.Mount(e.Edge, deaths.Service(cluster.VersionMatching), func(on service.Edge) vertebrav1.DeathsServer {
 			return deaths.Serve(on, deaths.People{Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath})
 		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
 		edge.MountInbox(e.Edge, batchtrace.Service(cluster.VersionMatching), func(on service.Edge) service.Recipient { return batchtrace.Serve(on, demographics.Index{}) }),
+		edge.Mount(e.Edge, referrals.Service(cluster.VersionReferrals, referring), referring.Serve, vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer),
 	)
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -172,7 +173,7 @@ func requests() map[string]func(*waysOut) wayOut {
 		return strconv.Itoa(w.deaths)
 	}
 	nemsID := func(w *waysOut) string { return w.idIn("EventMessages/CreateSubscription", "/Subscription/", "]") }
-	return map[string]func(*waysOut) wayOut{
+	all := map[string]func(*waysOut) wayOut{
 		"Demographics/SearchPatients":     reading(pds + "/Patient?family=Quincey&given=Jane&gender=female&birthdate=1984-03-02"),
 		"Demographics/ReadPatient":        reading(pds + "/Patient/NUMBER"),
 		"Demographics/ReadRelatedPersons": reading(pds + "/Patient/NUMBER/RelatedPerson"),
@@ -310,6 +311,8 @@ func requests() map[string]func(*waysOut) wayOut {
 		},
 		"Locator/Leaders": func(*waysOut) wayOut { return wayOut{message: &vertebrav1.LeadersRequest{}} },
 	}
+	maps.Copy(all, referralRequests())
+	return all
 }
 
 // A birth, an alert and a published message, as the transcripts of package main have them.

@@ -97,7 +97,7 @@ func TestWaysOut(t *testing.T) {
 	}
 	for _, operation := range []string{"Demographics/ReadPatient", "Demographics/ReadRelatedPersons", "Summaries/GetSummary", "PointerConsumer/SearchPointers", "PointerProducer/ReadOwnPointer",
 		"Prescriptions/ReleasePrescriptions", "Prescriptions/ViewPrescription", "Locator/Get", "Locator/Stream", "deliveries",
-		"Immunisations/ReadImmunization"} {
+		"Immunisations/ReadImmunization", "Referrals/ReadReferral"} {
 		if !leaky[operation] {
 			t.Errorf("%s does not even tell of an unrestricted person", operation)
 		}
@@ -142,6 +142,7 @@ type waysOut struct {
 	accesses           *archive.Shipper
 	ids, written       int    // prescriptions and people that were made, and letters
 	deaths             int    // registrations that were made
+	referred           int    // referrals that were made
 	child              string // the number of the person's newborn
 	release            string
 	asking             map[string]func(*waysOut) wayOut
@@ -192,7 +193,7 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	w.edge.RegisterGRPC(w.server, nil)
 	scopes := []string{"eps:prescribing", "eps:dispensing", "mns:subscribe", "events:create:gpreg-*", "patient/Subscription.*", "patient/x.write", "cpis:local-authority",
 		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope,
-		"imms:*.CRUDS", "deaths:register"}
+		"imms:*.CRUDS", "deaths:register", access.ApplicationScope("booking-and-referral")}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}
 	for name, c := range w.callers {

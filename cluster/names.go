@@ -134,6 +134,7 @@ const (
 	VersionAuditIndex    = shard.VersionAuditIndex
 	VersionHookReasons   = shard.VersionHookReasons
 	VersionImmunisations = shard.VersionImmunisations
+	VersionReferrals     = shard.VersionReferrals
 	VersionMessagePeople = shard.VersionMessagePeople
 	VersionMessagePlaces = shard.VersionMessagePlaces
 	VersionRestrictions  = shard.VersionRestrictions

@@ -39,7 +39,7 @@ func Personas() []string {
 		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:backoffice", "user:dispenser:ORGANISATION",
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
-		"app:imms", "app:imms-flu", "app:registrar",
+		"app:imms", "app:imms-flu", "app:registrar", "app:bars:ORGANISATION",
 	}
 }
 
@@ -65,6 +65,11 @@ func PersonaCaller(persona string) (Caller, bool) {
 		return caller, ok && organisation != ""
 	case "patient-access":
 		return patient(argument), true
+	case "app":
+		organisation, refers := strings.CutPrefix(argument, "bars:")
+		caller := application("sandbox-bars", ApplicationScope("booking-and-referral"))
+		caller.Organisation = organisation
+		return caller, refers && organisation != ""
 	case "la":
 		caller := application("sandbox-local-authority", "cpis:local-authority")
 		caller.Organisation = argument

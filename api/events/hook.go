@@ -331,16 +331,32 @@ const transferPrefix = "transfer/"
 // IsTransfer reports whether a due record is one, or else a webhook's.
 func IsTransfer(key record.Key) bool { return len(key.Rest) > len(transferPrefix) }
 
+// transferKey names the transfer of a notice. A line has one at a time.
+func transferKey(to record.Subject, n Notice) record.Key {
+	return record.Key{Subject: to, Table: record.Hooks, Rest: transferPrefix + cmp.Or(n.Line, n.ID)}
+}
+
+// Overtakes reports whether a notice would arrive before a large message of its line that is still on its way.
+func Overtakes(r record.Reader, to record.Subject, n Notice) (bool, error) {
+	if n.Line == "" {
+		return false, nil
+	}
+	_, found, err := r.Get(transferKey(to, n))
+	return found, err
+}
+
 // BeginTransfer adds a transfer to what a mailbox's shard does.
 func BeginTransfer(r record.Reader, to record.Subject, n Notice, m *record.Mutation, now time.Time) error {
 	encoded, err := n.Encode()
 	if err != nil {
 		return err
 	}
-	key := record.Key{Subject: to, Table: record.Hooks, Rest: transferPrefix + n.ID}
+	key := transferKey(to, n)
 	old, _, err := r.Get(key)
 	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: encoded, Postings: []record.Posting{record.Due(now)}})
+	// The transfers of a line share a key. With the same version, a late end of one would end the next.
+	version := max(old.Version+1, uint64(now.UnixMicro()))
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: version, Body: encoded, Postings: []record.Posting{record.Due(now)}})
 	return err
 }
 

@@ -36,6 +36,11 @@ type Notice struct {
 	Mailbox  string `json:"mailbox,omitempty"`
 	Workflow string `json:"workflow,omitempty"`
 	Partner  string `json:"partner,omitempty"`
+	// LocalID and Subject are a message's headers of these names.
+	LocalID string `json:"localId,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	// Line, where it is not empty, is shared by messages to a mailbox that must not overtake each other, though some be in parts.
+	Line string `json:"line,omitempty"`
 	// Hook is the subscription that is sent to a URL.
 	Hook string `json:"hook,omitempty"`
 	// Queue is an SQS queue's ARN.
@@ -317,6 +322,9 @@ func compressed(body []byte, form string) rendering {
 
 // Open returns a message whose packed parts were put together, and the form that it is in.
 func (n Notice) Open(packed []byte) (body []byte, form string, err error) {
+	if n.Parts != nil && n.Parts.Table != 0 {
+		return packed, n.ContentType, nil
+	}
 	json, err := Unpack(packed)
 	if err != nil {
 		return nil, "", err

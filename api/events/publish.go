@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"vertebra/api/events/fact"
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/xml"
+	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
@@ -49,6 +51,8 @@ type Parts struct {
 	Of    string `json:"of"`
 	ID    string `json:"id"`
 	Count int    `json:"count"`
+	// Table is 0 for a published message. Another service keeps its parts in a table of its own, and not packed.
+	Table record.Table `json:"table,omitempty"`
 }
 
 // Publication is a message that was found right.
@@ -259,7 +263,7 @@ func (p Publication) Pieces(id string, now time.Time) []record.Mutation {
 	var pieces []record.Mutation
 	n := 0
 	for piece := range slices.Chunk(p.packed, partBytes) {
-		key := partKey(string(p.Person), id, n)
+		key := Parts{Of: string(p.Person), ID: id}.Key(n)
 		pieces = append(pieces, record.Mutation{
 			Subject: key.Subject,
 			Reads:   []record.Read{{Key: key}},
@@ -282,12 +286,10 @@ func DuePart(r record.Reader, key record.Key, _ time.Time) (record.Mutation, err
 
 func (p Publication) small() bool { return len(p.packed) <= inlineBytes && p.size <= inlineRaw }
 
-func partKey(of, id string, n int) record.Key {
-	return record.Key{Subject: record.Subject(of), Table: record.EventParts, Rest: fmt.Sprintf("%s/%03d", id, n)}
-}
-
 // Key is where one part is kept.
-func (p Parts) Key(n int) record.Key { return partKey(p.Of, p.ID, n) }
+func (p Parts) Key(n int) record.Key {
+	return service.Parts{Table: cmp.Or(p.Table, record.EventParts), ID: p.ID}.Key(p.Subject(), n)
+}
 
 // Subject is in whose shard the parts are.
 func (p Parts) Subject() record.Subject { return record.Subject(p.Of) }

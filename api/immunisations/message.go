@@ -19,7 +19,7 @@ var errNotKept = errors.New("immunisations: the message is only forwarded")
 // Keep implements service.Keeper: a message of vaccinations-1 that holds all that a record needs creates,
 // replaces or deletes the record of its identifier. Any other is only forwarded (contract 9).
 func (s *server) Keep(ctx context.Context, c service.Call, message service.Published) error {
-	if message.Event != "vaccinations-1" || !s.upgraded() {
+	if message.Event != "vaccinations-1" || !s.edge.Enabled() {
 		return nil
 	}
 	resource := fromMessage(message.Bundle, message.Person)

@@ -19,30 +19,26 @@ import (
 
 const prefix = "/immunisation-fhir-api/FHIR/R4"
 
-// Service declares vaccination records.
-func Service() service.Service {
+// Service declares vaccination records. since is the cluster version that brought them.
+func Service(since int) service.Service {
 	return service.Service{
-		Name: "immunisations", Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{"application/fhir+json", "application/json"},
+		Name: "immunisations", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{"application/fhir+json", "application/json"},
 		Access: table(),
 		Errors: []service.Row{service.Corrupt("immunisations.ErrCorrupt", ErrCorrupt)},
 	}
 }
 
-// Serve returns the service's operations. upgraded reports whether every node knows the service's tables.
-func Serve(e service.Edge, upgraded func() bool) vertebrav1.ImmunisationsServer {
-	return &server{edge: e, upgraded: upgraded}
-}
+// Serve returns the service's operations.
+func Serve(e service.Edge) vertebrav1.ImmunisationsServer { return &server{edge: e} }
 
 type server struct {
 	vertebrav1.UnsafeImmunisationsServer
-	edge     service.Edge
-	upgraded func() bool
+	edge service.Edge
 }
 
-// available refuses calls during the upgrade that brings the service: an older node would answer that
-// its tables are empty.
+// available is the refusal, until every node knows the service, of what reaches it by another way than its own calls.
 func (s *server) available() error {
-	if s.upgraded() {
+	if s.edge.Enabled() {
 		return nil
 	}
 	return refuse(503, "transient", "Vaccination records are available once every node of the cluster has been upgraded")
@@ -61,9 +57,6 @@ func checkID(id string) error {
 
 // locate returns the number that an id or an identifier leads to; "" for none.
 func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n fhir.Number, err error) {
-	if err := s.available(); err != nil {
-		return "", err
-	}
 	err = c.Look(ctx, name.Subject(), func(r record.Reader) error {
 		found, _, err := alias.Locate(r, name)
 		n = fhir.Number(found.Person)

@@ -2,7 +2,9 @@ package openapi
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -197,10 +199,10 @@ func (r *route) parameters3() []object {
 		o, schema := p.render()
 		o["schema"] = schema
 		values := object{}
-		for i, e := range r.examples {
+		for _, e := range r.examples {
 			value := cmp.Or(e.Parameters[p.Name], p.Example)
 			if p.Name == "X-Request-ID" { // of its own, or the example would be taken for a retry of an earlier one
-				value = "60e0b220-8136-4ca5-ae46-1d97ef59d" + strconv.Itoa(100+i)
+				value = fmt.Sprintf("60e0b220-8136-4ca5-ae46-%.6x", sha256.Sum256([]byte(e.Name)))
 			}
 			if value == "" {
 				continue

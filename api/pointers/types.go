@@ -24,6 +24,7 @@ const (
 	clinicalNote        = "823651000000106"
 	diagnosticStudies   = "721981007"
 	diagnosticProcedure = "103693007"
+	recordArtifact      = "419891008"
 )
 
 // knownTypes is the table of contract 2.5.
@@ -42,6 +43,8 @@ var knownTypes = []PointerType{
 	{snomed, "824321000000109", "Summary record", clinicalNote},
 	{nicip, "MAULR", "MRA Upper Limb Rt", diagnosticStudies},
 	{nicip, "MAXIB", "MRI Axilla Both", diagnosticProcedure},
+	{snomed, "3457005", "Patient referral", recordArtifact},
+	{snomed, "749001000000101", "Appointment", recordArtifact},
 }
 
 // KnownTypes lists every type as system|code.
@@ -66,6 +69,8 @@ func categoryDisplay(code string) string {
 		return "Diagnostic studies report"
 	case diagnosticProcedure:
 		return "Diagnostic procedure"
+	case recordArtifact:
+		return "Record artifact"
 	}
 	return ""
 }

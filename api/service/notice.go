@@ -1,6 +1,10 @@
 package service
 
-import "vertebra/storage/record"
+import (
+	"fmt"
+
+	"vertebra/storage/record"
+)
 
 // Event is an event that a service may tell organisations of.
 type Event struct {
@@ -16,6 +20,29 @@ type Notice struct {
 	// Authority is the code of a local authority, whose mailbox operators name. Organisation is the ODS code of another
 	// organisation: each of its mailboxes that takes the workflow gets the notice.
 	Authority, Organisation string
-	Workflow, ContentType   string
-	Body                    []byte
+	// Mailbox, in place of both, names one.
+	Mailbox               string
+	Workflow, ContentType string
+	// LocalID and Subject are the message's headers of these names.
+	LocalID, Subject string
+	// Body has at most MaxNoticeBytes; a larger one is in Parts. Notices about one subject that name the same Parts.Table arrive in
+	// order, whether they have parts or not.
+	Body  []byte
+	Parts Parts
+}
+
+// MaxNoticeBytes bounds Notice.Body.
+const MaxNoticeBytes = 56 << 10
+
+// Parts says which records of an event's subject hold a large body; none where Count is 0. They must be kept for as long as the
+// notice may be sent again.
+type Parts struct {
+	Table record.Table
+	ID    string
+	Count int
+}
+
+// Key names one of them, counting from 0.
+func (p Parts) Key(of record.Subject, n int) record.Key {
+	return record.Key{Subject: of, Table: p.Table, Rest: fmt.Sprintf("%s/%03d", p.ID, n)}
 }

@@ -32,6 +32,7 @@ type Message struct {
 	// ID is the same however often it is sent, and no other message to the mailbox has it.
 	ID, Mailbox                    string
 	Workflow, Partner, ContentType string
+	LocalID, Subject               string
 	// About are the NHS numbers of the people that it tells of.
 	About []string
 	Body  []byte

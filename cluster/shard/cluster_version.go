@@ -50,6 +50,8 @@ const (
 	VersionMatching
 	// VersionBackups brought CallBackup, and the pause of webhooks after a restore.
 	VersionBackups
+	// VersionReferrals brought the tables of referrals and bookings, and large notices of services.
+	VersionReferrals
 
-	VersionNewest = VersionBackups
+	VersionNewest = VersionReferrals
 )

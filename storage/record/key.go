@@ -172,6 +172,29 @@ const (
 	ImmunisationIdentifiers Table = 81
 	// VaccineTypes: the vaccine types that operators have added. One record of the control group.
 	VaccineTypes Table = 82
+	// HealthcareServices: the register of services that take referrals. One subject in the control group; Rest is an
+	// id, an identifier or an organisation, behind a word that says which.
+	HealthcareServices Table = 85
+	// Endpoints: the mailboxes of these services. Subject and Rest as before.
+	Endpoints Table = 86
+	// Referrals: the state of one referral or booking of a person. Rest is its id; the record with an empty Rest changes
+	// whenever there is one more.
+	Referrals Table = 87
+	// ReferralContents: its ServiceRequest or Appointment. Rest is the id and the version that it was sent with.
+	ReferralContents Table = 88
+	// ReferralMessages: a message about it. Rest is the id and the message's own, and for a part of a large one its number.
+	ReferralMessages Table = 89
+	// CareContacts: where a person has sought help in the last 30 days. Rest is empty.
+	CareContacts Table = 90
+	// TimeSlots: a time that a service offers. Subject stands for the service, Rest is the slot's id; the record with an empty
+	// Rest counts them.
+	TimeSlots Table = 91
+	// BookingRefusals: a booking of a person that must not be made any more. Rest is its id.
+	BookingRefusals Table = 92
+	// ReferralErrands: what a change of a person's referrals leaves to be done in another shard. Rest names it.
+	ReferralErrands Table = 93
+	// ReferralRequests: which request a request id was used for. Subject stands for the caller and the id; Rest is empty.
+	ReferralRequests Table = 94
 	// DeathRegistrations: a registrar's registration of a death, and how matching it stands. Subject
 	// stands for its number; Rest is empty.
 	DeathRegistrations Table = 100

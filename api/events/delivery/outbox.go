@@ -1,6 +1,9 @@
 package delivery
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -151,7 +154,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 			return nil, err
 		}
 		for _, n := range of {
-			all = append(all, o.addressed(n)...)
+			all = append(all, o.addressed(n, e.Subject)...)
 		}
 	}
 	if writes := o.writes.Load(); writes != nil && (*writes)(cluster.VersionMessagePeople) {
@@ -175,22 +178,35 @@ func peopleOf(subject record.Subject, about []string) (people []string) {
 	return people
 }
 
-// addressed is a service's notice, once for each mailbox that it goes to.
-func (o *Outbox) addressed(n service.Notice) (all []events.Notice) {
-	to := []string{o.authorities.Mailbox(n.Authority)}
+// addressed is a service's notice of an event about a subject, once for each mailbox that it goes to.
+func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events.Notice) {
+	notice := events.Notice{ID: n.ID, Workflow: n.Workflow, ContentType: n.ContentType, LocalID: n.LocalID, Subject: n.Subject, Body: n.Body}
+	if n.Parts.Table != 0 {
+		notice.Line = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // it becomes part of a key
+	}
+	if n.Parts.Count > 0 {
+		notice.Parts = &events.Parts{Of: string(about), Table: n.Parts.Table, ID: n.Parts.ID, Count: n.Parts.Count}
+	}
+	to := []string{cmp.Or(n.Mailbox, o.authorities.Mailbox(n.Authority))}
 	if n.Organisation != "" {
 		to = o.mailboxes.of(n.Organisation, n.Workflow)
 	}
-	for _, mailbox := range to {
-		if mailbox != "" {
-			all = append(all, events.Notice{ID: n.ID, Mailbox: mailbox, Workflow: n.Workflow, ContentType: n.ContentType, Body: n.Body})
+	for _, notice.Mailbox = range to {
+		if notice.Mailbox != "" {
+			all = append(all, notice)
 		}
 	}
 	return all
 }
 
-// maxDeliveryBytes is the most that a delivery carries (cluster.Outbox).
-const maxDeliveryBytes = 64 << 10
+// maxDeliveryBytes is the most that a delivery carries, and portionBytes the most that a target is given at once (cluster.Outbox).
+const (
+	maxDeliveryBytes = 64 << 10
+	portionBytes     = 256 << 10
+)
+
+// errBehindTransfer has deliveries wait, and be tried again.
+var errBehindTransfer = errors.New("a large message about the same person is still on its way")
 
 func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
 	all := make([]cluster.Delivery, 0, len(notices))
@@ -215,6 +231,9 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 			continue // nothing here reaches queues: see DESIGN.md of package events
 		case n.Parts != nil:
 			d.Kind = kindTransfer
+			if n.Line != "" {
+				d.Unpacked = portionBytes // given by itself, so that what follows it sees its transfer
+			}
 		}
 		all = append(all, d)
 	}
@@ -234,6 +253,14 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 			n.ID += "/" + now.UTC().Format(time.RFC3339Nano) // it is another
 		} else if n.GivenUp != "" {
 			return record.Mutation{}, fmt.Errorf("%w: %s", undeliverable(given), n.GivenUp)
+		}
+		switch overtakes, err := events.Overtakes(v, to, n); {
+		case err != nil:
+			return record.Mutation{}, err
+		case overtakes:
+			return record.Mutation{}, errBehindTransfer
+		case n.Line != "" && !o.mailboxes.has(n.Mailbox): // a dead letter, and no transfer that cannot end
+			return record.Mutation{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
 		}
 		switch d.Kind {
 		case kindRelay:
@@ -298,5 +325,6 @@ func (o *Outbox) draft(n events.Notice) (service.Message, error) {
 }
 
 func noticeMessage(n events.Notice) service.Message {
-	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.Of}
+	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.Of,
+		LocalID: n.LocalID, Subject: n.Subject}
 }

@@ -43,6 +43,6 @@ func (Post) Deliver(r record.Reader, now time.Time, messages []service.Message) 
 func Notification(m service.Message) mailboxes.Message {
 	return mailboxes.Message{
 		ID: mailboxes.MessageID(m.Mailbox, m.ID), From: mailboxes.Notifier, To: m.Mailbox,
-		Workflow: m.Workflow, PartnerID: m.Partner, ContentType: m.ContentType, About: m.About,
+		Workflow: m.Workflow, PartnerID: m.Partner, ContentType: m.ContentType, About: m.About, LocalID: m.LocalID, Subject: m.Subject,
 	}
 }

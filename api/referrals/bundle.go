@@ -1,0 +1,115 @@
+package referrals
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"vertebra/api/fhir"
+)
+
+// derivedID is a UUID that follows from its parts, so that a retry is answered with the same.
+func derivedID(parts ...string) string {
+	id := uuid.NewSHA1(uuid.NameSpaceURL, []byte(strings.Join(parts, "\x00")))
+	id[6] = id[6]&0x0f | 0x40 // clients check for version 4
+	return id.String()
+}
+
+func identifier(system, value string) *fhir.Value {
+	return fhir.Object("system", system, "value", value)
+}
+
+func coding(system, code string) *fhir.Value { return fhir.Object("system", system, "code", code) }
+
+func concept(codings ...*fhir.Value) *fhir.Value {
+	return fhir.Object("coding", fhir.Array(codings...))
+}
+
+// optional is a text that is left out of an object where it is empty.
+func optional(text string) *fhir.Value {
+	if text == "" {
+		return nil
+	}
+	return fhir.NewString(text)
+}
+
+// stamp gives a resource its id and members of its meta, in front of all but its type.
+func stamp(resource *fhir.Value, id string, meta *fhir.Value) *fhir.Value {
+	if sent := resource.Get("meta"); sent != nil {
+		for _, p := range sent.Properties {
+			if meta.Get(p.Name) == nil {
+				meta.Set(p.Name, p.Value)
+			}
+		}
+	}
+	stamped := fhir.Object("resourceType", resource.Get("resourceType"), "id", id, "meta", meta)
+	for _, p := range resource.Properties {
+		if p.Name != "resourceType" && p.Name != "id" && p.Name != "meta" {
+			stamped.Properties = append(stamped.Properties, p)
+		}
+	}
+	return stamped
+}
+
+func (s *server) url(path string, query url.Values) string {
+	if len(query) > 0 {
+		path += "?" + query.Encode()
+	}
+	return s.edge.Links() + prefix + "/" + path
+}
+
+// searchset is the answer to a search.
+type searchset struct {
+	kind    string
+	query   url.Values
+	total   int
+	matches []*fhir.Value
+	// includes come behind the matches, and next is the query of the next page.
+	includes []*fhir.Value
+	next     url.Values
+}
+
+func (s *server) found(set searchset) fhir.Answer {
+	links := fhir.Array(fhir.Object("relation", "self", "url", s.url(set.kind, set.query)))
+	if set.next != nil {
+		links.Items = append(links.Items, fhir.Object("relation", "next", "url", s.url(set.kind, set.next)))
+	}
+	bundle := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", max(set.total, len(set.matches)), "link", links)
+	entries := fhir.Array()
+	for i, resource := range append(set.matches, set.includes...) {
+		mode := "match"
+		if i >= len(set.matches) {
+			mode = "include"
+		}
+		at := s.url(resource.Get("resourceType").Str()+"/"+resource.Get("id").Str(), nil)
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", at, "resource", resource, "search", fhir.Object("mode", mode)))
+	}
+	if len(entries.Items) > 0 {
+		bundle.Set("entry", entries)
+	}
+	return fhir.Answer{Status: 200, Body: bundle.JSON()}
+}
+
+// envelope is what the header of a message that is made here says.
+type envelope struct {
+	id, event, reason string
+	from, to          party
+	// answers is the id of the Bundle that the message answers; "" for none.
+	answers string
+}
+
+// message is a Bundle of that header, its focus, and further resources. Each has a UUID as its id.
+func (e envelope) message(at string, resources ...*fhir.Value) *fhir.Value {
+	header := fhir.Object("resourceType", "MessageHeader", "id", derivedID(e.id, "header"), "eventCoding", coding(eventSystem, e.event),
+		"destination", fhir.Array(fhir.Object("endpoint", e.to.endpoint())), "source", fhir.Object("endpoint", e.from.endpoint()),
+		"reason", concept(coding(reasonSystem, e.reason)), "focus", fhir.Array(fhir.Object("reference", "urn:uuid:"+resources[0].Get("id").Str())))
+	if e.answers != "" {
+		header.Set("response", fhir.Object("identifier", e.answers, "code", "ok"))
+	}
+	entries := fhir.Array()
+	for _, resource := range fhir.Array(append([]*fhir.Value{header}, resources...)...).Items {
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", "urn:uuid:"+resource.Get("id").Str(), "resource", resource))
+	}
+	return fhir.Object("resourceType", "Bundle", "id", e.id, "type", "message", "timestamp", at, "entry", entries)
+}

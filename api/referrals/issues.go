@@ -1,0 +1,102 @@
+package referrals
+
+import (
+	"encoding/json"
+	"errors"
+
+	"vertebra/api/fhir"
+)
+
+// words are the code system of the service's refusals (contract 2). Diagnostics say nothing about a person.
+var words = fhir.Words{System: "https://fhir.nhs.uk/Codesystem/http-error-codes"}
+
+// ErrCorrupt is returned for a stored record that this package did not write.
+var ErrCorrupt = errors.New("referrals: corrupt record")
+
+func refuse(status int, coding, code, diagnostics string) *fhir.Issue {
+	return words.Coded(status, code, coding, "", diagnostics)
+}
+
+// badRequest is about a header or a parameter, badContent about a body.
+func badRequest(code, text string) error { return refuse(400, "SEND_BAD_REQUEST", code, text) }
+func badContent(code, text string) error { return refuse(400, "REC_BAD_REQUEST", code, text) }
+
+func forbidden(text string) error { return refuse(403, "SEND_FORBIDDEN", "forbidden", text) }
+func notFound(what string) error {
+	return refuse(404, "REC_NOT_FOUND", "not-found", "There is no such "+what)
+}
+func noService() error           { return refuse(404, "NOT_FOUND", "not-found", "There is no such service") }
+func conflict(text string) error { return refuse(409, "REC_CONFLICT", "conflict", text) }
+func unprocessable(code, text string) error {
+	return refuse(422, "REC_UNPROCESSABLE_ENTITY", code, text)
+}
+func tooLong(text string) error { return refuse(413, "SEND_BAD_REQUEST", "too-long", text) }
+
+// overtaken refuses a request that took so long that what it had read or held is gone. A retry begins anew.
+func overtaken() error {
+	return refuse(503, "REC_SERVICE_UNAVAILABLE", "transient", "Nothing was changed. Retry the request with the same X-Request-Id")
+}
+
+// say is service.Service.Say: it puts the edge's issues into the service's codes.
+func say(issue *fhir.Issue, unknown bool) error {
+	if issue.Coding.System == words.System {
+		return issue
+	}
+	general := fhir.SpineWords.InOwnWords(issue, unknown)
+	code, coding := general.Type, "SEND_BAD_REQUEST"
+	switch general.Status {
+	case 401:
+		code, coding = "security", "SEND_UNAUTHORIZED"
+	case 403:
+		code, coding = "forbidden", "SEND_FORBIDDEN"
+	case 404:
+		code, coding = "not-found", "NOT_FOUND"
+	case 405:
+		code, coding = "not-supported", "SEND_METHOD_NOT_ALLOWED"
+	case 415:
+		coding = "SEND_UNSUPPORTED_MEDIA_TYPE"
+	case 429:
+		coding = "SEND_TOO_MANY_REQUESTS"
+	case 500:
+		coding = "REC_SERVER_ERROR"
+	case 503:
+		coding = "REC_SERVICE_UNAVAILABLE"
+	case 504:
+		coding = "REC_TIMEOUT"
+	}
+	return refuse(general.Status, coding, code, general.Diagnostics)
+}
+
+// deleted is the answer to a deletion.
+func deleted(what string) fhir.Answer {
+	return fhir.Answer{Status: 200, Body: fhir.OutcomeJSON(&fhir.Issue{Severity: "information", Type: "informational", Diagnostics: "The " + what + " was deleted"})}
+}
+
+// parseResource reads a body that has to be a resource of a type.
+func parseResource(body []byte, kind string) (*fhir.Value, error) {
+	resource, err := fhir.ParseJSON(body)
+	switch {
+	case err != nil:
+		return nil, badContent("structure", "The body is not JSON: "+fhir.Shortened(err.Error()))
+	case resource.Get("resourceType").Str() != kind:
+		return nil, badContent("structure", "The body must be a resource of type "+kind)
+	}
+	return resource, nil
+}
+
+// decode reads what encode wrote. The error of encoding/json may quote the bytes, and is not passed on.
+func decode(stored []byte, into any) error {
+	if json.Unmarshal(stored, into) != nil {
+		return ErrCorrupt
+	}
+	return nil
+}
+
+// encode is for this package's own structs, which always have a form in JSON.
+func encode(value any) []byte {
+	stored, err := json.Marshal(value)
+	if err != nil {
+		panic(err)
+	}
+	return stored
+}

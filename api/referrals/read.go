@@ -1,0 +1,111 @@
+package referrals
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/access"
+	"vertebra/api/fhir"
+	"vertebra/api/people"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/service"
+	"vertebra/storage/record"
+)
+
+// maxFoundBytes bounds the answer to a search, which has no pages.
+const maxFoundBytes = 16 << 20
+
+// ReadReferral implements vertebrav1.ReferralsServer.
+func (s *server) ReadReferral(ctx context.Context, r *vertebrav1.ReferralsIDRequest) (*httpbody.HttpBody, error) {
+	return s.readByID(ctx, "ReadReferral", referral, r.GetId())
+}
+
+// ReadAppointment implements vertebrav1.ReferralsServer.
+func (s *server) ReadAppointment(ctx context.Context, r *vertebrav1.ReferralsIDRequest) (*httpbody.HttpBody, error) {
+	return s.readByID(ctx, "ReadAppointment", appointment, r.GetId())
+}
+
+// readByID answers both sides, the person, and any healthcare worker: a pointer has led that one here (contract 7).
+func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+		n, err := locate(ctx, c.Look, kind, id)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		var resource *fhir.Value
+		p, err := c.personOf(ctx, c.Look, n, func(r record.Reader, _ fhir.Number, states []state) (err error) {
+			if found := (person{states: states}).state(kind, id); found.Version != 0 {
+				resource, err = found.resource(r)
+			}
+			return err
+		})
+		found, application := p.state(kind, id), isApplication(c.Caller())
+		switch {
+		case err != nil:
+			return fhir.Answer{}, err
+		case resource == nil:
+			return fhir.Answer{}, notFound(kind)
+		case application && !found.involves(c.organisation), c.Caller().Mode == access.Patient && !p.isCaller(c):
+			return fhir.Answer{}, forbidden("The " + kind + " is another organisation's, or another person's")
+		case application && !found.between(c.target.party):
+			return fhir.Answer{}, notFound(kind + " at the target service")
+		}
+		return fhir.Answer{Status: 200, Version: found.Version, Body: resource.JSON()}, nil
+	})
+}
+
+// SearchReferrals implements vertebrav1.ReferralsServer.
+func (s *server) SearchReferrals(ctx context.Context, r *vertebrav1.ReferralsOfPersonRequest) (*httpbody.HttpBody, error) {
+	return s.searchByPerson(ctx, "SearchReferrals", referral, service.Parameters(r))
+}
+
+// SearchAppointments implements vertebrav1.ReferralsServer.
+func (s *server) SearchAppointments(ctx context.Context, r *vertebrav1.ReferralsOfPersonRequest) (*httpbody.HttpBody, error) {
+	return s.searchByPerson(ctx, "SearchAppointments", appointment, service.Parameters(r))
+}
+
+func (s *server) searchByPerson(ctx context.Context, name, kind string, sent parameters) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+		n, err := sent.person()
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		type match struct {
+			state
+			resource *fhir.Value
+		}
+		var matches []match
+		own, size := c.Caller().Mode == access.Patient, 0
+		p, err := c.personOf(ctx, c.Look, n, func(r record.Reader, _ fhir.Number, states []state) error {
+			for _, one := range states {
+				if one.Kind != kind || size > maxFoundBytes || !own && !(one.involves(c.organisation) && one.between(c.target.party)) {
+					continue
+				}
+				resource, err := one.resource(r)
+				if err != nil {
+					return err
+				}
+				matches, size = append(matches, match{one, resource}), size+len(resource.JSON())
+			}
+			return nil
+		})
+		switch {
+		case err != nil:
+			return fhir.Answer{}, err
+		case own && !p.isCaller(c):
+			return fhir.Answer{}, forbidden("Patients may ask for their own referrals and bookings only")
+		case size > maxFoundBytes:
+			return fhir.Answer{}, unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
+		}
+		slices.SortFunc(matches, func(a, b match) int { return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.ID, b.ID)) })
+		set := searchset{kind: kind, query: map[string][]string{"patient:identifier": {people.NumberSystem + "|" + string(n)}}}
+		for _, m := range matches {
+			set.matches = append(set.matches, m.resource)
+		}
+		return s.found(set), nil
+	})
+}

@@ -1,0 +1,299 @@
+package referrals
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/storage/record"
+)
+
+// The register has services and their endpoints (contract 3).
+const (
+	registerSubject = record.Subject(record.ControlPrefix + "referral-services")
+
+	// Bounds of an entry, and of the entries of one kind that an organisation has: every node holds them all.
+	maxEntryBytes   = 16 << 10
+	maxIdentifiers  = 10
+	maxEntriesOfOne = 2000
+)
+
+// section is one of the register's two kinds of entry.
+type section struct {
+	kind string
+	// owner is the member that names the organisation.
+	owner string
+	table record.Table
+}
+
+var (
+	services  = section{"HealthcareService", "providedBy", record.HealthcareServices}
+	endpoints = section{"Endpoint", "managingOrganization", record.Endpoints}
+)
+
+func (s section) key(rest string) record.Key {
+	return record.Key{Subject: registerSubject, Table: s.table, Rest: rest}
+}
+
+func (s section) byID(id string) record.Key { return s.key("id/" + id) }
+
+// byIdentifier names the record that has the id of the entry with an identifier.
+func (s section) byIdentifier(system, value string) record.Key {
+	sum := sha256.Sum256([]byte(plainSystem(system) + "|" + value))
+	return s.key("identifier/" + hex.EncodeToString(sum[:]))
+}
+
+// ownerOf is the ODS code of an entry's organisation.
+func (s section) ownerOf(resource *fhir.Value) string {
+	for _, owner := range asList(resource.Get(s.owner)) {
+		return strings.ToUpper(identifierIn(owner.Get("identifier"), odsSystem))
+	}
+	return ""
+}
+
+// leads are the keys of all records that lead to an entry; none for nil.
+func (s section) leads(resource *fhir.Value) (keys []record.Key) {
+	if resource == nil {
+		return nil
+	}
+	for _, id := range asList(resource.Get("identifier")) {
+		if key := s.byIdentifier(id.Get("system").Str(), id.Get("value").Str()); !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	return append(keys, s.key("organisation/"+s.ownerOf(resource)+"/"+resource.Get("id").Str()))
+}
+
+// get reads the entry of an id; nil for none.
+func (s section) get(r record.Reader, id string) (resource *fhir.Value, version uint64, err error) {
+	if !idForm.MatchString(id) {
+		return nil, 0, nil
+	}
+	rec, found, err := r.Get(s.byID(id))
+	if err != nil || !found {
+		return nil, 0, err
+	}
+	if resource, err = fhir.ParseJSON(rec.Body); err != nil {
+		return nil, 0, ErrCorrupt
+	}
+	return resource, rec.Version, nil
+}
+
+// find reads the entry that has an identifier; nil for none.
+func (s section) find(r record.Reader, system, value string) (*fhir.Value, error) {
+	lead, _, err := r.Get(s.byIdentifier(system, value))
+	if err != nil {
+		return nil, err
+	}
+	resource, _, err := s.get(r, string(lead.Body))
+	return resource, err
+}
+
+// of lists the ids of an organisation's entries, so many at most.
+func (s section) of(r record.Reader, organisation string, most int) (ids []string, err error) {
+	start := "organisation/" + organisation + "/"
+	for lead, err := range r.ScanFrom(registerSubject, s.table, start) {
+		if err != nil || !strings.HasPrefix(lead.Key.Rest, start) || len(ids) == most {
+			return ids, err
+		}
+		ids = append(ids, string(lead.Body))
+	}
+	return ids, nil
+}
+
+// replace adds to a mutation that the entry of an id becomes another; nil deletes it. It sets the mutation's outcome.
+func (s section) replace(r record.Reader, m *record.Mutation, id string, next *fhir.Value, now time.Time) error {
+	old, version, err := s.get(r, id)
+	if err != nil {
+		return err
+	}
+	write := record.Write{Key: s.byID(id)}
+	if next != nil {
+		next = stamp(next, id, fhir.Object("versionId", strconv.FormatUint(version+1, 10), "lastUpdated", timestamp(now)))
+		write.Version, write.Body = version+1, next.JSON()
+	}
+	m.Reads, m.Writes = append(m.Reads, record.Read{Key: write.Key, Version: version}), append(m.Writes, write)
+	m.Outcome.Version, m.Outcome.Note = write.Version, write.Body
+
+	before, after := s.leads(old), s.leads(next)
+	for _, key := range slices.Concat(before, after) {
+		stood, stands := slices.Contains(before, key), slices.Contains(after, key)
+		if stood && stands {
+			continue
+		}
+		lead, err := read(r, m, key)
+		switch {
+		case err != nil:
+			return err
+		case stood:
+			m.Writes = append(m.Writes, record.Write{Key: key})
+		case lead.Version != 0:
+			return conflict("Another " + s.kind + " has that identifier")
+		default:
+			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: []byte(id)})
+		}
+	}
+	return nil
+}
+
+// parse reads an entry that an organisation has sent.
+func (s section) parse(body []byte, organisation string) (*fhir.Value, error) {
+	if len(body) > maxEntryBytes {
+		return nil, tooLong(fmt.Sprintf("A %s has at most %d bytes", s.kind, maxEntryBytes))
+	}
+	resource, err := parseResource(body, s.kind)
+	if err != nil {
+		return nil, err
+	}
+	identifiers := asList(resource.Get("identifier"))
+	partial := func(id *fhir.Value) bool { return id.Get("system").Str() == "" || id.Get("value").Str() == "" }
+	switch owner := s.ownerOf(resource); {
+	case owner == "":
+		return nil, badContent("required", s.owner+".identifier must be an ODS code of the system "+odsSystem)
+	case owner != organisation:
+		return nil, forbidden("Only the organisation of " + s.owner + " may register or change a " + s.kind)
+	case len(identifiers) > maxIdentifiers || slices.ContainsFunc(identifiers, partial):
+		return nil, badContent("value", fmt.Sprintf("There may be %d identifiers, each with a system and a value", maxIdentifiers))
+	}
+	if s == endpoints {
+		connection := resource.Get("connectionType")
+		switch status := resource.Get("status").Str(); {
+		case status == "" || connection == nil || resource.Get("payloadType") == nil || resource.Get("address") == nil:
+			return nil, badContent("required", "An Endpoint has status, connectionType, payloadType and address")
+		case !slices.Contains([]string{"active", "suspended", "error", "off", "entered-in-error", "test"}, status):
+			return nil, badContent("value", "status is not that of an Endpoint")
+		case connection.Get("code").Str() != "hl7-fhir-msg" && !slices.Contains(codesIn(connection, ""), "hl7-fhir-msg"):
+			return nil, badContent("value", "connectionType must be hl7-fhir-msg")
+		case !slices.Contains(codesIn(resource.Get("payloadType"), ""), "bars"):
+			return nil, badContent("value", "payloadType must be bars")
+		case !idForm.MatchString(mailboxOf(resource)):
+			return nil, badContent("value", "address must be mesh://MAILBOX, a mailbox of the organisation")
+		}
+		return resource, nil
+	}
+	switch number, active := identifierIn(resource.Get("identifier"), serviceSystem), resource.Get("active"); {
+	case number == "":
+		return nil, badContent("required", "A HealthcareService has an identifier of the system "+serviceSystem)
+	case !idForm.MatchString(number):
+		return nil, badContent("value", "The number of a service has at most 64 letters, digits, dots and hyphens")
+	case active != nil && active.Kind != fhir.KindBool:
+		return nil, badContent("value", "active must be true or false")
+	case slices.ContainsFunc(codesIn(resource.Get("category"), ""), func(code string) bool { return !slices.Contains(useCases, strings.ToLower(code)) }):
+		return nil, badContent("value", "category must hold use cases: "+strings.Join(useCases, ", "))
+	}
+	return resource, nil
+}
+
+// mailboxOf is the mailbox of an endpoint; "" for any other address.
+func mailboxOf(endpoint *fhir.Value) string {
+	if mailbox, ok := strings.CutPrefix(endpoint.Get("address").Str(), "mesh://"); ok {
+		return strings.ToUpper(mailbox)
+	}
+	return ""
+}
+
+// endpointOf reads the endpoint of a service; nil for none. One of another organisation is none.
+func endpointOf(r record.Reader, service *fhir.Value) (*fhir.Value, error) {
+	endpoint, _, err := endpoints.get(r, lastPart(service.Get("endpoint").At(0).Get("reference").Str()))
+	if endpoints.ownerOf(endpoint) != services.ownerOf(service) {
+		return nil, err
+	}
+	return endpoint, err
+}
+
+// lastPart is the id in a reference.
+func lastPart(reference string) string { return reference[strings.LastIndexAny(reference, "/:")+1:] }
+
+// party is one side of a referral or booking.
+type party struct {
+	// Service is empty for an organisation that books without providing one.
+	Service      string `json:"service,omitempty"`
+	Organisation string `json:"organisation"`
+	// Mailbox is empty for a service without an active endpoint.
+	Mailbox string `json:"mailbox,omitempty"`
+}
+
+// endpoint is how messages name the party.
+func (p party) endpoint() string {
+	if p.Service == "" {
+		return odsSystem + "|" + p.Organisation
+	}
+	return serviceSystem + "|" + p.Service
+}
+
+// is reports whether two are the same service of the same organisation: a number that was given up may be registered by another.
+func (p party) is(other party) bool {
+	return p.Service == other.Service && p.Organisation == other.Organisation
+}
+
+// provider is a registered service.
+type provider struct {
+	party
+	resource *fhir.Value
+}
+
+func providerOf(r record.Reader, resource *fhir.Value) (provider, error) {
+	p := provider{party{Service: identifierIn(resource.Get("identifier"), serviceSystem), Organisation: services.ownerOf(resource)}, resource}
+	endpoint, err := endpointOf(r, resource)
+	if endpoint.Get("status").Str() == "active" {
+		p.Mailbox = mailboxOf(endpoint)
+	}
+	return p, err
+}
+
+// open reports whether the service takes new referrals and bookings.
+func (p provider) open() bool {
+	active := p.resource.Get("active")
+	return p.Mailbox != "" && (active == nil || active.Text == "true")
+}
+
+// useCases are those that the service takes.
+func (p provider) useCases() []string {
+	named := codesIn(p.resource.Get("category"), "")
+	return slices.DeleteFunc(slices.Clone(useCases), func(code string) bool {
+		return named != nil && !slices.ContainsFunc(named, func(n string) bool { return strings.EqualFold(n, code) })
+	})
+}
+
+// provider returns the service that has a number. Where there is none it returns the zero one and the error absent.
+func (c *call) provider(ctx context.Context, number string, absent error) (p provider, err error) {
+	err = c.current(ctx, registerSubject, func(r record.Reader) error {
+		resource, err := services.find(r, serviceSystem, number)
+		switch {
+		case err != nil:
+			return err
+		case identifierIn(resource.Get("identifier"), serviceSystem) != number || resource == nil:
+			return absent
+		}
+		p, err = providerOf(r, resource)
+		return err
+	})
+	return p, err
+}
+
+// ownProvider is the service that a caller acts as where no message names one: the target if it is the caller's, or else
+// the first of its organisation. Of an organisation without any it has no resource.
+func (c *call) ownProvider(ctx context.Context) (p provider, err error) {
+	if c.target.Organisation == c.organisation {
+		return c.target, nil
+	}
+	p.Organisation = c.organisation
+	err = c.current(ctx, registerSubject, func(r record.Reader) error {
+		ids, err := services.of(r, c.organisation, 1)
+		if err != nil || ids == nil {
+			return err
+		}
+		resource, _, err := services.get(r, ids[0])
+		if err == nil {
+			p, err = providerOf(r, resource)
+		}
+		return err
+	})
+	return p, err
+}
