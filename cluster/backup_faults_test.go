@@ -289,7 +289,7 @@ func TestACutIsOneMoment(t *testing.T) {
 		defer mu.Unlock()
 		return len(places)
 	}
-	var cuts, planted [][]uint64
+	var cuts [][]uint64
 	until(t, "cuts are made", func() bool {
 		before := written()
 		cut, err := nodes[len(cuts)%3].Backups.Cut(t.Context())
@@ -314,7 +314,6 @@ func TestACutIsOneMoment(t *testing.T) {
 		until(t, "writes go on", func() bool { return written() > from+30 })
 		unheld = append(unheld, nodes[0].visibleOf(ShardID(id)))
 	}
-	planted = append(planted, unheld)
 	stop()
 	writing.Wait()
 	torn := func(cut []uint64) bool {
@@ -324,7 +323,7 @@ func TestACutIsOneMoment(t *testing.T) {
 	if at := slices.IndexFunc(cuts, torn); at >= 0 {
 		t.Errorf("the cut %v is of no moment", cuts[at])
 	}
-	if !slices.ContainsFunc(planted, torn) {
+	if !torn(unheld) {
 		t.Error("the planted bug is not found")
 	}
 }

@@ -321,6 +321,30 @@ func TestABackupGoesOn(t *testing.T) {
 	}
 }
 
+// A backup that is cancelled leaves nothing that keeps the archive from being swept.
+func TestABackupIsCancelled(t *testing.T) {
+	t.Parallel()
+	n, job := aloneWithPeople(t, 1, func(c *Config) { c.CopyBytesPerSecond = 1 << 10 }), backup.Job{Archive: t.TempDir()}
+	decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // the throttle lets this take hours
+		return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: "large", Table: pictures}, Version: 1, Body: noise(1, 512<<10)}}}, nil
+	})
+	id := askBackup(t, n, job)
+	until(t, "the backup is under way", func() bool {
+		r := reportOf(t, n)
+		return r.Progress != nil && r.Progress.Job != nil && r.Progress.Job.Shards > 0
+	})
+	if _, err := n.Backups.Create(t.Context(), job); err == nil || !strings.Contains(err.Error(), id+" is being taken") {
+		t.Errorf("a second one: %v", err)
+	}
+	if got, err := n.Backups.Cancel(t.Context()); got != id || err != nil || outcomeOf(t, n, id).Error != "it was cancelled" {
+		t.Fatal(got, err)
+	}
+	cluster, _ := n.ClusterID(t.Context())
+	if _, err := openArchive(t, job.Archive, nil).Cluster(cluster).Sweep(t.Context(), time.Now()); err != nil {
+		t.Error(err)
+	}
+}
+
 // A schedule takes backups by its time and deletes old ones. While the archive is away the status says so, and the log is kept.
 func TestScheduledBackups(t *testing.T) {
 	t.Parallel()
@@ -363,7 +387,11 @@ func TestScheduledBackups(t *testing.T) {
 	if err := errors.Join(os.Remove(location), os.Rename(location+"-away", location)); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the archive has caught up", func() bool { return !behind() })
+	back := n.Now()
+	until(t, "the archive has caught up", func() bool {
+		p := reportOf(t, n).Progress
+		return p != nil && p.Restorable.After(back) && !behind()
+	})
 	r := restorationOf(t, a, archive.Choice{})
 	if r.Moment.Backup.ID != last {
 		t.Errorf("shipping did not go on from %s, but from %s", last, r.Moment.Backup.ID)
@@ -394,33 +422,22 @@ func TestARestoreGoesOn(t *testing.T) {
 	if err := Restore(t.Context(), r); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("into a data folder: %v", err)
 	}
+	other := restorationOf(t, a, archive.Choice{Backup: early.ID})
+	other.Dir, other.FS = r.Dir, storage.CrashClone(disk.crashes[len(disk.crashes)/2], 100, 1)
+	if err := Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
+		t.Errorf("another moment into the same folder: %v", err)
+	}
 	refused := 0
 	for i := 0; i < len(disk.crashes); i += 1 + len(disk.crashes)/(4**backupRounds) {
 		r.FS = disk.crashes[i]
-		store, err := storage.Open(r.Dir, storage.Options{FS: storage.CrashClone(disk.crashes[i], 100, 1), CacheBytes: 1 << 20})
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, unknown := folder.IdentityIn(store.Log(0))
-		if err := store.Close(); err != nil {
-			t.Fatal(err)
-		}
 		config := testConfig(r.Dir)
 		config.NodeID, config.FS = r.NodeID, r.FS
-		if unknown == nil {
-			done, err := Start(t.Context(), config)
-			if err == nil { // the power went after the last step
-				everyone(t, []*Node{done}, people)
-				closeNode(t, done)
-				continue
-			} else if refused++; !errors.Is(err, folder.ErrRestoring) {
-				t.Fatalf("crash %d: %v", i, err)
-			}
-			other := r
-			other.Moment = restorationOf(t, a, archive.Choice{Backup: early.ID}).Moment
-			if err := Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
-				t.Fatalf("crash %d, another moment: %v", i, err)
-			}
+		if done, err := Start(t.Context(), config); err == nil { // the power went after the last step
+			everyone(t, []*Node{done}, people)
+			closeNode(t, done)
+			continue
+		} else if refused++; !errors.Is(err, folder.ErrRestoring) {
+			t.Fatalf("crash %d: %v", i, err)
 		}
 		restored := restoreAlone(t, r)
 		everyone(t, []*Node{restored}, people)

@@ -25,15 +25,16 @@ type job struct {
 	seen time.Time
 	// noted is when its note was last written; zero before step 2 is done.
 	noted time.Time
-	// moved is when it last got on, and mark how far it was then.
-	moved time.Time
-	mark  JobProgress
+	// well is when a step last went without an error.
+	well time.Time
 	// before is what the chains that it goes on with took in the archive.
 	before map[string]int64
 
-	// mu guards chains while shards are worked on at once. A shard without one has nil.
+	// mu guards chains and unfinished while shards are worked on at once. A shard without one has nil.
 	mu     sync.Mutex
 	chains map[uint16]*chain
+	// unfinished counts the bases of each shard that were begun in vain.
+	unfinished map[uint16]int
 	// reserved is from where logs are kept for bases that are being begun.
 	reserved map[uint16]uint64
 }
@@ -41,18 +42,19 @@ type job struct {
 const (
 	// maxSegments is how many segments a chain may have for a backup to go on with it.
 	maxSegments = 50_000
-	// stallMost is for how many paces a job may fail without getting on.
-	stallMost = 600
+	// stallMost is for how many paces every step of a job may fail, and unfinishedMost how often the base of one shard.
+	stallMost      = 600
+	unfinishedMost = 8
 )
 
-// unusable is an error at the beginning of a job which says that the archive cannot be used. The job fails at once.
+// unusable is an error after which a job is not tried further: the archive cannot be used.
 type unusable struct{ error }
 
 // follow returns what the run knows of a job.
 func (r *run) follow(asked Job) *job {
 	if r.job == nil || r.job.ID != asked.ID {
 		now := r.now().Now()
-		r.job = &job{Job: asked, seen: now, moved: now}
+		r.job = &job{Job: asked, seen: now, well: now, unfinished: map[uint16]int{}}
 	}
 	return r.job
 }
@@ -182,7 +184,13 @@ func (r *run) advanceShard(ctx context.Context, j *job, to archive.ShardCut) err
 			c.writer = ""
 		} else if isUseless(lacks) {
 			set(nil) // parts of two log indexes do not fit together: the shard begins anew
-			return fmt.Errorf("the base of shard %d was not finished: %w", to.Shard, cmp.Or(err, lacks))
+			err = fmt.Errorf("the base of shard %d was not finished: %w", to.Shard, cmp.Or(err, lacks))
+			j.mu.Lock()
+			defer j.mu.Unlock()
+			if j.unfinished[to.Shard]++; j.unfinished[to.Shard] >= unfinishedMost {
+				return unusable{err}
+			}
+			return err
 		} else {
 			return lacks
 		}
@@ -245,11 +253,11 @@ func (r *run) conclude(ctx context.Context, schedule *Schedule) error {
 	defer cancel()
 	var err error
 	if schedule != nil && schedule.Archive == r.location {
-		var all []archive.Backup
-		all, _, err = r.at.Backups(tidying)
-		for _, old := range archive.Expired(all, b.Time.Add(-schedule.Keep)) {
-			r.node.Log.Info("an old backup is deleted", "backup", old.ID)
-			err = errors.Join(err, r.at.Delete(tidying, old.ID))
+		all, unreadable, failed := r.at.Backups(tidying)
+		err = failed
+		for _, old := range archive.Expired(all, unreadable, b.Time.Add(-schedule.Keep)) {
+			r.node.Log.Info("an old backup is deleted", "backup", old)
+			err = errors.Join(err, r.at.Delete(tidying, old))
 		}
 	}
 	if _, failed := r.at.Sweep(tidying, r.now().Now()); err != nil || failed != nil {
@@ -265,28 +273,28 @@ func (r *run) conclude(ctx context.Context, schedule *Schedule) error {
 	})
 }
 
-// judge gives a job up whose archive cannot be used, or that fails and has not got on for long.
+// judge gives a job up whose archive cannot be used, or whose steps have all failed for long.
 func (r *run) judge(asked Job, err error) {
 	j, now := r.follow(asked), r.now().Now()
-	if progress := *j.progress(); progress != j.mark {
-		j.moved, j.mark = now, progress
+	if err == nil {
+		j.well = now
 	}
-	if err == nil || r.life.Err() != nil || !errors.As(err, new(unusable)) && now.Sub(j.moved) < stallMost*r.pace {
+	if err == nil || r.life.Err() != nil || !errors.As(err, new(unusable)) && now.Sub(j.well) < stallMost*r.pace {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.life, callPatience)
+	ctx, cancel := context.WithTimeout(r.node.Ctx, callPatience) // the run ends with its job
 	defer cancel()
 	r.node.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
 	r.meters.failures.Inc()
-	if r.at.archive != nil {
-		_ = r.at.EndJob(ctx, j.ID) // or else the next job removes it
-	}
 	_ = r.change(ctx, func(p *Plan) error { // or else the next step fails again
 		if p.Job != nil && p.Job.ID == j.ID {
 			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.node.Now(), Error: err.Error()}
 		}
 		return nil
 	})
+	if r.at.archive != nil && r.at.EndJob(ctx, j.ID) == nil {
+		_, _ = r.at.Sweep(ctx, now) // what fails again and again must not fill the archive; the next backup sweeps too
+	}
 }
 
 // progress is how far the job is. The goroutine of the steps calls it.

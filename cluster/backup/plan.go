@@ -166,15 +166,24 @@ func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 
 // Cancel gives up the backup that is being taken, and returns its id.
 func (s *Service) Cancel(ctx context.Context) (id string, err error) {
+	location := ""
 	err = s.change(ctx, func(p *Plan) error {
 		if p.Job == nil {
 			return refuse("no backup is being taken")
 		}
-		id = p.Job.ID
+		id, location = p.Job.ID, p.Job.Archive
 		p.Job, p.Failed = nil, &Outcome{ID: id, Archive: p.Job.Archive, Time: s.node.Now(), Error: "it was cancelled"}
 		return nil
 	})
-	return id, err
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	defer cancel()
+	if at, err := s.open(ctx, location); err == nil {
+		_ = at.EndJob(ctx, id) // or else the next job removes it
+	}
+	return id, nil
 }
 
 // SetSchedule sets the cluster's schedule, or with nil ends it. It is refused unless all nodes that are up reach the archive.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 )
@@ -110,6 +111,8 @@ func (r Report) Describe(status *placement.Status) {
 			text = fmt.Sprintf("nothing is restorable since %s: %s", p.Restorable.UTC().Format(time.DateTime), p.Problem)
 		case behind && !p.Restorable.IsZero() && r.Job != nil:
 			text = fmt.Sprintf("nothing is restorable since %s, until backup %s is taken", p.Restorable.UTC().Format(time.DateTime), r.Job.ID)
+		case behind && !p.Restorable.IsZero() && r.At.Sub(p.Restorable) > lagMost+archive.IdleCutEvery: // a new leader knows only the last cut that was written
+			text = fmt.Sprintf("nothing is restorable since %s: the archive is slow to answer", p.Restorable.UTC().Format(time.DateTime))
 		}
 	}
 	if text != "" {

@@ -12,6 +12,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/control"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/storage/record"
 )
 
 // run is what the leader of the control group does for one archive. One goroutine makes cuts, so that a slow archive leaves no
@@ -129,12 +133,18 @@ func (r *run) recall(ctx context.Context) (err error) {
 }
 
 func (r *run) cutLoop(ctx context.Context) {
-	for ok := true; ok; {
+	var placed []archive.ShardCut // the last cut's that was held against the placement
+	for ctx.Err() == nil {
 		began, next := r.now().Now(), r.now().After(r.pace)
 		r.mu.Lock()
 		q := holdRequest{Archive: r.location, Keep: r.keep}
 		r.mu.Unlock()
 		cut, err := r.cut(ctx, q)
+		if err == nil && !slices.EqualFunc(cut.Shards, placed, sameSlots) {
+			if err = r.isPlaced(cut); err == nil {
+				placed = cut.Shards
+			}
+		}
 		r.mu.Lock()
 		if r.cutErr = err; err == nil {
 			if len(r.cuts) >= maxCuts {
@@ -149,9 +159,33 @@ func (r *run) cutLoop(ctx context.Context) {
 		select {
 		case <-next:
 		case <-ctx.Done():
-			ok = false
 		}
 	}
+}
+
+func sameSlots(a, b archive.ShardCut) bool {
+	return a.Shard == b.Shard && a.Low == b.Low && a.High == b.High
+}
+
+// isPlaced returns nil if the control group of a cut knows the shards that the cut has. For a moment after a split it does not,
+// and a cluster that was restored from then would not open the new shard.
+func (r *run) isPlaced(cut archive.Cut) error {
+	replica := r.replicas()[0]
+	if replica.Replica == nil {
+		return shard.ErrNotHeld
+	}
+	view, err := replica.State.View(cut.Shards[0].Index)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	known, err := control.Stored(view)
+	if err == nil && !slices.EqualFunc(known.Placement.Shards, cut.Shards, func(a placement.Shard, b archive.ShardCut) bool {
+		return sameSlots(archive.ShardCut{Shard: uint16(a.ID), Low: record.Slot(a.Low), High: record.Slot(a.High)}, b)
+	}) {
+		return errors.New("the control group does not know all shards yet")
+	}
+	return err
 }
 
 func (r *run) step(ctx context.Context, p Plan) (err error) {
@@ -261,7 +295,7 @@ func onChains(cut archive.Cut, chains map[uint16]*chain) (archive.Cut, bool) {
 	return cut, true
 }
 
-// each does something for all shards, some at once. An error does not end the others; errGap is returned before any other.
+// each does something for all shards, some at once. An error does not end the others; one that no further try mends is returned first.
 func each(shards []archive.ShardCut, do func(archive.ShardCut) error) error {
 	errs := make([]error, len(shards))
 	var group errgroup.Group
@@ -270,8 +304,8 @@ func each(shards []archive.ShardCut, do func(archive.ShardCut) error) error {
 		group.Go(func() error { errs[i] = do(of); return nil })
 	}
 	_ = group.Wait() // errs has them
-	if gap := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) }); gap >= 0 {
-		return errs[gap]
+	if grave := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) || errors.As(err, new(unusable)) }); grave >= 0 {
+		return errs[grave]
 	}
 	return cmp.Or(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"vertebra/storage"
 	"vertebra/storage/sealed"
@@ -98,6 +99,9 @@ func (f *Folder) identify() (Identity, error) {
 		return Identity{}, err
 	}
 	if raw == nil {
+		if _, err := f.below.Stat(filepath.Join(f.config.Dir, restoreMarker)); err == nil {
+			return Identity{}, ErrRestoring
+		}
 		var random [8]byte
 		if _, err := rand.Read(random[:]); err != nil {
 			return Identity{}, err

@@ -83,7 +83,7 @@ func backupCalls(backups *backup.Service) []service.OperatorCall {
 
 const (
 	rateUsage = "most that a node writes of bases in a second, such as 20MiB (default: the pace of copies between nodes)"
-	// backupPoll is how often a command asks how its backup stands, and backupSilence how long it goes on without an answer.
+	// backupPoll is how often a command asks at first how its backup stands, and backupSilence how long it goes on without an answer.
 	backupPoll    = 250 * time.Millisecond
 	backupSilence = 2 * time.Minute
 )
@@ -122,7 +122,7 @@ func createBackupCommand(p *program) *cobra.Command {
 		}
 		// A node may hear of the job a moment after another has answered, so only an outcome ends the wait.
 		heard, said, told := time.Now(), "", time.Now()
-		for {
+		for poll := backupPoll; ; poll = min(poll+backupPoll/5, 4*backupPoll) { // each call is a line of the access log
 			var r backup.Report
 			err := o.call(ctx, http.MethodGet, "backup", nil, &r)
 			switch {
@@ -140,7 +140,7 @@ func createBackupCommand(p *program) *cobra.Command {
 				return errors.Join(fmt.Errorf("it is not known what became of backup %s: see vertebra backup status, and vertebra backup list", job.ID), err)
 			}
 			select {
-			case <-time.After(backupPoll):
+			case <-time.After(poll):
 			case <-ctx.Done():
 				return fmt.Errorf("backup %s goes on: vertebra backup status shows it, and vertebra backup cancel ends it", job.ID)
 			}

@@ -241,13 +241,18 @@ func TestFind(t *testing.T) {
 }
 
 func TestExpired(t *testing.T) {
-	backups := []Backup{{Cut: Cut{Time: minute(0)}}, {Cut: Cut{Time: minute(10)}}, {Cut: Cut{Time: minute(20)}}}
-	for since, want := range map[float64]int{-1: 0, 0: 0, 9: 0, 10: 1, 19: 1, 20: 2, 1000: 2} {
-		if got := len(Expired(backups, minute(since))); got != want {
-			t.Errorf("since minute %v: %d, want %d", since, got, want)
+	var backups []Backup
+	for _, at := range []float64{0, 10, 20} {
+		backups = append(backups, Backup{ID: NewID(minute(at)), Cut: Cut{Time: minute(at)}})
+	}
+	unreadable := []Unreadable{{ID: NewID(minute(15))}, {ID: NewID(minute(25))}}
+	all := []string{backups[0].ID, backups[1].ID, unreadable[0].ID}
+	for since, want := range map[float64]int{-1: 0, 0: 0, 9: 0, 10: 1, 19: 1, 20: 3, 1000: 3} {
+		if got := Expired(backups, unreadable, minute(since)); !slices.Equal(got, all[:want]) {
+			t.Errorf("since minute %v: %v, want %v", since, got, all[:want])
 		}
 	}
-	if got := Expired(nil, noon); len(got) > 0 {
+	if got := Expired(nil, unreadable, minute(1000)); len(got) > 0 {
 		t.Error(got)
 	}
 }

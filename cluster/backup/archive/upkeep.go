@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"time"
 
 	"vertebra/consensus"
@@ -50,13 +49,25 @@ func (c Cluster) Delete(ctx context.Context, id string) error {
 	return c.archive.store.remove(ctx, c.BackupName(id))
 }
 
-// Expired returns the backups that are not needed to restore any moment since a time. So the newest one is never among them.
-func Expired(backups []Backup, since time.Time) []Backup {
-	needed := slices.IndexFunc(backups, func(b Backup) bool { return b.Time.After(since) })
-	if needed < 0 {
-		needed = len(backups)
+// Expired returns the ids of the backups that are not needed to restore any moment since a time: all before the newest one at
+// or before that time. One that cannot be read, such as after its key was retired, is older by its id.
+func Expired(backups []Backup, unreadable []Unreadable, since time.Time) (ids []string) {
+	oldest := -1 // that is needed
+	for oldest+1 < len(backups) && !backups[oldest+1].Time.After(since) {
+		oldest++
 	}
-	return backups[:max(needed-1, 0)]
+	if oldest < 0 {
+		return nil
+	}
+	for _, b := range backups[:oldest] {
+		ids = append(ids, b.ID)
+	}
+	for _, b := range unreadable {
+		if b.ID[:len(idTime)] < backups[oldest].ID[:len(idTime)] {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
 }
 
 // ErrNotSwept: chains that no backup names are left for a later sweep.
