@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -265,11 +266,30 @@ func TestRestoresUnderFaults(t *testing.T) {
 	}
 }
 
-// A client writes one shard after the other. No cut has a write without one that was acknowledged
-// before it began. The planted bug, which takes each shard's V when its leader is asked and holds nothing, has such cuts.
+// distant is a connection on which what is sent takes a while.
+type distant struct{ net.Conn }
+
+func (d distant) Write(p []byte) (int, error) {
+	<-time.After(40 * time.Millisecond)
+	return d.Conn.Write(p)
+}
+
+// A client writes one shard after the other, and one leader hears of each cut later than the others. No cut has a write without
+// one that was acknowledged before it began. The planted bug takes each shard's V in turn and holds nothing.
 func TestACutIsOneMoment(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3, backsUp, func(c *Config) { c.Shards, c.backupPace = 3, time.Millisecond })
+	nodes := startCluster(t, 3, backsUp, func(c *Config) { c.Shards = 3 })
+	settle(t, nodes[0]) // leaders are spread
+	cutter := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", func(c *Config) {
+		c.backupPace = 10 * time.Millisecond
+		c.Network.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+			if err == nil && address == nodes[2].config.Network.PeerAddress {
+				conn = distant{conn}
+			}
+			return conn, err
+		}
+	}))
 	var mu sync.Mutex
 	var places []Place // of the writes, in their order
 	ctx, stop := context.WithCancel(t.Context())
@@ -292,7 +312,7 @@ func TestACutIsOneMoment(t *testing.T) {
 	var cuts [][]uint64
 	until(t, "cuts are made", func() bool {
 		before := written()
-		cut, err := nodes[len(cuts)%3].Backups.Cut(t.Context())
+		cut, err := cutter.Backups.Cut(t.Context())
 		if err != nil {
 			return false
 		}
@@ -306,7 +326,7 @@ func TestACutIsOneMoment(t *testing.T) {
 			t.Errorf("the cut %v lacks %+v, which was acknowledged before", indexes, places[before-1])
 		}
 		cuts = append(cuts, indexes)
-		return len(cuts) >= 20**backupRounds
+		return len(cuts) >= 10**backupRounds
 	})
 	var unheld []uint64
 	for id := range nodes[0].Shards {
