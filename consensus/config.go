@@ -197,6 +197,9 @@ type Config struct {
 	// Compresses is asked before each entry: whether all who get the log, and all who will, can read
 	// compressed entries. Builds from before there were any cannot. Nil: nobody knows.
 	Compresses func() bool
+	// FirstState, unless it is nil, says that the state machine cannot apply the log from its beginning. While it is empty it is
+	// given no entry before a Restore of this meta.
+	FirstState []byte
 	// OnLeadership is called with true when this node has established its term, before
 	// any ProveLeader in that term returns, and with false when that has ended. It is
 	// called from one goroutine, in order; no term is established while it runs.

@@ -124,6 +124,7 @@ func (g *Group) openStores() (err error) {
 	g.feed = &machineFeed{
 		machine: c.Machine, note: &restoreNote{log: c.Log}, clock: c.Clock, observe: c.Observers.Apply,
 		fail: g.fail, through: g.backlog.applied, withdraw: g.snapshots.withdraw, follow: g.followSnapshot,
+		firstState: c.FirstState, closing: g.ctx.Done(),
 	}
 	g.feed.applied.raise(c.Machine.AppliedIndex(), c.Machine.AppliedTerm())
 	g.snapshots.logged = g.logs.has

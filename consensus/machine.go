@@ -26,6 +26,9 @@ type machineFeed struct {
 	through func(index uint64) // told up to where entries were applied, or will not be
 	over    atomic.Bool        // nothing more is to be applied
 
+	firstState []byte // Config.FirstState
+	closing    <-chan struct{}
+
 	failure  error // set once, then nothing is applied any more
 	entries  []Entry
 	places   []int // of entries in the batch
@@ -48,6 +51,11 @@ func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if f.failure == nil && f.over.Load() {
 		f.failure = ErrClosed // for good: an entry behind one that was not applied must not be either
+	}
+	if f.failure == nil && f.firstState != nil && f.applied.load() == 0 {
+		if f.failure = f.restoreFirst(); errors.Is(f.failure, ErrFailed) {
+			f.fail(f.failure)
+		}
 	}
 	if f.failure == nil {
 		if err := f.apply(logs, responses); err != nil {

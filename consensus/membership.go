@@ -136,7 +136,7 @@ func (m *membership) change(ctx context.Context, begin func(limit time.Duration)
 	}
 }
 
-// Urge tells another voter to stand for election now, which is how raft's transfer of
+// Urge tells a voter, which may be this one, to stand for election now, which is how raft's transfer of
 // leadership ends. Transfer asks raft's main loop, which waits as long as the disk does;
 // Urge asks nobody here, so a leader that is stuck in an append can use it. Nothing is
 // promised: the others decide by their votes, and this node learns of it when its loop

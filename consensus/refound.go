@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -79,11 +78,7 @@ func (g *Group) beginAt(first uint64) error {
 	}
 	term, data := (max(owed.Term, now)/eraTerms+1)*eraTerms, encodeSnapshotData(g.feed.applied.load(), meta)
 	self := raft.Server{ID: raft.ServerID(g.config.ServerID), Address: raft.ServerAddress(g.config.Address)}
-	snapshot, err := json.Marshal(storedSnapshot{Data: data, Meta: raft.SnapshotMeta{
-		Version: raft.SnapshotVersionMax, ID: fmt.Sprintf("%d-%d", term, first), Index: first, Term: term,
-		Configuration: raft.Configuration{Servers: []raft.Server{self}}, ConfigurationIndex: first,
-		Size: int64(len(data)), // a server that is given another number of bytes refuses them
-	}})
+	snapshot, err := firstSnapshot(first, term, []raft.Server{self}, data)
 	if err != nil {
 		return err
 	}

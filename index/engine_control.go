@@ -1,6 +1,9 @@
 package index
 
-import "context"
+import (
+	"context"
+	"math"
+)
 
 // Flush returns when everything that was advanced before the call is on disk.
 func (e *Engine) Flush(ctx context.Context) error {
@@ -55,4 +58,17 @@ func (e *Engine) await(ctx context.Context, waiting <-chan struct{}) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// Documents visits the documents of a shard that are in bleve, and not those that are only queued.
+func (e *Engine) Documents(shard uint16, visit func(profile uint8, id string)) error {
+	return e.guarded(func() error {
+		ids, err := e.documentsOf(shard, math.MaxInt)
+		for _, raw := range ids {
+			if _, profile, id, ok := splitID([]byte(raw)); ok {
+				visit(profile, id)
+			}
+		}
+		return err
+	})
 }

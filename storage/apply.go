@@ -70,7 +70,7 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 		shard: s, indexed: isUpkeep(entries[0].Commands),
 		heads: make(map[string]*head), outcomes: make(map[string]outcomeAt),
 		next: bookkeeping{
-			low: s.low, high: s.high, index: s.AppliedIndex(), term: s.AppliedTerm(),
+			Bounds: *s.Bounds(), index: s.AppliedIndex(), term: s.AppliedTerm(),
 			time: s.Time(), floor: s.Floor(),
 		},
 	}
@@ -98,12 +98,12 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	return results, a.commit()
 }
 
-// isUpkeep reports whether an entry collects or wipes. Such an entry reads what is
+// isUpkeep reports whether an entry collects, wipes or splits. Such an entry reads what is
 // written before it in the same batch, so it gets an indexed batch to itself; for
 // the others that would be a second skiplist insertion for each of their many keys.
 func isUpkeep(commands []record.Command) bool {
 	for i := range commands {
-		if k := commands[i].Kind; k == record.KindCollect || k == record.KindWipe {
+		if k := commands[i].Kind; k == record.KindCollect || k == record.KindWipe || k == record.KindSort || k == record.KindSplit {
 			return true
 		}
 	}
@@ -121,6 +121,7 @@ type applier struct {
 	it      *pebble.Iterator
 
 	next     bookkeeping
+	born     *bookkeeping     // of the shard that a split of this batch makes
 	heads    map[string]*head // by record key without version
 	written  []newVersion     // what the store's readCache is told
 	outcomes map[string]outcomeAt
@@ -163,7 +164,13 @@ func (a *applier) commit() error {
 	}
 	// The floor first: a view that sees what was collected must see the floor too.
 	a.shard.floor.Store(a.next.floor)
-	if err := a.batch.Commit(pebble.NoSync); err != nil {
+	var err error
+	if a.born != nil {
+		err = a.commitSplit()
+	} else {
+		err = a.batch.Commit(pebble.NoSync)
+	}
+	if err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
 	if a.wiped {
@@ -193,6 +200,12 @@ func (a *applier) entry(e *Entry) ([]record.Result, error) {
 			err = a.wipe(c.Keep)
 		case record.KindTrim:
 			err = a.trim(c.Floor)
+		case record.KindDivide:
+			a.divide(&c.Split, &results[i])
+		case record.KindSort:
+			err = a.sort()
+		case record.KindSplit:
+			err = a.split(c, &results[i])
 		default:
 			err = fmt.Errorf("%w: command of kind %d", ErrCorrupt, c.Kind)
 		}
@@ -216,7 +229,10 @@ func (a *applier) trim(floor uint64) error {
 }
 
 func (a *applier) mutation(m *record.Mutation, result *record.Result) error {
-	if err := a.shard.Accepts(m); err != nil {
+	if err := a.next.accepts(m); err != nil && a.next.Generation > 0 {
+		result.Conflict = &record.Conflict{Key: record.Key{Subject: m.Subject}} // it was decided before a split
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if !m.Request.IsZero() {
@@ -261,7 +277,7 @@ func (a *applier) write(m *record.Mutation, result *record.Result) error {
 		}
 	}
 	for i := range m.Events {
-		if err := a.putOrdered(spaceEvent, &a.events, appendEventValue(a.value[:0], a.next.time, m.Events[i])); err != nil {
+		if err := a.putOrdered(spaceEvent, "", &a.events, appendEventValue(a.value[:0], a.next.time, m.Events[i])); err != nil {
 			return err
 		}
 	}
@@ -274,7 +290,7 @@ func (a *applier) write(m *record.Mutation, result *record.Result) error {
 	}
 	a.outcomes[string(appendRecord(nil, k))] = outcomeAt{Outcome: m.Outcome, index: a.next.index}
 	e := expiry{time: a.next.time, subject: m.Subject, request: m.Request}
-	return a.putOrdered(spaceExpiry, &a.expiring, e.append(a.value[:0]))
+	return a.putOrdered(spaceExpiry, m.Subject, &a.expiring, e.append(a.value[:0]))
 }
 
 // conflict returns the first condition of the mutation that does not hold. Besides

@@ -49,7 +49,7 @@ func (a *applier) writeRecord(w *record.Write) (same bool, err error) {
 	}
 	if h.index != 0 && !w.KeepHistory {
 		g := garbage{key: w.Key, replaced: h.index, deletion: w.Version == 0}
-		if err := a.putOrdered(spaceGarbage, &a.replaced, g.append(a.value[:0])); err != nil {
+		if err := a.putOrdered(spaceGarbage, w.Key.Subject, &a.replaced, g.append(a.value[:0])); err != nil {
 			return false, err
 		}
 	}
@@ -160,7 +160,7 @@ func (a *applier) writePostings(k record.Key, before []record.Posting, d documen
 
 func (a *applier) setPosting(k record.Key, p record.Posting, cover []byte) error {
 	a.key = appendPosting(a.key[:0], a.shard.id, p, k)
-	return a.batch.Set(a.key, cover, nil)
+	return a.set(k.Subject, a.key, cover)
 }
 
 // carries reports whether a posting is among others, whatever they cover.
@@ -210,10 +210,13 @@ func clonedPostings(postings []record.Posting) []record.Posting {
 	return out
 }
 
-// putOrdered writes a value into one of the spaces in log order.
-func (a *applier) putOrdered(space byte, ordinal *uint32, value []byte) error {
+// putOrdered writes a value into one of the spaces in log order. The subject is that of a note for collection.
+func (a *applier) putOrdered(space byte, subject record.Subject, ordinal *uint32, value []byte) error {
 	a.value = value
 	a.key = appendIndexed(a.key[:0], space, a.shard.id, a.next.index, *ordinal)
 	*ordinal++
+	if space == spaceGarbage || space == spaceExpiry {
+		return a.set(subject, a.key, a.value)
+	}
 	return a.batch.Set(a.key, a.value, nil)
 }

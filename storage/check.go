@@ -156,7 +156,7 @@ func (c *checker) shards() error {
 		c.shard, c.kept = shardOfState(kv.key), kept
 		c.applied[c.shard] = kept.index
 		c.report.Shards++
-		at = append(at, slotSpan(kept.low, kept.high))
+		at = append(at, slotSpan(kept.Low, kept.High))
 		if err := c.oneShard(); err != nil {
 			return err
 		}
@@ -198,7 +198,7 @@ func (c *checker) records() error {
 	var prefix []byte
 	var of []record.Posting // what the versions of the search record at hand carry
 	var last record.Key
-	for kv, err := range scan(c.db, slotSpan(c.kept.low, c.kept.high)) {
+	for kv, err := range scan(c.db, slotSpan(c.kept.Low, c.kept.High)) {
 		if err != nil {
 			return err
 		}
@@ -399,7 +399,7 @@ func (c *checker) postings() error {
 			return err
 		}
 		field, p, err := cutPosting(kv.key)
-		if err != nil {
+		if err != nil || c.kept.Sorting() && c.kept.gave(p.Key.Subject) {
 			continue
 		}
 		carried := false
@@ -410,7 +410,7 @@ func (c *checker) postings() error {
 		if err := c.seek.Error(); err != nil {
 			return err
 		}
-		if !carried {
+		if !carried || c.kept.gave(p.Key.Subject) {
 			c.found(ProblemPostingDead, p.Key, 0)
 		}
 	}

@@ -29,7 +29,7 @@ func (c *checker) upkeep() error {
 		c.ordered(spaceExpiry, func(kv pair, index uint64) error {
 			c.report.Outcomes++
 			e, err := cutExpiry(kv.value)
-			if err != nil {
+			if err != nil || c.kept.gave(e.subject) {
 				return err
 			}
 			k := outcomeKey(e.subject, e.request)

@@ -17,7 +17,7 @@ import (
 func (v *View) Checksum(low, high record.Slot) (uint64, error) {
 	var sum checksum
 	sum.Reset()
-	s := slotSpan(max(low, v.shard.low), min(high, v.shard.high))
+	s := slotSpan(max(low, v.bounds.Low), min(high, v.bounds.High))
 	for kv, err := range v.visible(s, nil) {
 		if err != nil {
 			return 0, err

@@ -41,7 +41,7 @@ func (a *applier) collect(floor uint64) error {
 		if err != nil {
 			return err
 		}
-		if err := a.batch.Delete(kv.key, nil); err != nil {
+		if err := a.delete(g.key.Subject, kv.key); err != nil {
 			return err
 		}
 		at, _, err := cutIndexed(kv.key)
@@ -65,6 +65,9 @@ func (s *Shard) notes(floor uint64) span {
 // drop removes the version that was replaced, and what replaced it when that is a
 // deletion with nothing left to hide.
 func (a *applier) drop(g garbage, at uint64, left *int) error {
+	if a.next.gave(g.key.Subject) {
+		return nil // the shard that has the record now has the note too
+	}
 	if err := a.dropVersion(g.key, g.replaced, at, left); err != nil || !g.deletion {
 		return err
 	}
@@ -167,7 +170,7 @@ func (a *applier) dropPostings(k record.Key, index uint64, left *int) error {
 		}
 	}
 	for _, p := range gone {
-		if err := a.batch.Delete(appendPosting(nil, a.shard.id, p, k), nil); err != nil {
+		if err := a.delete(k.Subject, appendPosting(nil, a.shard.id, p, k)); err != nil {
 			return err
 		}
 	}
@@ -211,7 +214,10 @@ func (a *applier) collectOutcomes(left *int) error {
 		}
 		key := appendRecord(nil, outcomeKey(e.subject, e.request))
 		delete(a.outcomes, string(key))
-		if err := errors.Join(a.batch.Delete(kv.key, nil), a.batch.Delete(appendVersion(key, index), nil)); err != nil {
+		if err = a.delete(e.subject, kv.key); err == nil && !a.next.gave(e.subject) {
+			err = a.batch.Delete(appendVersion(key, index), nil)
+		}
+		if err != nil {
 			return err
 		}
 		a.shard.expired.Store(index - 1)

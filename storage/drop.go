@@ -72,7 +72,7 @@ func (s *Store) dropState(log *Log, id ShardID) error {
 	}
 	spans := ownSpans(id)
 	if found {
-		spans = append(spans, sharedSpans(id, kept.low, kept.high)...)
+		spans = append(spans, sharedSpans(id, &kept.Bounds)...)
 	} else if empty, err := s.empty(spans); err != nil || empty {
 		return errors.Join(err, s.fs.RemoveAll(s.importDir(id)), s.logs.Delete(log.key(logDropped), s.logSync))
 	}

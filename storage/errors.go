@@ -22,6 +22,8 @@ var (
 	ErrMisplaced = errors.New("storage: key does not belong to the shard")
 	// ErrShardRange: the shard is there with other slots, or its slots are another's.
 	ErrShardRange = errors.New("storage: slots of the shard do not fit")
+	// ErrBeforeSplit: a snapshot is from before a split that the replica is behind. It is an ErrShardRange.
+	ErrBeforeSplit = fmt.Errorf("%w: the snapshot is from before a split", ErrShardRange)
 	// ErrCorrupt: what is on disk is not what this package writes.
 	ErrCorrupt = errors.New("storage: corrupt")
 	// ErrFormat: the store was written by a build with another layout.

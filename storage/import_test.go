@@ -469,7 +469,7 @@ func TestNeighbour(t *testing.T) {
 
 // holds says whether a key is of the shard.
 func holds(s *Shard, key []byte) bool {
-	return slices.ContainsFunc(append(sharedSpans(s.id, s.low, s.high), ownSpans(s.id)...), func(r span) bool {
+	return slices.ContainsFunc(append(sharedSpans(s.id, s.Bounds()), ownSpans(s.id)...), func(r span) bool {
 		return bytes.Compare(r.low, key) <= 0 && bytes.Compare(key, r.high) < 0
 	})
 }

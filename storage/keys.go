@@ -297,6 +297,9 @@ func within(prefix []byte) span {
 }
 
 func slotSpan(low, high record.Slot) span {
+	if low > high {
+		return span{low: appendSlot(nil, low), high: appendSlot(nil, low)}
+	}
 	return span{low: appendSlot(nil, low), high: within(appendSlot(nil, high)).high}
 }
 

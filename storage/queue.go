@@ -33,7 +33,7 @@ type Queued struct {
 func (a *applier) putQueued(kind byte, k record.Key, document []byte) error {
 	value := append(a.value[:0], kind)
 	value = append(appendKeyValue(value, k), document...)
-	return a.putOrdered(spaceQueue, &a.queued, value)
+	return a.putOrdered(spaceQueue, "", &a.queued, value)
 }
 
 func cutQueued(key, value []byte) (q Queued, err error) {

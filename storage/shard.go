@@ -16,10 +16,10 @@ type ShardID uint16
 // Shard is one replica's state. One goroutine applies; everything else may be
 // called by any number at the same time.
 type Shard struct {
-	store     *Store
-	db        *pebble.DB
-	id        ShardID
-	low, high record.Slot
+	store  *Store
+	db     *pebble.DB
+	id     ShardID
+	bounds atomic.Pointer[Bounds]
 
 	applied, term, floor, durable atomic.Uint64
 	time                          atomic.Int64
@@ -44,7 +44,7 @@ func (s *Store) Stored() (shards []*Shard, err error) {
 		if err != nil {
 			return nil, err
 		}
-		shard, err := s.Shard(shardOfState(kv.key), kept.low, kept.high)
+		shard, err := s.Replica(shardOfState(kv.key), kept.Bounds)
 		if err != nil {
 			return nil, err
 		}
@@ -73,6 +73,10 @@ func (s *Shard) bookkeeping(o *pebble.IterOptions) (k bookkeeping, found bool, e
 
 // publish shows readers what has been applied.
 func (s *Shard) publish(k bookkeeping) {
+	if was := s.bounds.Load(); was == nil || *was != k.Bounds { // first: a view at the index has them
+		bounds := k.Bounds
+		s.bounds.Store(&bounds)
+	}
 	s.floor.Store(k.floor)
 	s.time.Store(k.time)
 	s.term.Store(k.term)
@@ -83,7 +87,13 @@ func (s *Shard) publish(k bookkeeping) {
 func (s *Shard) ID() ShardID { return s.id }
 
 // Slots is the range of slots that the shard holds, both included.
-func (s *Shard) Slots() (low, high record.Slot) { return s.low, s.high }
+func (s *Shard) Slots() (low, high record.Slot) {
+	b := s.Bounds()
+	return b.Low, b.High
+}
+
+// Bounds are the shard's at the applied index, or a moment ahead of it. They must not be written to.
+func (s *Shard) Bounds() *Bounds { return s.bounds.Load() }
 
 // AppliedIndex is the log index of the last entry applied; 0 before the first.
 func (s *Shard) AppliedIndex() uint64 { return s.applied.Load() }
@@ -146,35 +156,35 @@ func (s *Shard) Local(name string) ([]byte, error) {
 	return append(make([]byte, 0, len(value)), value...), nil
 }
 
-func (s *Shard) owns(slot record.Slot) bool { return s.low <= slot && slot <= s.high }
-
 // Accepts returns ErrMisplaced unless every key of the mutation is of the shard's
 // slots and of a table that is not storage's own. Apply stops for good at a mutation
 // that is not accepted, so whoever proposes asks first.
-func (s *Shard) Accepts(m *record.Mutation) error {
-	if !s.owns(m.Subject.Slot()) {
+func (s *Shard) Accepts(m *record.Mutation) error { return s.Bounds().accepts(m) }
+
+func (b *Bounds) accepts(m *record.Mutation) error {
+	if !b.Owns(m.Subject.Slot()) {
 		return misplaced(record.Key{Subject: m.Subject})
 	}
 	for i := range m.Reads {
-		if err := s.accept(m.Reads[i].Key); err != nil {
+		if err := b.accept(m.Reads[i].Key); err != nil {
 			return err
 		}
 	}
 	for i := range m.Writes {
-		if err := s.accept(m.Writes[i].Key); err != nil {
+		if err := b.accept(m.Writes[i].Key); err != nil {
 			return err
 		}
 	}
 	for i := range m.Appends {
-		if err := s.accept(m.Appends[i].Key); err != nil {
+		if err := b.accept(m.Appends[i].Key); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Shard) accept(k record.Key) error {
-	if !s.owns(k.Slot()) || k.Table >= record.Documents {
+func (b *Bounds) accept(k record.Key) error {
+	if !b.Owns(k.Slot()) || k.Table >= record.Documents {
 		return misplaced(k)
 	}
 	return nil

@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
-
-	"vertebra/storage/record"
 )
 
 // partBytes is where a part of a snapshot ends, in bytes of keys and values. What
@@ -50,7 +49,8 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	if s.dropped.Load() {
 		return nil, fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
-	out := &Snapshot{store: s.store, spans: sharedSpans(s.id, s.low, s.high), bytes: partBytes}
+	bounds := s.Bounds()
+	out := &Snapshot{store: s.store, spans: sharedSpans(s.id, bounds), bytes: partBytes}
 	ranges := make([]pebble.KeyRange, len(out.spans))
 	for i, r := range out.spans {
 		ranges[i] = pebble.KeyRange{Start: r.low, End: r.high}
@@ -60,8 +60,11 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, errors.Join(err, out.db.Close())
 	}
+	if kept.Generation != bounds.Generation || kept.Next != bounds.Next { // a step of a split came between: the spans are others
+		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split", ErrNotApplied, s.id), out.db.Close())
+	}
 	out.manifest = Manifest{
-		Shard: s.id, Low: s.low, High: s.high,
+		Shard: s.id, Bounds: kept.Bounds,
 		Index: kept.index, Term: kept.term, Time: kept.time, Floor: kept.floor,
 	}
 	return out, nil
@@ -177,10 +180,16 @@ func (s *Snapshot) Part(number int) ([]byte, error) {
 
 // sharedSpans are the ranges of keys that all replicas of a shard have in common, in
 // key order. A node's own are those of ownSpans.
-func sharedSpans(id ShardID, low, high record.Slot) []span {
-	spans := []span{slotSpan(low, high)}
+func sharedSpans(id ShardID, b *Bounds) []span {
+	spans := []span{slotSpan(b.Low, b.High)}
 	for _, space := range []byte{spaceEvent, spaceGarbage, spacePosting, spaceState, spaceExpiry} {
 		spans = append(spans, spaceSpan(space, id))
+	}
+	if b.Next != 0 {
+		for _, space := range dividedSpaces() {
+			spans = append(spans, spaceSpan(space, b.Next))
+		}
+		slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.low, b.low) })
 	}
 	return spans
 }

@@ -31,7 +31,7 @@ type Importer struct {
 // manifest it keeps the parts that both have alike. Nothing of the shard changes until Commit.
 //
 // ErrOutOfOrder when the shard has applied more than the snapshot, ErrShardRange when
-// it has other slots or one of its slots is another open shard's.
+// it has other slots, but for those that later splits took, or one of its slots is another open shard's.
 func (s *Store) Import(m Manifest) (*Importer, error) {
 	if err := errors.Join(m.check(), s.admits(&m)); err != nil {
 		return nil, err
@@ -49,23 +49,20 @@ func (s *Store) admits(m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	if found && (kept.low != m.Low || kept.high != m.High) {
-		return fmt.Errorf("%w: shard %d has %d to %d on disk", ErrShardRange, m.Shard, kept.low, kept.high)
+	if found && !m.follows(&kept.Bounds) {
+		return fmt.Errorf("%w: shard %d has %d to %d on disk", ErrShardRange, m.Shard, kept.Low, kept.High)
 	}
 	if found && kept.index > m.Index {
 		return fmt.Errorf("%w: snapshot at %d, applied %d", ErrOutOfOrder, m.Index, kept.index)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, other := range s.shards {
-		if other.id != m.Shard && m.Low <= other.high && other.low <= m.High {
-			return fmt.Errorf("%w: shard %d has %d to %d", ErrShardRange, other.id, other.low, other.high)
-		}
-		if other.id == m.Shard && (other.low != m.Low || other.high != m.High) {
-			return fmt.Errorf("%w: shard %d is open with %d to %d", ErrShardRange, m.Shard, other.low, other.high)
-		}
+	if open := s.shards[m.Shard]; open != nil && m.Generation < open.Bounds().Generation {
+		return ErrBeforeSplit
+	} else if open != nil && !m.follows(open.Bounds()) {
+		return fmt.Errorf("%w: shard %d is open with %d to %d", ErrShardRange, m.Shard, open.Bounds().Low, open.Bounds().High)
 	}
-	return nil
+	return s.unclaimed(m.Shard, m.Low, m.High)
 }
 
 // open finds the parts of an earlier try, and removes what is no part of this one.
@@ -212,7 +209,7 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 	if err := i.ingest(tables); err != nil {
 		return nil, fmt.Errorf("storage: import: %w", noSpace(err))
 	}
-	shard, err := i.store.Shard(i.manifest.Shard, i.manifest.Low, i.manifest.High)
+	shard, err := i.store.Replica(i.manifest.Shard, i.manifest.Bounds)
 	if err != nil {
 		return nil, err
 	}
@@ -228,11 +225,11 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 }
 
 func (m *Manifest) bookkeeping() bookkeeping {
-	return bookkeeping{low: m.Low, high: m.High, index: m.Index, term: m.Term, time: m.Time, floor: m.Floor}
+	return bookkeeping{Bounds: m.Bounds, index: m.Index, term: m.Term, time: m.Time, floor: m.Floor}
 }
 
 // tables are links to the parts, since ingestion removes what it was given before it
-// is durable, and the tables that replace what is the node's own.
+// is durable, and the tables that replace what is the node's own, or remove what a split has taken from the shard.
 func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 	fs := i.store.fs
 	for n := range i.have {
@@ -245,7 +242,11 @@ func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 		}
 		paths = append(paths, path)
 	}
-	for n, own := range ownSpans(i.manifest.Shard) {
+	kept, _, err := i.store.keptOf(i.manifest.Shard)
+	if err != nil {
+		return nil, err
+	}
+	for n, own := range append(ownSpans(i.manifest.Shard), kept.givenUp(&i.manifest.Bounds)...) {
 		w := newTableWriter(i.store, own)
 		if n == 0 {
 			for _, name := range slices.Sorted(maps.Keys(notes)) {
@@ -278,6 +279,9 @@ func (i *Importer) ingest(tables []string) error {
 	// As apply does: a view that sees the new state must see its floor too.
 	floor := open.Floor()
 	open.floor.Store(max(floor, i.manifest.Floor))
+	if i.manifest.Generation != open.Bounds().Generation {
+		open.floor.Store(i.manifest.Index) // and none may look for the upper half, until the new bounds are published
+	}
 	if err := s.state.Ingest(context.Background(), tables); err != nil {
 		open.floor.Store(floor)
 		return err

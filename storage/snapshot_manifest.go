@@ -14,9 +14,8 @@ const manifestFormat = 1
 // Manifest says what a snapshot is of and what its parts are. It names people in the
 // bounds of its parts: it is never logged.
 type Manifest struct {
-	Shard      ShardID
-	Generation uint32 // 0 for as long as no shard can be split
-	Low, High  record.Slot
+	Shard ShardID
+	Bounds
 	// Index and Term are those of the last entry applied; Time and Floor the shard's.
 	Index, Term uint64
 	Time        int64
@@ -84,7 +83,7 @@ func (m *Manifest) AppendBinary(b []byte) []byte {
 			b = append(binary.AppendUvarint(b, uint64(len(key))), key...)
 		}
 	}
-	return b
+	return m.appendSplits(b)
 }
 
 // DecodeManifest reads what AppendBinary wrote. ErrCorrupt for anything else, and for
@@ -95,15 +94,16 @@ func DecodeManifest(b []byte) (Manifest, error) {
 		r.Fail()
 	}
 	m := Manifest{
-		Shard: ShardID(r.Uvarint()), Generation: uint32(r.Uvarint()),
-		Low: record.Slot(r.Uvarint()), High: record.Slot(r.Uvarint()),
-		Index: r.Uvarint(), Term: r.Uvarint(), Time: int64(r.Uvarint()), Floor: r.Uvarint(),
+		Shard:  ShardID(r.Uvarint()),
+		Bounds: Bounds{Generation: uint32(r.Uvarint()), Low: record.Slot(r.Uvarint()), High: record.Slot(r.Uvarint())},
+		Index:  r.Uvarint(), Term: r.Uvarint(), Time: int64(r.Uvarint()), Floor: r.Uvarint(),
 	}
 	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
 		p := PartInfo{Keys: r.Uvarint(), Bytes: r.Uvarint(), Sum: r.Uint64()}
 		p.low, p.high = cloned(r.Bytes()), cloned(r.Bytes())
 		m.Parts = append(m.Parts, p)
 	}
+	m.cutSplits(&r)
 	if r.Bad || len(r.Rest) > 0 || !bytes.Equal(m.AppendBinary(nil), b) {
 		return Manifest{}, fmt.Errorf("%w: manifest", ErrCorrupt)
 	}
@@ -117,7 +117,7 @@ func (m *Manifest) check() error {
 		return fmt.Errorf("%w: manifest", ErrCorrupt)
 	}
 	parts := m.Parts
-	for _, s := range sharedSpans(m.Shard, m.Low, m.High) {
+	for _, s := range sharedSpans(m.Shard, &m.Bounds) {
 		for at := s.low; !bytes.Equal(at, s.high); parts = parts[1:] {
 			if len(parts) == 0 || !bytes.Equal(parts[0].low, at) || bytes.Compare(parts[0].high, at) <= 0 {
 				return fmt.Errorf("%w: manifest with a gap", ErrCorrupt)

@@ -264,6 +264,9 @@ func (s *Store) recover() error {
 			return fmt.Errorf("storage: drop shard %d: %w", group, err)
 		}
 	}
+	if err := s.openBorn(); err != nil {
+		return err
+	}
 	return s.sweepImports()
 }
 
@@ -302,34 +305,74 @@ func (s *Store) RollLogs() error {
 // when it is new. ErrShardRange when it was made with other slots, or when one of
 // them is another open shard's. The same shard is returned every time.
 func (s *Store) Shard(id ShardID, low, high record.Slot) (*Shard, error) {
+	shard, err := s.Replica(id, Bounds{Low: low, High: high})
+	if err == nil && (shard.Bounds().Low != low || shard.Bounds().High != high) {
+		return nil, fmt.Errorf("%w: shard %d was split", ErrShardRange, id)
+	}
+	return shard, err
+}
+
+// Replica is Shard for one that splits may have changed: the state on disk may be before or behind the splits that the caller
+// knows of, and keeps its own bounds. A shard that is new has the slots and the generation that are given.
+func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if low > high || high > record.ControlSlot {
-		return nil, fmt.Errorf("%w: %d to %d", ErrShardRange, low, high)
+	if known.Low > known.High || known.High > record.ControlSlot {
+		return nil, fmt.Errorf("%w: %d to %d", ErrShardRange, known.Low, known.High)
 	}
-	for _, other := range s.shards {
-		same := other.id == id && other.low == low && other.high == high
-		if same {
-			return other, nil
-		}
-		if other.id == id || (low <= other.high && other.low <= high) {
-			return nil, fmt.Errorf("%w: shard %d with %d to %d, shard %d has %d to %d",
-				ErrShardRange, id, low, high, other.id, other.low, other.high)
-		}
-	}
-	shard := &Shard{store: s, db: s.state, id: id, low: low, high: high}
-	kept, found, err := shard.bookkeeping(nil)
+	kept, found, err := s.keptOf(id)
 	if err != nil {
 		return nil, err
 	}
-	if found && (kept.low != low || kept.high != high) {
-		return nil, fmt.Errorf("%w: shard %d has %d to %d on disk", ErrShardRange, id, kept.low, kept.high)
+	open := s.shards[id]
+	if open != nil {
+		kept.Bounds = *open.Bounds()
+	} else if !found {
+		kept.Bounds = Bounds{Low: known.Low, High: known.High, Generation: known.Generation}
 	}
-	kept.low, kept.high = low, high
+	if !kept.follows(&known) && !known.follows(&kept.Bounds) {
+		return nil, fmt.Errorf("%w: shard %d has %d to %d", ErrShardRange, id, kept.Low, kept.High)
+	}
+	if open != nil {
+		return open, nil
+	}
+	if err := s.unclaimed(id, kept.Low, kept.High); err != nil {
+		return nil, err
+	}
+	return s.add(id, kept), nil
+}
+
+// Has reports whether a shard is open. One that a split makes is, and stays so until it is dropped.
+func (s *Store) Has(id ShardID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.shards[id] != nil
+}
+
+// Unclaimed returns ErrShardRange when an open shard other than the given one has any of the slots. Shards only get narrower, so
+// nil holds until another one is opened.
+func (s *Store) Unclaimed(id ShardID, low, high record.Slot) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unclaimed(id, low, high)
+}
+
+func (s *Store) unclaimed(id ShardID, low, high record.Slot) error {
+	for _, other := range s.shards {
+		if has := other.Bounds(); other.id != id && low <= has.High && has.Low <= high {
+			return fmt.Errorf("%w: shard %d with %d to %d, shard %d has %d to %d", ErrShardRange, id, low, high, other.id, has.Low, has.High)
+		}
+	}
+	return nil
+}
+
+// add opens a shard. The caller has s.mu.
+func (s *Store) add(id ShardID, kept bookkeeping) *Shard {
+	shard := &Shard{store: s, db: s.state, id: id}
 	s.reads.began(shard, kept.index)
 	shard.publish(kept)
 	s.shards[id] = shard
-	return shard, nil
+	return shard
 }
 
 // Log returns the log of a group. The same log is returned every time.

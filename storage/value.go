@@ -162,28 +162,29 @@ func cutEventValue(b []byte) (time int64, e record.Event, err error) {
 
 // bookkeeping is what a shard keeps of itself, in one value.
 type bookkeeping struct {
-	low, high record.Slot
-	index     uint64 // applied index
-	term      uint64
-	time      int64
-	floor     uint64
+	Bounds
+	index uint64 // applied index
+	term  uint64
+	time  int64
+	floor uint64
 }
 
 func (k bookkeeping) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(k.low))
-	b = binary.AppendUvarint(b, uint64(k.high))
+	b = binary.AppendUvarint(b, uint64(k.Low))
+	b = binary.AppendUvarint(b, uint64(k.High))
 	b = binary.AppendUvarint(b, k.index)
 	b = binary.AppendUvarint(b, k.term)
 	b = binary.AppendVarint(b, k.time)
-	return binary.AppendUvarint(b, k.floor)
+	return k.appendSplits(binary.AppendUvarint(b, k.floor))
 }
 
 func cutBookkeeping(b []byte) (bookkeeping, error) {
 	r := valueReader{record.Cutter{Rest: b}}
 	k := bookkeeping{
-		low: record.Slot(r.Uvarint()), high: record.Slot(r.Uvarint()),
-		index: r.Uvarint(), term: r.Uvarint(), time: r.Varint(), floor: r.Uvarint(),
+		Bounds: Bounds{Low: record.Slot(r.Uvarint()), High: record.Slot(r.Uvarint())},
+		index:  r.Uvarint(), term: r.Uvarint(), time: r.Varint(), floor: r.Uvarint(),
 	}
+	k.cutSplits(&r)
 	return k, r.err()
 }
 

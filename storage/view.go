@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -14,12 +15,13 @@ import (
 // the database could otherwise free, so it is for the time of a request. One goroutine
 // uses it; sequences that it returns are used before Close and may be nested.
 type View struct {
-	shard *Shard
-	at    uint64
-	epoch uint64           // of the cache when the iterator was made
-	it    *pebble.Iterator // nil until it is needed, see PointView
-	spare *pebble.Iterator // over postings; nil until the first walk, and while one has it
-	key   []byte           // scratch
+	shard  *Shard
+	bounds *Bounds // the shard's before the iterator was made
+	at     uint64
+	epoch  uint64           // of the cache when the iterator was made
+	it     *pebble.Iterator // nil until it is needed, see PointView
+	spare  *pebble.Iterator // over postings; nil until the first walk, and while one has it
+	key    []byte           // scratch
 }
 
 // View returns the shard as it was at a log index. ErrNotApplied when this replica
@@ -59,8 +61,19 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 		return nil, err
 	}
 	v := s.store.views.Get().(*View)
-	v.shard, v.at, v.epoch = s, at, epoch
-	return v, nil
+	v.shard, v.bounds, v.at, v.epoch = s, s.Bounds(), at, epoch
+	if v.bounds.Next == 0 {
+		return v, nil
+	}
+	// A split is near, and must not end the view between two reads.
+	err := v.open()
+	if err == nil {
+		return v, nil
+	}
+	if v.Close(); errors.Is(err, errSplit) {
+		return s.PointView(at)
+	}
+	return nil, err
 }
 
 // shows returns why the shard has nothing to show at a log index.
@@ -74,6 +87,9 @@ func (s *Shard) shows(at uint64) error {
 	return nil
 }
 
+// errSplit: the shard was split before the view made its iterator, and what the view would show of the upper half may be gone.
+var errSplit = fmt.Errorf("%w: it was split", ErrDropped)
+
 // open makes the view's iterator.
 func (v *View) open() error {
 	if v.it != nil {
@@ -84,7 +100,10 @@ func (v *View) open() error {
 		return fmt.Errorf("storage: view: %w", err)
 	}
 	// After the iterator: apply raises the floor before it commits what collects.
-	if err := v.shard.shows(v.at); err != nil {
+	if err = v.shard.shows(v.at); err == nil && v.shard.Bounds().Generation != v.bounds.Generation {
+		err = errSplit
+	}
+	if err != nil {
 		it.Close() // nothing was read through it
 		return err
 	}
@@ -115,6 +134,10 @@ func (v *View) Close() {
 // At is the log index that the view is of.
 func (v *View) At() uint64 { return v.at }
 
+// Bounds say which slots the view shows: those that the shard had when the view was made, whatever it had at the view's index.
+// They must not be written to.
+func (v *View) Bounds() *Bounds { return v.bounds }
+
 // Get returns a record, and whether it is there. Body and Attributes are the caller's
 // to keep: they are copied, since the bytes of the database change with the next
 // read and go with Close.
@@ -144,7 +167,7 @@ func newRecord(key record.Key, index uint64, h versionHeader, attributes, body [
 
 // recall is seek for what is read again and again: from the cache, where it is there.
 func (v *View) recall(key record.Key) (value []byte, index uint64, err error) {
-	if !v.shard.owns(key.Slot()) {
+	if !v.bounds.Owns(key.Slot()) {
 		return nil, 0, misplaced(key)
 	}
 	v.key = appendRecord(v.key[:0], key)
@@ -163,7 +186,7 @@ func (v *View) recall(key record.Key) (value []byte, index uint64, err error) {
 // seek finds the newest version of a record that the view sees. The value is the
 // iterator's; nil when there is no version.
 func (v *View) seek(key record.Key) (value []byte, index uint64, err error) {
-	if !v.shard.owns(key.Slot()) {
+	if !v.bounds.Owns(key.Slot()) {
 		return nil, 0, misplaced(key)
 	}
 	if err := v.open(); err != nil {
@@ -256,7 +279,7 @@ func (v *View) Scan(subject record.Subject, table record.Table) iter.Seq2[record
 // ScanFrom is Scan that begins at the first record whose Rest is at or behind from: a
 // long table is read a page at a time so.
 func (v *View) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
-	if !v.shard.owns(subject.Slot()) {
+	if !v.bounds.Owns(subject.Slot()) {
 		return failing[record.Record](misplaced(record.Key{Subject: subject, Table: table}))
 	}
 	s := within(appendSubject(nil, subject, table))
@@ -271,7 +294,7 @@ func (v *View) ScanFrom(subject record.Subject, table record.Table, from string)
 // Records yields the records of one table with slots low to high, both included, in
 // the order of their slots. They are the caller's to keep.
 func (v *View) Records(table record.Table, low, high record.Slot) iter.Seq2[record.Record, error] {
-	s := slotSpan(max(low, v.shard.low), min(high, v.shard.high))
+	s := slotSpan(max(low, v.bounds.Low), min(high, v.bounds.High))
 	return cutAll(v.visible(s, func(key []byte) []byte {
 		if tableOf(key) == table {
 			return nil
@@ -314,7 +337,7 @@ func cutVersion(kv pair) (record.Record, error) {
 // History yields the versions of a record that are kept, newest first. A deletion is
 // among them, with Version 0 and no body. They are the caller's to keep.
 func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
-	if !v.shard.owns(key.Slot()) {
+	if !v.bounds.Owns(key.Slot()) {
 		return failing[record.Record](misplaced(key))
 	}
 	return func(yield func(record.Record, error) bool) {

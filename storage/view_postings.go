@@ -61,6 +61,9 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 	}()
 	for ok := it.SeekGE(s.low); ok && bytes.Compare(it.Key(), s.high) < 0; ok = it.Next() {
 		_, p, err := cutPosting(it.Key())
+		if err == nil && v.bounds.Sorting() && v.bounds.gave(p.Key.Subject) {
+			continue
+		}
 		if err == nil {
 			var cover []byte
 			cover, err = it.ValueAndErr()

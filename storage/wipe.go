@@ -47,7 +47,7 @@ func (a *applier) wipe(keep []record.Table) error {
 // wipeRecords deletes the records of the other tables in as few ranges as there are
 // gaps between those that stay, and returns what stands beside the latter.
 func (a *applier) wipeRecords(keep []record.Table) (beside []besideRecord, err error) {
-	all := slotSpan(a.shard.low, a.shard.high)
+	all := slotSpan(a.next.Low, a.next.High)
 	if len(keep) == 0 {
 		return nil, a.batch.DeleteRange(all.low, all.high, nil)
 	}
@@ -57,7 +57,7 @@ func (a *applier) wipeRecords(keep []record.Table) (beside []besideRecord, err e
 	}
 	defer it.Close()
 	from := all.low
-	for ok := it.SeekGE(appendSlotTable(nil, a.shard.low, keep[0])); ok; {
+	for ok := it.SeekGE(appendSlotTable(nil, a.next.Low, keep[0])); ok; {
 		slot, table := slotOf(it.Key()), tableOf(it.Key())
 		if _, kept := slices.BinarySearch(keep, table); !kept {
 			ok = it.SeekGE(nextKept(slot, table, keep))
@@ -168,7 +168,11 @@ func (a *applier) wipeSpaces(keep []record.Table) error {
 	}
 	for _, space := range spaces {
 		s := spaceSpan(space, a.shard.id)
-		if err := a.batch.DeleteRange(s.low, s.high, nil); err != nil {
+		err := a.batch.DeleteRange(s.low, s.high, nil)
+		if copies := spaceSpan(space, a.next.Next); err == nil && a.next.Next != 0 {
+			err = a.batch.DeleteRange(copies.low, copies.high, nil)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -186,7 +190,7 @@ func (a *applier) wipeSpaces(keep []record.Table) error {
 		if _, kept := slices.BinarySearch(keep, g.key.Table); kept {
 			continue
 		}
-		if err := a.batch.Delete(kv.key, nil); err != nil {
+		if err := a.delete(g.key.Subject, kv.key); err != nil {
 			return err
 		}
 	}

@@ -76,6 +76,10 @@ func (p *pulling) begin(l *line) error {
 		return nil
 	}
 	importer, err := p.store.Import(m)
+	if errors.Is(err, storage.ErrBeforeSplit) { // the source keeps a snapshot for as long as it is asked for
+		p.request.AtLeast = m.Index + 1
+		return &RefusedError{Reason: ErrBehind, Index: m.Index}
+	}
 	if err != nil {
 		return localError{err}
 	}

@@ -237,3 +237,26 @@ func TestPullEndsWithContext(t *testing.T) {
 		t.Fatalf("after %d tries: %v", tries, err)
 	}
 }
+
+// A source that keeps a snapshot from before a split gives a later one to a replica that is behind the split.
+func TestPullPassesOverASnapshotFromBeforeASplit(t *testing.T) {
+	from := newReplica(t, 20)
+	source := newSource(t, from, nil)
+	kept, err := source.acquire(request{shard: testShard})
+	must(t, err)
+	defer source.release(kept, done)
+	for _, kind := range []record.Kind{record.KindDivide, record.KindSort, record.KindSplit} {
+		_, err := from.shard.Apply(from.shard.AppliedIndex()+1, 1, []record.Command{{Kind: kind, Floor: 20, Split: record.Split{New: uint16(testShard) + 1}}})
+		must(t, err)
+	}
+	to, err := storage.Open("data", storage.Options{FS: storage.NewMemFS(), CacheBytes: 1 << 20})
+	must(t, err)
+	defer func() { must(t, to.Close()) }()
+	_, err = to.Replica(testShard, *from.shard.Bounds())
+	must(t, err)
+	d := &lines{source: source, peer: "n2"}
+	if _, m, err := Pull(t.Context(), d.dial, to, quick(), nil); err != nil || m.Generation != 1 {
+		t.Errorf("a snapshot of generation %d: %v", m.Generation, err)
+	}
+	d.all.Wait()
+}

@@ -301,6 +301,12 @@ func (g *Group) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args
 
 // TimeoutNow implements raft.Transport.
 func (g *Group) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	if id == g.node.self { // a server may tell itself to stand; raft's answer says nothing
+		if !g.deliver(raft.RPC{Command: args, RespChan: make(chan raft.RPCResponse, 1)}) {
+			return ErrPeerBusy
+		}
+		return nil
+	}
 	return g.ask(id, target, kindTimeoutNow, kindTimeoutNowAnswer,
 		func(b []byte) []byte { return encodeTimeoutNow(b, args) },
 		func(b []byte, from sender) error { return decodeTimeoutNowAnswer(b, from, resp) })

@@ -21,7 +21,11 @@ func (c *Command) AppendBinary(b []byte) ([]byte, error) {
 	start := len(b)
 	out := append(slices.Grow(b, c.Mutation.size()), format, byte(c.Kind))
 	switch c.Kind {
-	case KindMarker:
+	case KindMarker, KindSort:
+	case KindDivide, KindSplit:
+		out = binary.AppendUvarint(binary.AppendUvarint(out, uint64(c.Split.Generation)), uint64(c.Split.New))
+		out = binary.AppendUvarint(AppendBytes(out, c.Split.Servers), c.Floor)
+		fallthrough
 	case KindMutation:
 		if err := c.Mutation.check(); err != nil {
 			return b, err
@@ -190,7 +194,11 @@ func DecodeCommand(b []byte) (Command, error) {
 	}
 	c.Kind = Kind(r.Byte())
 	switch c.Kind {
-	case KindMarker:
+	case KindMarker, KindSort:
+	case KindDivide, KindSplit:
+		c.Split = Split{Generation: uint32(r.uint16()), New: r.uint16(), Servers: r.bytes()}
+		c.Floor = r.Uvarint()
+		fallthrough
 	case KindMutation:
 		c.Mutation = r.mutation()
 	case KindCollect, KindTrim:

@@ -180,14 +180,32 @@ const (
 	KindWipe Kind = 4
 	// KindTrim drops the events at or below Command.Floor: they are where they had to get.
 	KindTrim Kind = 5
+	// KindDivide begins the split that Command.Split names.
+	KindDivide Kind = 6
+	// KindSort does a bounded piece of the work on keys that comes before and after a split.
+	KindSort Kind = 7
+	// KindSplit gives the upper half of the shard's slots to the shard that Command.Split names, right after
+	// Command.Mutation. It is refused where the shard has an event above Command.Floor.
+	KindSplit Kind = 8
 )
 
 // Command is what one slice of a raft entry says: one of a few kinds.
 type Command struct {
 	Kind     Kind
-	Mutation Mutation // KindMutation
-	Floor    uint64   // KindCollect, KindTrim
+	Mutation Mutation // KindMutation, KindSplit
+	Floor    uint64   // KindCollect, KindTrim, KindSplit
 	Keep     []Table  // KindWipe
+	Split    Split    // KindDivide, KindSplit
+}
+
+// Split names a split of a shard.
+type Split struct {
+	// Generation is the shard's before the split, so that a command that is repeated changes nothing.
+	Generation uint32
+	// New is the number of the shard that the split makes.
+	New uint16
+	// Servers are the first of the new shard's group; opaque below cluster.
+	Servers []byte
 }
 
 // Result is what applying a command gave.
