@@ -54,7 +54,7 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 		return n.answerVisible(string(from.ServerID()), body), nil
 	case shard.CallSearch:
 		return shard.SayVerdict(n.AnswerSearch(ctx, body))
-	case shard.CallTold, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum:
+	case shard.CallTold, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit:
 		return shard.SayVerdict(n.Control.Answer(ctx, kind, body))
 	case shard.CallOutbox:
 		return shard.SayVerdict(shard.AnswerJSON(body, func(q jobs.OutboxRequest) (jobs.OutboxAnswer, error) { return n.AnswerOutbox(ctx, q) }))
@@ -64,10 +64,13 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 		return shard.SayVerdict(shard.AnswerJSON(body, n.answerHistory))
 	}
 	id, size := binary.Uvarint(body)
-	if size <= 0 || id >= uint64(len(n.Shards)) {
+	if size <= 0 || id > maxShards {
 		return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 	}
-	s, body := n.Shards[id], body[size:]
+	s, body := n.Numbered(ShardID(id)), body[size:]
+	if s == nil { // a split has made it, of which this node has not heard: it has no replica
+		s = &shard.Shard{ID: ShardID(id), Host: &n.Host}
+	}
 	switch kind {
 	case shard.CallSettle:
 		return shard.SayVerdict(nil, n.Ready(ctx))
@@ -121,7 +124,7 @@ func (n *Node) Settle(ctx context.Context) error {
 }
 
 func (n *Node) visibleOf(id ShardID) uint64 {
-	if r := n.Shards[id].Held.Load(); r != nil {
+	if r := n.Numbered(id).Held.Load(); r != nil {
 		return r.Visible.Load()
 	}
 	return 0
@@ -156,13 +159,14 @@ func (n *Node) answerVisible(from string, body []byte) []byte {
 }
 
 func (n *Node) answerHistory(q shard.HistoryRequest) (tail consensus.Tail, err error) {
-	if int(q.Shard) >= len(n.Shards) {
+	s := n.Numbered(q.Shard)
+	if s == nil {
 		return tail, shard.ErrPeerCodec
 	}
-	if r := n.Shards[q.Shard].Held.Load(); q.Candidate && r != nil && r.Group() != nil {
+	if r := s.Held.Load(); q.Candidate && r != nil && r.Group() != nil {
 		return r.Group().Tail(r.Group().Term(), q.UpTo)
 	}
-	r := n.Shards[q.Shard].Leads()
+	r := s.Leads()
 	if r == nil {
 		return tail, shard.ErrNotLeader
 	}

@@ -4,17 +4,27 @@ import (
 	"log/slog"
 	"testing"
 
-	"vertebra/cluster/control"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
 )
 
+// panicking is a directory that panics for any node that has a name.
+type panicking struct{ shard.Map }
+
+func (panicking) Centre(node string) string {
+	if node != "" {
+		panic("no such node")
+	}
+	return ""
+}
+
 // A call that panics is answered, and whoever asked for something to be proposed is not told that
 // nothing was.
 func TestACallThatPanicsEndsNoNode(t *testing.T) {
-	n := &Node{holder: &holder{opened: make(chan struct{})}, Table: shard.Table{Shards: []*shard.Shard{nil}}, Host: shard.Host{Log: slog.New(slog.DiscardHandler), Places: &control.Directory{}}}
+	n := &Node{holder: &holder{opened: make(chan struct{})}, Host: shard.Host{Log: slog.New(slog.DiscardHandler), Places: panicking{}}}
 	close(n.opened)
+	n.NewRoutes(&n.Host, 1)
 	command, err := (&record.Command{Kind: record.KindWipe}).AppendBinary(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +38,7 @@ func TestACallThatPanicsEndsNoNode(t *testing.T) {
 		{shard.CallProposeAll, nil, shard.ErrPeerCodec},
 		{shard.CallProposeAll, record.AppendBytes(nil, command), nil},
 	} {
-		answer, err := n.answerPeer(t.Context(), transport.Peer{}, c.kind, append([]byte{0}, c.body...))
+		answer, err := n.answerPeer(t.Context(), transport.Peer{Node: string(c.body)}, c.kind, append([]byte{0}, c.body...))
 		if err != c.want || err == nil && shard.Verdict(answer[0]) != shard.VerdictUnknown {
 			t.Errorf("%s with %d bytes is answered with %v, %v", shard.CallName(c.kind), len(c.body), answer, err)
 		}

@@ -59,13 +59,13 @@ func peopleIn(t *testing.T, n *Node, town string) int {
 func untilBackfilled(t *testing.T, n *Node) {
 	t.Helper()
 	until(t, "all shards are backfilled", func() bool {
-		return !slices.ContainsFunc(n.Shards[1:], func(s *shard.Shard) bool {
+		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
 			v, err := s.Held.Load().View(t.Context())
 			if err != nil {
 				return true
 			}
 			defer v.Close()
-			note, _, err := v.Get(record.Key{Subject: s.Own("backfill/towns"), Table: record.ShardComposites})
+			note, _, err := v.Get(record.Key{Subject: s.Claim().Own("backfill/towns"), Table: record.ShardComposites})
 			return err != nil || string(note.Body) != jobs.BackfillDone
 		})
 	})

@@ -71,7 +71,7 @@ type Audits map[record.Table]func(record.Record) []string
 // replica's at its visible index; clients may go on meanwhile. It returns how many
 // records that were, and is told of each finding.
 func (n *Node) Audit(ctx context.Context, audits Audits, found func(string)) (records uint64, err error) {
-	for _, s := range n.Shards {
+	for _, s := range n.Shards() {
 		r := s.Held.Load()
 		if r == nil {
 			continue
@@ -121,7 +121,7 @@ type indexCheck struct {
 }
 
 func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		r := s.Held.Load()
 		if r == nil {
 			continue
@@ -135,6 +135,7 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 		at := indexedID{shard, profile, id}
 		want, found := c.expected[at]
 		switch delete(c.expected, at); {
+		case !found && n.isGivenAway(at): // it is lent to the shard that has it now, or being removed
 		case !found:
 			c.find(at, "bleve has a document that state does not have, or has it twice")
 		case want != digest:
@@ -146,6 +147,13 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 		c.find(at, "bleve lacks a document")
 	}
 	return err
+}
+
+// isGivenAway reports whether a split has taken a document's record from the shard under which bleve has it.
+func (n *Node) isGivenAway(at indexedID) bool {
+	r := n.replica(uint32(at.shard))
+	key, ok := shard.DocumentKey(at.id)
+	return r != nil && ok && r.State.Bounds().Generation > 0 && !r.State.Bounds().Owns(key.Slot())
 }
 
 // expect notes what bleve should have of the replica.

@@ -33,7 +33,7 @@ func TestAClockThatIsAheadMovesNoTime(t *testing.T) {
 			decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, fmt.Sprint(when, i), "leeds"))
 		}
 		for _, n := range nodes {
-			for _, s := range n.Shards {
+			for _, s := range n.Shards() {
 				if at := time.UnixMicro(s.Held.Load().State.Time()); time.Until(at) > shard.ClockTolerance {
 					t.Fatalf("%s: the time of shard %d is %v", when, s.ID, at)
 				}

@@ -37,7 +37,7 @@ func TestCollectionIsInvisible(t *testing.T) {
 			v.Close()
 		}
 	}()
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		r := jobs.Of(s.Held.Load())
 		for range 20 {
 			if err := r.Collect(t.Context(), r.Visible.Load()); err != nil {

@@ -38,7 +38,7 @@ type Config struct {
 	// EncryptExisting lets a folder be opened with Keys that is in the clear: it is
 	// encrypted beside everything else.
 	EncryptExisting bool
-	// Shards is the number of data shards, fixed when the cluster is formed; 0 means 2. The
+	// Shards is the number of data shards that the cluster is formed with; 0 means 2. The
 	// control group is not counted. A node that joins has as many as its cluster.
 	Shards int
 	// Voters is how many voters a shard has; 0 means 3. ReadingCentres are data centres that
@@ -123,10 +123,6 @@ const (
 	// 250,000 people half the CPU of a trace went into loading blocks; measured on
 	// 2026-11-20.
 	defaultCacheBytes = 1 << 30
-	// perSubjectQueue and totalQueue bound the decisions that wait, for one subject and for
-	// one shard. A client that piles up more on one person is told to slow down.
-	perSubjectQueue = 64
-	totalQueue      = 8192
 	// defaultCopyBytesPerSecond leaves most of a disk, a gigabit line and two cores to the
 	// clients. Without it a shard was copied as fast as it went, and the p99 of reads rose
 	// twentyfold meanwhile (2026-11-20, five nodes on two cores).

@@ -151,7 +151,7 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 				ready(t, nodes[2])
 				settle(t, nodes[0])
 				until(t, "it holds all shards", func() bool { return len(holds(nodes[2])) == 4 })
-				until(t, "it follows the control group", func() bool { return nodes[2].Shards[0].Serving() != nil })
+				until(t, "it follows the control group", func() bool { return nodes[2].Shards()[0].Serving() != nil })
 				until(t, "it is searched", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
 				everyone(t, nodes[2:], people)
 				compareAll(t, nodes[0])

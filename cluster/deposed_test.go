@@ -51,7 +51,7 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 		return m, err
 	})
 	get(t, n, "s", Freshness{})
-	r := n.Shards[1].Held.Load()
+	r := n.Shards()[1].Held.Load()
 	r.Feeding.Lock() // nothing becomes visible here
 	run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 	until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
@@ -88,7 +88,7 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 	leader, _ := leading(t, nodes)
 	n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
 	get(t, n, "s", Freshness{})
-	r, collection := n.Shards[1].Held.Load(), record.Command{Kind: record.KindCollect}
+	r, collection := n.Shards()[1].Held.Load(), record.Command{Kind: record.KindCollect}
 	collection.Floor = r.Visible.Load()
 	whenLed(t, func() error {
 		_, err := r.Shard.Propose(t.Context(), collection, shard.Turn{})
@@ -97,11 +97,11 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 	get(t, n, "s", Freshness{})
 	r.Feeding.Lock() // nothing becomes visible here
 	defer r.Feeding.Unlock()
-	before := leader.Shards[1].Held.Load().Visible.Load()
+	before := leader.Shards()[1].Held.Load().Visible.Load()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) }) // or the next shard's turn comes late
-	if made := leader.Shards[1].Held.Load().Visible.Load() - before; made > 20 {  // an election has entries, too
+	whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) })  // or the next shard's turn comes late
+	if made := leader.Shards()[1].Held.Load().Visible.Load() - before; made > 20 { // an election has entries, too
 		t.Errorf("%d collections", made)
 	}
 }
@@ -117,7 +117,7 @@ func TestADeposedLeaderWalksThroughNothing(t *testing.T) {
 	healthy := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != sick })]
 	disks.set(t, sick, labdisk.Faults{FsyncDelay: labdisk.Duration(gapMost)})
 	decide(t, healthy, "s", record.RequestID{}, put("s", "ann", "leeds"))
-	r := sick.Shards[1].Held.Load()
+	r := sick.Shards()[1].Held.Load()
 	if !r.Established() {
 		t.Fatal("it knows that it was deposed: the test shows nothing")
 	}

@@ -46,7 +46,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 	for i := range 10 {
 		decide(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
 	}
-	if _, err := n1.Shards[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // it may have had nothing to say meanwhile
+	if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // it may have had nothing to say meanwhile
 		t.Fatal(err)
 	}
 	closeNode(t, n1)
@@ -65,7 +65,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 	ready(t, n1)
 	until(t, "n1 has replaced both replicas", func() bool {
 		copies := n1.notices()
-		return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards[1].Serving() != nil && n1.Shards[0].Serving() != nil
+		return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards()[1].Serving() != nil && n1.Shards()[0].Serving() != nil
 	})
 	compareAll(t, n2)
 	everyone(t, []*Node{n1, n2, n3}, 30)
@@ -79,7 +79,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shard, err := kept.Shard(1, n1.Shards[1].Slots.Low, n1.Shards[1].Slots.High)
+	shard, err := kept.Shard(1, n1.Shards()[1].Slots.Low, n1.Shards()[1].Slots.High)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,6 +128,6 @@ func TestReplacingADivergedReplicaOutlivesAnEnd(t *testing.T) {
 	closeNode(t, n)
 	n = comeBack(t, n, nodes[0])
 	ready(t, n)
-	until(t, "it has its replica again", func() bool { return n.Shards[1].Serving() != nil })
+	until(t, "it has its replica again", func() bool { return n.Shards()[1].Serving() != nil })
 	compareAll(t, n)
 }

@@ -79,7 +79,7 @@ func fillTimers(b *testing.B, n *Node, name string, count int, due func(i int) t
 			}
 			m.Subject = m.Writes[0].Key.Subject
 			for {
-				_, err := n.Shards[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{})
+				_, err := n.Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{})
 				if err == nil {
 					return
 				}

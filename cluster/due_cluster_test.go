@@ -14,9 +14,9 @@ import (
 // handOver moves the leadership of every shard to the next node, as far as it can be
 // moved now.
 func handOver(ctx context.Context, nodes []*Node, round int) {
-	for _, s := range nodes[0].Shards {
+	for _, s := range nodes[0].Shards() {
 		for _, n := range nodes {
-			if r := n.Shards[s.ID].Leads(); r != nil {
+			if r := n.Shards()[s.ID].Leads(); r != nil {
 				to := nodes[(round+int(s.ID))%len(nodes)]
 				_ = r.Transfer(ctx, to.Server)
 			}

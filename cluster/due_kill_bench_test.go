@@ -99,7 +99,7 @@ func fillAlarms(b *testing.B, n *Node, count int, due func(i int) time.Time) {
 			for len(writes) > 0 {
 				some := writes[:min(len(writes), 500)]
 				m := record.Mutation{Subject: some[0].Key.Subject, Writes: some}
-				if _, err := n.Shards[id].Propose(b.Context(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err != nil {
+				if _, err := n.Shards()[id].Propose(b.Context(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err != nil {
 					b.Error(err)
 				}
 				writes = writes[len(some):]

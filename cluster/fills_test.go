@@ -81,15 +81,15 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		t.Fatal("no state is sent")
 	}
 	leader, _ := leading(t, nodes)
-	before := leader.Shards[1].Held.Load().Group().LastIndex()
+	before := leader.Shards()[1].Held.Load().Group().LastIndex()
 	for i := range 300 {
 		subject := record.Subject(fmt.Sprint("s", i%60))
 		decide(t, leader, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i%60), "leeds"))
 	}
-	written := leader.Shards[1].Held.Load().Group().LastIndex() - before
+	written := leader.Shards()[1].Held.Load().Group().LastIndex() - before
 	close(disk.open)
 	settle(t, nodes[0])
-	until(t, "it votes", func() bool { r := joined.Shards[1].Held.Load(); return r != nil && r.Votes() })
+	until(t, "it votes", func() bool { r := joined.Shards()[1].Held.Load(); return r != nil && r.Votes() })
 	everyone(t, []*Node{joined}, 60)
 	counted.mu.Lock()
 	defer counted.mu.Unlock()

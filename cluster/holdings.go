@@ -92,7 +92,13 @@ func (h *holder) noteHoldings(has holdings) error {
 	if err != nil {
 		return err
 	}
-	return h.Store.Log(0).SetStable(holdingsNote, raw)
+	notes := map[string][]byte{holdingsNote: raw}
+	if claims := h.Claims(); claims != nil {
+		if notes[shard.ClaimsNote], err = json.Marshal(claims); err != nil {
+			return err
+		}
+	}
+	return h.Store.Log(0).SetStables(notes)
 }
 
 // openReplicas opens what the folder holds: at the first start what the first placement
@@ -111,8 +117,26 @@ func (h *holder) openReplicas() error {
 			return err
 		}
 	}
+	var claims []shard.Claim
+	if raw, err := h.Store.Log(0).Stable(shard.ClaimsNote); err != nil {
+		return err
+	} else if len(raw) > 0 {
+		if err := json.Unmarshal(raw, &claims); err != nil {
+			return fmt.Errorf("cluster: the slots of the shards: %w", err)
+		}
+	}
+	h.Learn(claims...)
 	opened := make([]*shard.Replica, 0, len(has))
 	for _, id := range slices.Sorted(maps.Keys(has)) {
+		if h.Numbered(id) == nil { // it was recovered before the node had opened it
+			stored, err := h.Store.Stored()
+			if h.Learn(shard.ClaimsOf(stored)...); err != nil {
+				return err
+			}
+		}
+		if h.Numbered(id) == nil {
+			return fmt.Errorf("%w: the folder holds shard %d, and does not say which slots that has", folder.ErrDamaged, id)
+		}
 		if was := has[id]; was.How == erasing {
 			next := holding{}
 			if was.Leader != nil {
@@ -125,7 +149,7 @@ func (h *holder) openReplicas() error {
 				continue
 			}
 		}
-		r, err := h.openReplica(h.Shards[id])
+		r, err := h.openReplica(h.Numbered(id))
 		if err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", id, err)
 		}
@@ -232,7 +256,10 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	if err != nil {
 		return err
 	}
-	s := h.Shards[id]
+	s := h.Numbered(id)
+	if s == nil {
+		return shard.ErrPeerCodec
+	}
 	open := s.Held.Load()
 	switch was := has[id]; {
 	case open != nil && was.Move == q.Move:
@@ -248,6 +275,10 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 
 // beginAnew erases what the node has of a shard and opens an empty replica. The caller has h.mu.
 func (h *holder) beginAnew(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
+	// A replica here that is behind a split still has the slots, and may yet make this shard of them.
+	if claim := s.Claim(); h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+		return nil, shard.Retry(ErrUnavailable, time.Second)
+	}
 	if err := h.erase(ctx, s.ID, as); err != nil {
 		return nil, err
 	}
@@ -268,7 +299,7 @@ func (h *holder) knowPlacement(ctx context.Context, version uint64) error {
 	if e := h.Directory.Load(); e.Stored && e.Placement.Version >= version {
 		return nil
 	}
-	control := h.Shards[0].Held.Load()
+	control := h.Numbered(0).Held.Load()
 	if control == nil || control.Group() == nil {
 		return shard.Retry(ErrUnavailable, time.Second)
 	}
@@ -288,7 +319,7 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := h.noteHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
-	if r := h.Shards[id].Held.Swap(nil); r != nil {
+	if r := h.Numbered(id).Held.Swap(nil); r != nil {
 		if err := r.Close(); err != nil {
 			return err
 		}
@@ -338,7 +369,7 @@ func (h *holder) tidy(ctx context.Context) error {
 	if len(h.surplus()) == 0 {
 		return nil
 	}
-	control := h.Shards[0].Held.Load()
+	control := h.Numbered(0).Held.Load()
 	if control == nil || control.Group() == nil {
 		return nil
 	}
@@ -376,7 +407,10 @@ func (h *holder) surplus() (ids []ShardID) {
 	if err != nil {
 		return nil
 	}
-	for _, s := range h.Shards[1:] {
+	for _, s := range h.Shards()[1:] {
+		if of, known := e.Placement.Shard(placement.ShardID(s.ID)); !known || of.Unobserved() {
+			continue // a split has just made it
+		}
 		half := has[s.ID].How == erasing // an erasure that did not come to its end
 		if (s.Held.Load() != nil || half) && !wants(e.Placement, placement.ShardID(s.ID), self) {
 			ids = append(ids, s.ID)

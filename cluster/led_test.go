@@ -27,7 +27,7 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 			var want []Led
 			for id := placement.ShardID(1); id <= 8; id++ {
 				of, _ := at.Directory.Load().Placement.Shard(id)
-				leads := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards[id].Leads() != nil })
+				leads := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[id].Leads() != nil })
 				if leads < 0 {
 					return false
 				}

@@ -102,7 +102,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	leading := 0
-	for _, s := range m.node.Shards {
+	for _, s := range m.node.Shards() {
 		r := s.Held.Load()
 		if r == nil {
 			continue

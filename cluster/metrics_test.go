@@ -21,9 +21,9 @@ func TestFollowersHaveTheSeriesOfLeaders(t *testing.T) {
 			series[f.GetName()] = len(f.GetMetric())
 		}
 		for name, want := range map[string]int{
-			"vertebra_cluster_timer_overdue_seconds": len(n.Shards),
-			"vertebra_cluster_outbox_behind_seconds": len(n.Shards),
-			"vertebra_cluster_follower_lag_entries":  2 * len(n.Shards),
+			"vertebra_cluster_timer_overdue_seconds": len(n.Shards()),
+			"vertebra_cluster_outbox_behind_seconds": len(n.Shards()),
+			"vertebra_cluster_follower_lag_entries":  2 * len(n.Shards()),
 		} {
 			if series[name] != want {
 				t.Errorf("node %d: %d series of %s, want %d", k+1, series[name], name, want)

@@ -73,7 +73,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 	until(t, "who plans reaches both", func() bool {
 		for _, n := range []*Node{leaves, free} {
 			_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // one of them may not vote
-			if n.Shards[0].Held.Load().Established() && leader.Shards[1].Held.Load().Established() {
+			if n.Shards()[0].Held.Load().Established() && leader.Shards()[1].Held.Load().Established() {
 				return true
 			}
 		}

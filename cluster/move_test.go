@@ -78,7 +78,7 @@ func join(t testing.TB, at *Node, config Config) *Node {
 
 // holds lists the data shards that a node holds.
 func holds(n *Node) (ids []ShardID) {
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		if s.Held.Load() != nil {
 			ids = append(ids, s.ID)
 		}
@@ -132,7 +132,7 @@ func TestANewReplicaGetsTheState(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, "the new node has the shard", func() bool {
-		r := n.Shards[1].Held.Load()
+		r := n.Shards()[1].Held.Load()
 		return r != nil && r.Current.Load()
 	})
 	if first, _, err := n.Store.Log(1).Bounds(); err != nil || first == 1 {
@@ -203,7 +203,7 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 func compareAll(t testing.TB, n *Node) {
 	t.Helper()
 	until(t, "every replica is heard of", func() bool { // a node that has just started may not be, and would be left out
-		for _, s := range n.Shards {
+		for _, s := range n.Shards() {
 			if slices.ContainsFunc(n.Places.Replicas(s.ID), func(r placement.Replica) bool { return !n.Peers.Alive(r.Server) }) {
 				return false
 			}
@@ -217,7 +217,7 @@ func compareAll(t testing.TB, n *Node) {
 		}
 		shards[c.Shard] = c.Slots
 	})
-	if err != nil || len(shards) != len(n.Shards) {
+	if err != nil || len(shards) != len(n.Shards()) {
 		t.Errorf("compared %v: %v", shards, err)
 	}
 }
@@ -251,8 +251,8 @@ func TestAReplicaThatOpensIsWaitedFor(t *testing.T) {
 	}
 	populate(t, nodes[0], 10)
 	settle(t, nodes[0])
-	follows := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards[1].Leads() == nil }) // without a leader nothing is compared
-	held = &nodes[follows].Shards[1].Held
+	follows := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[1].Leads() == nil }) // without a leader nothing is compared
+	held = &nodes[follows].Shards()[1].Held
 	closed.Store(held.Swap(nil))
 	compareAll(t, nodes[0])
 	if closed.Load() != nil {
@@ -288,7 +288,7 @@ func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, "it is missed", func() bool { return !n.Peers.Alive(leaves) })
-	for _, s := range n.Shards {
+	for _, s := range n.Shards() {
 		until(t, "others lead", func() bool { _, err := s.VisibleNow(t.Context()); return err == nil })
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -300,7 +300,7 @@ func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 			t.Errorf("shard %d: %+v", c.Shard, c)
 		}
 	})
-	if err != nil || len(named) != len(n.Shards) || slices.Contains(slices.Collect(maps.Values(named)), false) {
+	if err != nil || len(named) != len(n.Shards()) || slices.Contains(slices.Collect(maps.Values(named)), false) {
 		t.Errorf("named for %v: %v", named, err)
 	}
 }
@@ -377,7 +377,7 @@ func TestAFounderThatForgotComesBack(t *testing.T) {
 	if back.identity != nodes[2].identity {
 		t.Fatal("not the same server")
 	}
-	until(t, "it has the shard", func() bool { r := back.Shards[1].Held.Load(); return r != nil && r.Current.Load() })
+	until(t, "it has the shard", func() bool { r := back.Shards()[1].Held.Load(); return r != nil && r.Current.Load() })
 	settle(t, nodes[0])
 }
 
@@ -391,7 +391,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 	settle(t, nodes[0])
 	// Another leader sends it nothing: the one that removed it would go on for a minute.
 	for i, n := range nodes[:3] {
-		if n.Shards[0].Held.Load().Established() {
+		if n.Shards()[0].Held.Load().Established() {
 			closeNode(t, n)
 			nodes[i] = restart(t, n, func(c *Config) { c.Shards = 1 }, []*Node{nodes[(i+1)%3]})
 			break
@@ -449,7 +449,7 @@ func TestARemovedNodeAsks(t *testing.T) {
 	until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
 	settle(t, nodes[0])
 	to := "n1"
-	if nodes[0].Shards[0].Leads() != nil {
+	if nodes[0].Shards()[0].Leads() != nil {
 		to = "n2"
 	}
 	if err := nodes[0].TransferLeader(t.Context(), 0, to); err != nil {

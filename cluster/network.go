@@ -35,10 +35,10 @@ func (h *holder) replica(group uint32) *shard.Replica {
 	default:
 		return nil
 	}
-	if uint64(group) >= uint64(len(h.Shards)) {
-		return nil
+	if s := h.Numbered(ShardID(min(group, maxShards+1))); s != nil {
+		return s.Held.Load()
 	}
-	return h.Shards[group].Held.Load()
+	return nil
 }
 
 // matched is told how far a peer has the log of a group that this node leads.
@@ -146,7 +146,7 @@ func (h *holder) pullLoop(ctx context.Context) {
 			return
 		}
 		h.Connections.Look()
-		for _, s := range h.Shards {
+		for _, s := range h.Shards() {
 			if r := s.Held.Load(); r != nil && r.Group() != nil {
 				r.Pull()
 			}

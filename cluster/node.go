@@ -54,6 +54,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	n.metrics = newNodeMetrics(n)
 	n.watch.begin(n)
 	follow, formats := n.Directory.Watch(), n.Directory.Watch()
+	planned, placed, split := n.Directory.Watch(), n.Directory.Watch(), n.WatchSplits()
 	defer func() {
 		if err != nil {
 			err = errors.Join(n.folder.OrDamaged(err), n.Close())
@@ -69,13 +70,15 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	if err := n.Connect(starting, placement.Server(n.identity), founds); err != nil {
 		return nil, err
 	}
-	n.route()
+	n.NewRoutes(&n.Host, n.Formed().Shards)
 	defer n.Reach()()
 	if err := n.openReplicas(); err != nil {
 		return nil, err
 	}
 	n.Run(func() { n.CollectLoop(n.Ctx) })
 	n.Run(func() { n.ReindexLoop(n.Ctx) })
+	n.Run(func() { n.SplitLoop(n.Ctx, planned) })
+	n.Run(func() { n.holdLoop(n.Ctx, split, placed) })
 	n.Run(func() { n.watch.run(n.Ctx) })
 	n.folder.Tend(formats, n.Places.Version)
 	n.Tend()
@@ -133,19 +136,6 @@ func (n *Node) indexPersisted(id uint16, upTo uint64) {
 	}
 }
 
-// route makes the way to every shard, once the number of shards is known.
-func (n *Node) route() {
-	shards := n.Formed().Shards
-	n.Table.Host, n.Slots = &n.Host, shard.SlotTable(shards)
-	n.Shards = make([]*shard.Shard, shards+1)
-	for id := range n.Shards {
-		n.Shards[id] = &shard.Shard{
-			ID: ShardID(id), Slots: shard.SlotsOf(ShardID(id), shards), Host: &n.Host,
-			Queue: shard.NewSubjectQueue(perSubjectQueue, totalQueue),
-		}
-	}
-}
-
 // Failed yields the first error after which the node cannot go on: a log that
 // cannot be written, a state that cannot be applied to. Close the node then.
 func (n *Node) Failed() <-chan error { return n.Control.Failed() }
@@ -192,7 +182,7 @@ type Led struct {
 // leader that tells no address for clients, or listens at all of its machine's, is left out too.
 func (n *Node) Leaders() (all []Led) {
 	e := n.Directory.Load()
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		of, placed := e.Placement.Shard(placement.ShardID(s.ID))
 		leader, err := placement.ParseServer(s.Leader())
 		at, known := e.Node(leader.Node)
@@ -203,6 +193,7 @@ func (n *Node) Leaders() (all []Led) {
 			all = append(all, Led{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
 		}
 	}
+	slices.SortFunc(all, func(a, b Led) int { return int(a.First) - int(b.First) })
 	return all
 }
 
@@ -211,7 +202,7 @@ func (n *Node) Leaders() (all []Led) {
 // until the context ends. A replica that is still getting its state is not waited for:
 // others answer in its place.
 func (n *Node) Ready(ctx context.Context) error {
-	for _, s := range n.Shards {
+	for _, s := range n.Shards() {
 		for {
 			err := s.Ready(ctx)
 			if err == nil {
@@ -241,7 +232,7 @@ func (n *Node) Close() error {
 		}
 		n.Work.Wait()
 		var errs []error
-		for _, s := range n.Shards {
+		for _, s := range n.Shards() {
 			if r := s.Held.Load(); r != nil {
 				errs = append(errs, r.Close())
 			}

@@ -17,7 +17,7 @@ func TestATransferHolds(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 3)[0]
 	settle(t, n)
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 	}
 	e := n.Directory.Load()
@@ -31,7 +31,7 @@ func TestATransferHolds(t *testing.T) {
 		}
 		return count
 	}
-	if all := len(n.Shards) - 1; led(0) != all || led(time.Hour) == all {
+	if all := len(n.Shards()) - 1; led(0) != all || led(time.Hour) == all {
 		t.Errorf("n1 is to lead %d of %d shards, and %d later", led(0), all, led(time.Hour))
 	}
 }

@@ -128,7 +128,7 @@ func fillOutbox(b *testing.B, n *Node) {
 				defer func() { <-workers }()
 				m := record.Mutation{Subject: w[0].Key.Subject, Writes: w}
 				for range 20 {
-					if _, err := n.Shards[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err == nil {
+					if _, err := n.Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err == nil {
 						return
 					}
 					<-time.After(time.Second)

@@ -49,7 +49,7 @@ func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
 }
 
 func dead0(n *Node) string {
-	return jobs.LetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards[1], "m1").Subject, Rest: "x"})
+	return jobs.LetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards()[1].Claim(), "m1").Subject, Rest: "x"})
 }
 
 // After days of trying a delivery is given up, and those after it are not.
@@ -83,7 +83,7 @@ func TestAllForATargetThatThereIsNotIsGivenUp(t *testing.T) {
 			return record.Mutation{}, ErrNoneDeliverable
 		}
 	})
-	key := jobs.TargetKey(n.ShardOf("s"), "m1")
+	key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 	rests, waits := make([]string, all), make([]Delivery, all)
 	for i := range all {
 		waits[i].Event.Index = uint64(i + 1)
@@ -113,7 +113,7 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 			return deliver(v, to, deliveries, now)
 		}
 	})
-	key := jobs.TargetKey(n.ShardOf("s"), "m1")
+	key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 	rests, waits, want := make([]string, all), make([]Delivery, all), []string{}
 	for i := range all {
 		waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
@@ -145,7 +145,7 @@ func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 	t.Parallel()
 	for _, failed := range []error{nil, ErrUndeliverable} {
 		n, _ := postNode(t)
-		key := jobs.TargetKey(n.ShardOf("s"), "m1")
+		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 		fill := func(again bool) {
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 				return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []Delivery{{Again: again}, {Again: again}})
@@ -176,7 +176,7 @@ func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 func TestNoDeliveryIsGivenUpForItsShard(t *testing.T) {
 	t.Parallel()
 	n, _ := postNode(t)
-	key := jobs.TargetKey(n.ShardOf("s"), "m1")
+	key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 	long := n.Now().Add(-2 * jobs.TargetPatience)
 	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		return jobs.Queueing(v, key, "m1", long, 3*jobs.TargetPatience, []string{"first"}, []Delivery{{To: "m1"}})
@@ -246,7 +246,7 @@ func TestTheOldestDeadLettersGo(t *testing.T) {
 
 // bury has dead letters of m1 written down, as many as there are places from one to another.
 func bury(t *testing.T, n *Node, from, to int) (queue record.Subject) {
-	queue = jobs.TargetKey(n.ShardOf("s"), "m1").Subject
+	queue = jobs.TargetKey(n.ShardOf("s").Claim(), "m1").Subject
 	decide(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
 		for i := from; i < to; i++ {
 			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.PlaceRest(EventID{}, i)}
@@ -306,7 +306,7 @@ func TestReplayGivesAgainWhatIsKept(t *testing.T) {
 	if lines := inbox(t, n, "m2"); len(lines) != 20 {
 		t.Errorf("m2 was replayed to: %d", len(lines))
 	}
-	for _, s := range n.Shards {
+	for _, s := range n.Shards() {
 		run := &jobs.OutboxRun{Jobs: jobs.Of(s.Held.Load())}
 		v, err := run.Jobs.View(t.Context())
 		if err != nil {
@@ -365,7 +365,7 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 		}
 		replayed, behind = replayed+some, next
 	}
-	if replayed != all || parts < len(n.Shards)+2 {
+	if replayed != all || parts < len(n.Shards())+2 {
 		t.Errorf("%d replayed in %d parts", replayed, parts)
 	}
 	until(t, "all are there twice", func() bool { return len(inbox(t, n, "m1")) == 2*all })
@@ -375,7 +375,7 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 	t.Parallel()
 	n, _ := postNode(t)
-	cursor := n.ShardOf("s").Own("cursor")
+	cursor := n.ShardOf("s").Claim().Own("cursor")
 	line := n.ShardOf(cursor).Queue
 	if err := line.Enter(t.Context(), cursor); err != nil {
 		t.Fatal(err)
@@ -402,7 +402,7 @@ func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 	t.Parallel()
 	n, _ := postNode(t)
 	s := n.ShardOf("s")
-	key := jobs.TargetKey(s, "m1")
+	key := jobs.TargetKey(s.Claim(), "m1")
 	fill := func(rest string) {
 		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{rest}, []Delivery{{To: "m1"}})

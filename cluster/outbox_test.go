@@ -200,7 +200,7 @@ func TestDeliveriesWaitForNoLine(t *testing.T) {
 	tell(t, n, "s", "e0", "m")
 	delivered(t, n)
 	s := n.ShardOf("s")
-	cursor := record.Key{Subject: s.Own("cursor"), Table: record.OutboxCursors}
+	cursor := record.Key{Subject: s.Claim().Own("cursor"), Table: record.OutboxCursors}
 	until(t, "the cursor's record has moved", func() bool { // or it waits in the line, and the second round for it
 		v, err := n.View(t.Context(), cursor.Subject, Freshness{})
 		if err != nil {
@@ -317,8 +317,8 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 	})
 	for i, n := range nodes {
 		mailbox := record.Subject(fmt.Sprint("m", i))
-		from := n.Shards[1]
-		key := jobs.TargetKey(from, mailbox)
+		from := n.Shards()[1]
+		key := jobs.TargetKey(from.Claim(), mailbox)
 		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			waits := []Delivery{{To: mailbox, Event: EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
 			return jobs.Queueing(v, key, string(mailbox), n.Now(), time.Hour, []string{"1"}, waits)

@@ -19,7 +19,7 @@ func startLeasing(t *testing.T, changes ...func(*Config)) []*Node {
 	nodes := startCluster(t, 3, append(changes, func(c *Config) { c.Shards, c.ReadLeases = 1, true })...)
 	until(t, "all know that there are read leases", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
-			r := n.Shards[1].Held.Load()
+			r := n.Shards()[1].Held.Load()
 			return !r.MayBeLeased(r.Group().Members())
 		})
 	})
@@ -29,7 +29,7 @@ func startLeasing(t *testing.T, changes ...func(*Config)) []*Node {
 // takeLease reads at a node until it has a lease that was just given.
 func takeLease(t *testing.T, n *Node, subject record.Subject) {
 	t.Helper()
-	r := n.Shards[1].Held.Load()
+	r := n.Shards()[1].Held.Load()
 	until(t, "the node has a read lease", func() bool {
 		for range 100 {
 			get(t, n, subject, Freshness{})
@@ -59,7 +59,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 			t.Cleanup(func() { lines[holder.identity.Node].set(false) })
 			lines[holder.identity.Node].set(true)
 			if another {
-				if err := writer.Shards[1].Held.Load().Transfer(t.Context(), next.Server); err == nil {
+				if err := writer.Shards()[1].Held.Load().Transfer(t.Context(), next.Server); err == nil {
 					writer = next
 				} else { // raft gives up after a while, on a busy machine
 					t.Log("the same leads on:", err)
@@ -124,7 +124,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 	}
 	leased := 0
 	for _, n := range nodes {
-		if n.Shards[1].Held.Load().Lease.Held.Load() != nil {
+		if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
 			leased++
 		}
 	}
@@ -150,8 +150,8 @@ func TestALeaseCountsFromItsQuestion(t *testing.T) {
 // askStuck has a node ask a leader that gets stuck over its answer, and looks at the lease. It returns
 // false when another leads by now and was asked.
 func askStuck(t *testing.T, asks, leader *Node) bool {
-	r, grants := asks.Shards[1].Held.Load(), &leader.Shards[1].Held.Load().Grants
-	for _, s := range asks.Shards { // a question to the leader would be taken for the one about the lease
+	r, grants := asks.Shards()[1].Held.Load(), &leader.Shards()[1].Held.Load().Grants
+	for _, s := range asks.Shards() { // a question to the leader would be taken for the one about the lease
 		held := s.Held.Load()
 		until(t, "nobody else asks", func() bool { return held.Pulling.CompareAndSwap(false, true) })
 		defer held.Pulling.Store(false)
@@ -197,7 +197,7 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 		}
 	}
 	for _, n := range nodes {
-		if n.Shards[1].Held.Load().Lease.Held.Load() != nil {
+		if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
 			t.Errorf("%s has a lease", n.identity.Node)
 		}
 		if !n.EarlierLeases() {
@@ -251,7 +251,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 	get(t, nodes[2], "ann", Freshness{}) // it has that in its log
 	closeNode(t, nodes[2])
 	again := restart(t, nodes[2], leases, nodes[:2])
-	if known := again.Shards[1].Held.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
+	if known := again.Shards()[1].Held.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
 		t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
 	}
 }

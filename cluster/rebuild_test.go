@@ -20,7 +20,7 @@ func TestARebuildOfAnIdleShardReachesBleve(t *testing.T) {
 	t.Cleanup(func() { closeNode(t, n) })
 	populate(t, n, 100)
 	until(t, "indexed", func() bool { return n.Index.Lag().Queued == 0 })
-	r := n.Shards[1].Held.Load()
+	r := n.Shards()[1].Held.Load()
 	r.Expose()
 	shard.Feeder{Replica: r}.BeginRebuild()
 	until(t, "rebuilt", func() bool { return r.Searchable.Load() })

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"vertebra/cluster/control"
@@ -47,6 +50,8 @@ type ShardRemains struct {
 	Shard ShardID
 	// Missing: the node has no copy, or had begun to get one and has not all of it.
 	Missing bool
+	// BeforeSplit: the folder knows of a split of the shard that its copy lacks.
+	BeforeSplit bool
 	// Term and Last are of the last entry in the log. Of several copies the one with the later term has more, and of one term
 	// the one with the later entry.
 	Term, Last uint64
@@ -86,10 +91,13 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 		return r, err
 	}
 	states := map[ShardID]*storage.Shard{}
-	for _, s := range stored {
+	for id := range ShardID(shards + 1) {
+		states[id] = nil
+	}
+	for _, s := range stored { // with the shards that splits have made
 		states[ShardID(s.ID())] = s
 	}
-	for id := range ShardID(shards + 1) {
+	for _, id := range slices.Sorted(maps.Keys(states)) {
 		remains := ShardRemains{Shard: id, Missing: true}
 		if state := states[id]; state != nil {
 			end, err := consensus.Remains(store.Log(uint32(id)), offline{state})
@@ -119,8 +127,18 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 			r.Others = append(r.Others, of)
 		}
 	}
+	whole := shard.Covers(shard.ClaimsOf(stored))
+	for _, of := range known.Placement.Shards {
+		if _, listed := states[ShardID(of.ID)]; !listed && !whole {
+			r.Shards = append(r.Shards, ShardRemains{Shard: ShardID(of.ID), Missing: true})
+		}
+	}
+	slices.SortFunc(r.Shards, func(a, b ShardRemains) int { return int(a.Shard) - int(b.Shard) })
 	for i := range r.Shards {
 		s := &r.Shards[i]
+		if of, _ := known.Placement.Shard(placement.ShardID(s.Shard)); !s.Missing {
+			s.BeforeSplit = states[s.Shard].Bounds().Generation < of.Generation
+		}
 		for _, replica := range known.Placement.ReplicasOf(placement.ShardID(s.Shard)) {
 			if replica.Role != placement.Voter {
 				continue
@@ -152,20 +170,32 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 			return fmt.Errorf("%w: shard %d is not there, or not whole", errIncomplete, s.Shard)
 		}
 	}
+	states, err := store.Stored()
+	if err != nil {
+		return err
+	}
+	if !shard.Covers(shard.ClaimsOf(states)) {
+		return fmt.Errorf("%w: splits gave slots to shards that are not there", errIncomplete)
+	}
 	goal, err := folder.BeginRecovery(store, dir, remains.Identity, remains.nextEra())
 	if err != nil {
 		return err
 	}
 	has := holdings{}
-	for _, s := range remains.Shards {
-		if err := refound(store, s.Shard, len(remains.Shards)-1, goal); err != nil {
-			return fmt.Errorf("cluster: shard %d: %w", s.Shard, err)
+	for len(has) < len(states) { // a split at the end of a log makes one more
+		for _, state := range states {
+			if err := refound(store, ShardID(state.ID()), goal); err != nil {
+				return fmt.Errorf("cluster: shard %d: %w", state.ID(), err)
+			}
+			has[ShardID(state.ID())] = holding{How: added}
 		}
-		has[s.Shard] = holding{How: added}
+		if states, err = store.Stored(); err != nil {
+			return err
+		}
 	}
 	var notes map[string][]byte
 	err = changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster)
+		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
 		if err == nil {
 			notes, err = lone.Notes, lone.Succeed(v, goal.Cluster)
 		}
@@ -189,16 +219,28 @@ func (r Remains) nextEra() (era uint64) {
 }
 
 // offlineGroup is the group of a shard whose node does not run, with this server alone.
-func offlineGroup(store *storage.Store, id ShardID, shards int, self folder.Identity) (consensus.Config, *storage.Shard, error) {
-	slots := shard.SlotsOf(id, shards)
-	state, err := store.Shard(storage.ShardID(id), slots.Low, slots.High)
+func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (consensus.Config, *storage.Shard, error) {
+	states, err := store.Stored()
+	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return ShardID(s.ID()) == id })
+	if err != nil || at < 0 {
+		return consensus.Config{}, nil, cmp.Or(err, errIncomplete)
+	}
 	return consensus.Config{
-		Group: uint32(id), ServerID: self.String(), Address: self.String(), Log: store.Log(uint32(id)), Machine: offline{state},
-	}, state, err
+		Group: uint32(id), ServerID: self.String(), Address: self.String(), Log: store.Log(uint32(id)), Machine: offline{states[at]},
+	}, states[at], nil
 }
 
-func refound(store *storage.Store, id ShardID, shards int, goal folder.Recovery) error {
-	group, _, err := offlineGroup(store, id, shards, goal.Self)
+// refound makes a replica the beginning of its shard's new history, unless it is that already.
+func refound(store *storage.Store, id ShardID, goal folder.Recovery) error {
+	group, state, err := offlineGroup(store, id, goal.Self)
+	if err != nil {
+		return err
+	}
+	born, err := state.FirstServers()
+	_, last, failed := group.Log.Bounds()
+	if err = errors.Join(err, failed); err == nil && born != nil && last == 0 { // a split made it, and it was never opened
+		err = shard.SeedLog(store, state)
+	}
 	if err != nil {
 		return err
 	}
@@ -207,7 +249,7 @@ func refound(store *storage.Store, id ShardID, shards int, goal folder.Recovery)
 
 // changeControl makes a change through the log of a control group that has just begun anew.
 func changeControl(ctx context.Context, store *storage.Store, self folder.Identity, rule func(*storage.View) (record.Mutation, error)) (err error) {
-	config, state, err := offlineGroup(store, 0, 0, self)
+	config, state, err := offlineGroup(store, 0, self)
 	if err != nil {
 		return err
 	}

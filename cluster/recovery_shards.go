@@ -53,7 +53,7 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 		return err
 	}
 	for _, id := range ids {
-		if err := refound(store, id, len(remains.Shards)-1, goal); err != nil {
+		if err := refound(store, id, goal); err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", id, err)
 		}
 		has[id] = holding{How: added, Move: has[id].Move}
@@ -88,6 +88,9 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 		s := r.Shards[at]
 		if s.Missing {
 			return fmt.Errorf("%w: shard %d is not there, or not whole", errIncomplete, id)
+		}
+		if s.BeforeSplit {
+			return fmt.Errorf("this copy of shard %d is from before a split, and has slots that another shard has now: take another node's", id)
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Voters), func(node string) bool { return slices.Contains(lost, node) })
 		if 2*len(left) > s.Seats {

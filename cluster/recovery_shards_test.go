@@ -192,26 +192,26 @@ func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
 	nodes := startCluster(t, 3, compactOften, oneShard)
 	populate(t, nodes[0], 10)
 	settle(t, nodes[0])
-	former := []*consensus.Group{nodes[1].Shards[1].Held.Load().Group(), nodes[2].Shards[1].Held.Load().Group()}
+	former := []*consensus.Group{nodes[1].Numbered(1).Held.Load().Group(), nodes[2].Numbered(1).Held.Load().Group()}
 	_ = nodes[0].Close()
 	store, err := folder.OpenStopped(nodes[0].config.Dir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(refound(store, 1, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
+	if err := errors.Join(refound(store, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
 		t.Fatal(err)
 	}
 	config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))
 	config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
 	one := startNode(t, config)
-	group := func() *consensus.Group { return one.Shards[1].Held.Load().Group() }
+	group := func() *consensus.Group { return one.Numbered(1).Held.Load().Group() }
 	if err := group().AwaitLeadership(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	// The planner sees the new history, and gives the others its state. Until then their leader calls on this node.
 	until(t, "the others follow the new history", func() bool {
 		return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
-			r := n.Shards[1].Held.Load()
+			r := n.Numbered(1).Held.Load()
 			return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<eraBits
 		})
 	})

@@ -112,7 +112,7 @@ func TestRecoverGoesOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(refound(store, 1, 4, goal), store.Close()); err != nil {
+	if err := errors.Join(refound(store, 1, goal), store.Close()); err != nil {
 		t.Fatal(err)
 	}
 	config := last.config

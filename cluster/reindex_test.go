@@ -44,7 +44,7 @@ func inLeeds(t testing.TB, n *Node) int {
 func untilWhole(t testing.TB, n *Node) {
 	t.Helper()
 	until(t, "all shards are reindexed", func() bool {
-		return !slices.ContainsFunc(n.Shards[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Held.Load()).IsWhole(t.Context()) })
+		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Held.Load()).IsWhole(t.Context()) })
 	})
 }
 
@@ -82,7 +82,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 	n = startNode(t, config)
 	untilWhole(t, n)
 	found := 0
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		view, _, err := s.Held.Load().StateView(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -128,7 +128,7 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 	if err := n.Wipe(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range n.Shards[1:] {
+	for _, s := range n.Shards()[1:] {
 		v, err := s.Held.Load().View(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -168,7 +168,7 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 	n = startNode(t, config)
 	defer closeNode(t, n)
 	until(t, "the other shards are reindexed", func() bool {
-		return !slices.ContainsFunc(n.Shards[1:], func(s *shard.Shard) bool {
+		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
 			return s != n.ShardOf(large) && !jobs.Of(s.Held.Load()).IsWhole(t.Context())
 		})
 	})

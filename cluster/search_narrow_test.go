@@ -96,7 +96,7 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 	n = startNode(t, config)
 	defer closeNode(t, n)
 	until(t, "all search records are made again", func() bool {
-		return shard.AreAll([]*shard.Replica{n.Shards[1].Held.Load(), n.Shards[len(n.Shards)-1].Held.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsMade(t.Context()) })
+		return shard.AreAll([]*shard.Replica{n.Shards()[1].Held.Load(), n.Shards()[len(n.Shards())-1].Held.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsMade(t.Context()) })
 	})
 	found("made again", "smith", "town7", 1, true)
 	found("made again", "smith", "nowhere", 0, true)

@@ -32,7 +32,7 @@ func TestPostingsThatFitNobodyEndASearch(t *testing.T) {
 		})
 	}
 	writing.Wait()
-	view, _, err := n.Shards[1].Serving().StateView(t.Context())
+	view, _, err := n.Shards()[1].Serving().StateView(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

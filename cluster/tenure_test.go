@@ -45,7 +45,7 @@ func heldNode(t *testing.T) (*Node, holdAt, func()) {
 	var once sync.Once
 	release := func() { once.Do(func() { close(h.release) }) }
 	t.Cleanup(func() { release(); _ = n.Close() })
-	for _, s := range n.Shards { // all groups stand in the window
+	for _, s := range n.Shards() { // all groups stand in the window
 		until(t, "established", func() bool { return s.Held.Load().Established() })
 	}
 	return n, h, release
@@ -75,7 +75,7 @@ func TestARefusalOfANewTermSeesWhatWasAcknowledged(t *testing.T) {
 func TestALeaderShowsNothingBelowItsMarker(t *testing.T) {
 	t.Parallel()
 	n, _, _ := heldNode(t)
-	r := n.Shards[1].Held.Load()
+	r := n.Shards()[1].Held.Load()
 	_, marker, _ := r.Tenure()
 	if s := r.Show("n2@x", 0, false); s.Verdict == shard.VerdictDone && s.Visible < marker {
 		t.Errorf("says that it shows %d of term %d, whose marker is %d", s.Visible, s.Term, marker)

@@ -59,11 +59,11 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 	settle(t, nodes[0])
 	leader, _ := leading(t, nodes)
 	nodes = slices.DeleteFunc(nodes, func(n *Node) bool { return n == leader })
-	asks, led := nodes[0].Shards[1], nodes[1].Shards[1]
+	asks, led := nodes[0].Shards()[1], nodes[1].Shards()[1]
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	line := leader.Shards[1].Queue
+	line := leader.Shards()[1].Queue
 	if err := line.Enter(ctx, "s"); err != nil { // another decision about the same person
 		t.Fatal(err)
 	}

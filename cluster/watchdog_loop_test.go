@@ -64,7 +64,7 @@ func TestALeaderWhoseLoopStandsStill(t *testing.T) {
 	written := writes(nodes, subject)
 	end := logs[sick.identity.Node].set()
 	t.Cleanup(end) // before the node is closed
-	for _, s := range sick.Shards {
+	for _, s := range sick.Shards() {
 		if r := s.Held.Load(); r != nil && r.Established() {
 			asking, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 			_ = r.Group().Transfer(asking, string(r.Successor().ID)) // raft's loop logs that it begins

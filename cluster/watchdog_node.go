@@ -62,7 +62,7 @@ func (w *watch) run(ctx context.Context) {
 		if now.Sub(before.at) >= loadEvery {
 			// What the node has done so far: the writes of shards that it leads, and the views that were opened here.
 			counted := counters{at: n.config.Clock.Now(), reads: n.Counts.Views.Load(), processor: processorTime()}
-			for _, s := range n.Shards {
+			for _, s := range n.Shards() {
 				if r := s.Held.Load(); r != nil {
 					counted.writes += r.Led.Load()
 				}
@@ -136,7 +136,7 @@ func (w *watch) oldest(now time.Time) (appending, applying, silent time.Duration
 	}
 	w.mu.Unlock()
 	var still *ShardID
-	for _, s := range w.node.Shards {
+	for _, s := range w.node.Shards() {
 		r := s.Held.Load()
 		if r == nil {
 			continue
@@ -263,7 +263,7 @@ func (w *watch) RoomForLog(ctx context.Context) error {
 // is, it stays: as slow as all others is no reason to go.
 func (n *Node) shedLeaders(ctx context.Context, why shard.Cause, handing map[ShardID]time.Time) {
 	now := n.config.Clock.Now()
-	for _, s := range n.Shards {
+	for _, s := range n.Shards() {
 		r := s.Held.Load()
 		if r == nil || r.Group() == nil || !r.Group().IsLeader() {
 			continue

@@ -53,7 +53,7 @@ func (s *sickDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
 
 // led counts the shards that a node leads, the control group too.
 func led(n *Node) (count int) {
-	for _, s := range n.Shards {
+	for _, s := range n.Shards() {
 		if r := s.Held.Load(); r != nil && r.Established() {
 			count++
 		}
@@ -234,7 +234,7 @@ func TestAsSlowAsAllOthersLeads(t *testing.T) {
 	}
 	until(t, "all shards are led", allLed)
 	for _, n := range nodes {
-		for _, s := range n.Shards {
+		for _, s := range n.Shards() {
 			r := s.Leads()
 			if r == nil {
 				continue
@@ -288,7 +288,7 @@ func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
 	settle(t, nodes[0])
-	from := &shard.SnapshotSources{Replica: nodes[0].Shards[1].Held.Load()}
+	from := &shard.SnapshotSources{Replica: nodes[0].Shards()[1].Held.Load()}
 	near := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n.Server == from.Servers()[0] })]
 	slow(near)
 	until(t, "it is the last", func() bool {
@@ -363,7 +363,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 	populate(t, nodes[0], 1)
 	settle(t, nodes[0])
 	sick, subject := leading(t, nodes)
-	for _, s := range sick.Shards {
+	for _, s := range sick.Shards() {
 		for _, other := range nodes {
 			s.Held.Load().Transfers.Note(other.Server, time.Now())
 		}
@@ -427,7 +427,7 @@ func TestAFullDiskOfALoneNode(t *testing.T) {
 func TestAppendWaitsForRoom(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	defer closeNode(t, n)
-	r := n.Shards[1].Held.Load()
+	r := n.Shards()[1].Held.Load()
 	w := &n.watch
 	w.mu.Lock()
 	w.room.Full = true

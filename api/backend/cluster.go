@@ -112,6 +112,19 @@ func People(c Cluster, f cluster.Freshness) people.Shards {
 	}
 }
 
+// FirstShard returns the shard that had a subject when the cluster was formed: unlike Cluster.Shard, no split changes it.
+func FirstShard(c Cluster, subject record.Subject) cluster.ShardID {
+	if w, ok := c.(interface{ Unwatched() Cluster }); ok {
+		c = w.Unwatched()
+	}
+	if node, ok := c.(interface {
+		FirstShard(record.Subject) cluster.ShardID
+	}); ok {
+		return node.FirstShard(subject)
+	}
+	return c.Shard(subject)
+}
+
 // HasOlder reports whether a node of the cluster does not know yet what a cluster version brought.
 func HasOlder(c Cluster, version int) bool {
 	if w, ok := c.(interface{ Unwatched() Cluster }); ok {

@@ -28,6 +28,8 @@ func (g *Control) Answer(ctx context.Context, kind byte, body []byte) ([]byte, e
 		return shard.AnswerJSON(body, func(q OpenRequest) (struct{}, error) { return struct{}{}, g.config.Open(ctx, q) })
 	case shard.CallStep:
 		return shard.AnswerJSON(body, func(q stepRequest) (stepAnswer, error) { return g.step(ctx, q) })
+	case shard.CallSplit:
+		return shard.AnswerJSON(body, g.AnswerSplit)
 	case shard.CallChecksum:
 		return shard.AnswerJSON(body, func(q checksumRequest) (checksumAnswer, error) { return g.checksums(ctx, q) })
 	}

@@ -35,17 +35,16 @@ func alone(t *testing.T) *Control {
 	h := &shard.Host{Log: slog.New(slog.DiscardHandler), Store: store, Disk: idleDisk{}, Counts: shard.NewCounts()}
 	h.Rounds.Host, h.Clock.Base = h, shard.SystemClock{}
 	h.Ctx, h.Stop = context.WithCancel(t.Context())
-	table := &shard.Table{Host: h, Slots: shard.SlotTable(0), Shards: []*shard.Shard{{
-		Slots: shard.SlotsOf(0, 1), Host: h, Queue: shard.NewSubjectQueue(8, 8),
-	}}}
+	table := &shard.Table{}
+	table.NewRoutes(h, 1)
 	all := jobs.New(table, h, jobs.Config{})
 	g := New(h, table, &all, Config{Knows: shard.VersionNewest, Shards: 1, Notices: func() []placement.Problem { return nil }})
 	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true); err != nil {
 		t.Fatal(err)
 	}
-	r, err := table.Shards[0].OpenReplica(all.Begin, g)
+	r, err := table.Shards()[0].OpenReplica(all.Begin, g)
 	if err == nil {
-		table.Shards[0].Held.Store(r)
+		table.Shards()[0].Held.Store(r)
 		err = r.Join(g.FirstServers(0))
 	}
 	if err != nil {
@@ -114,7 +113,7 @@ func TestTheLastOlderBuildGoesBeforeAnotherIsLetIn(t *testing.T) {
 	g := alone(t)
 	upgrade := lastOlder(t, g)
 	asks := placement.Node{ID: "n3", Incarnation: "x", DataCentre: "d", State: placement.Joining}
-	queue, line := g.Shards[0].Queue, nodeKey(asks.ID).Subject
+	queue, line := g.Shards()[0].Queue, nodeKey(asks.ID).Subject
 	if err := queue.Enter(t.Context(), line); err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,8 @@ type (
 // log index, while everything goes on. It reports each shard as it goes on, one call of
 // report at a time.
 func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) error {
-	for _, s := range g.Shards {
+	for i := 0; i < len(g.Shards()); i++ { // a split may add one meanwhile
+		s := g.Shards()[i]
 		for try := 1; ; try++ {
 			again := g.compareShard(ctx, s, try == compareTries, report)
 			if ctx.Err() != nil {
@@ -94,8 +95,9 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 		report(c)
 		return false
 	}
-	for low := s.Slots.Low; low <= s.Slots.High; low += compareSlots {
-		high := min(low+compareSlots-1, s.Slots.High)
+	slots := s.Claim()
+	for low := slots.Low; low <= slots.High; low += compareSlots {
+		high := min(low+compareSlots-1, slots.High)
 		collected := g.compareRange(ctx, s, &c, low, high)
 		if collected && !last {
 			return true
@@ -103,12 +105,12 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 		if collected {
 			c.Err = errors.New("versions are collected faster than they can be compared")
 		}
-		c.Slots = int(high-s.Slots.Low) + 1
-		if c.Err == nil && high == s.Slots.High && len(silent) > 0 {
+		c.Slots = int(high-slots.Low) + 1
+		if c.Err == nil && high == slots.High && len(silent) > 0 {
 			c.Err = fmt.Errorf("%s, silent; the other replicas were", strings.Join(silent, ", "))
 		}
 		report(c)
-		if c.Err != nil || high == s.Slots.High {
+		if c.Err != nil || high == slots.High {
 			return false
 		}
 	}
@@ -189,10 +191,11 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 
 // checksums sums up a range of slots of the replica here, as it was at a log index.
 func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumAnswer, error) {
-	if int(q.Shard) >= len(g.Shards) {
-		return checksumAnswer{}, shard.ErrPeerCodec
+	s := g.Numbered(q.Shard)
+	if s == nil {
+		return checksumAnswer{}, shard.ErrNotHeld
 	}
-	r := g.Shards[q.Shard].Held.Load()
+	r := s.Held.Load()
 	if r == nil || r.Group() == nil {
 		return checksumAnswer{}, shard.ErrNotHeld
 	}
@@ -207,6 +210,9 @@ func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumAns
 		return checksumAnswer{}, shard.HeldNoMore(err)
 	}
 	defer view.Close()
+	if b := view.Bounds(); b.Generation > 0 && q.High > b.High {
+		return checksumAnswer{Collected: true}, nil // the slots went to another shard: it is begun anew
+	}
 	sum, err := view.Checksum(q.Low, q.High)
 	return checksumAnswer{Sum: sum}, err
 }

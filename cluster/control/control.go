@@ -18,6 +18,7 @@ type Control struct {
 	*shard.Host
 	*shard.Table
 	*jobs.All
+	sizing
 	Connections Connections
 	Directory   Directory
 	First       placement.Placement // that of the founders
@@ -35,6 +36,7 @@ type Control struct {
 func New(h *shard.Host, t *shard.Table, all *jobs.All, c Config) *Control {
 	g := &Control{Host: h, Table: t, All: all, config: c, failed: make(chan error, 1)}
 	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
+	g.sizing = sizing{g}
 	g.changed = g.Directory.Watch()
 	h.Peers, h.Places, h.EarlierLeases = &g.Connections, &g.Directory, g.heedsLeases
 	return g
@@ -132,7 +134,7 @@ func changeRecord(m *record.Mutation, v record.Reader, key record.Key, change fu
 // the sandbox calls it.
 func (g *Control) Wipe(ctx context.Context, keep ...record.Table) error {
 	keep = append(keep, record.Settings, record.ShardComposites)
-	for _, s := range g.Shards {
+	for _, s := range g.Shards() {
 		if _, err := s.Propose(ctx, record.Command{Kind: record.KindWipe, Keep: keep}, shard.Turn{}); err != nil {
 			return err
 		}

@@ -174,6 +174,7 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	case key == placementKey():
 		var p placement.Placement
 		if p, err = placement.DecodePlacement(body); err == nil {
+			g.Learn(claimsIn(p)...) // first: every shard of the directory has its routes
 			g.Directory.update(func(e *Entries) { e.Placement, e.Stored = p, true })
 		}
 	case key == barredKey():

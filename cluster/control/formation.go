@@ -22,7 +22,7 @@ import (
 // formation is how the node came to its cluster: as one of those that formed it, or by
 // joining it later. It is kept in the data folder.
 type formation struct {
-	// Shards is the number of data shards of the cluster.
+	// Shards is the number of data shards that the cluster was formed with.
 	Shards int `json:"shards"`
 	// Founders formed the cluster; a node that joined it has none.
 	Founders []placement.Node `json:"founders,omitempty"`
@@ -108,7 +108,7 @@ func (g arrival) recallFormation() (formed formation, known bool, err error) {
 		return formed, false, fmt.Errorf("cluster: how the folder's cluster was formed: %w", err)
 	}
 	if asked := g.config.Asked; asked != 0 && asked != formed.Shards && len(formed.Founders) > 0 {
-		return formed, false, fmt.Errorf("cluster: the data folder has %d shards, not %d: their number is fixed at first start", formed.Shards, asked)
+		return formed, false, fmt.Errorf("cluster: the data folder began with %d shards, not %d: the setting counts at the first start, and cluster split makes more", formed.Shards, asked)
 	}
 	if g.config.Network == nil && len(formed.Founders) != 1 {
 		return formed, false, ErrNotAlone
@@ -186,14 +186,7 @@ func (g arrival) found(members []membership.Member) formation {
 // foresee works out the first placement, as every founder does, so that groups can be
 // opened before there is a control group to say who holds them.
 func (g arrival) foresee(formed formation) error {
-	shards := make([]placement.Shard, formed.Shards+1)
-	for id := range shards {
-		slots := shard.SlotsOf(shard.ShardID(id), formed.Shards)
-		shards[id] = placement.Shard{
-			ID: placement.ShardID(id), Low: uint16(slots.Low), High: uint16(slots.High), Everywhere: id == 0,
-		}
-	}
-	first, err := placement.Initial(formed.Founders, shards, formed.Settings)
+	first, err := placement.Initial(formed.Founders, shardsOf(shard.FirstClaims(formed.Shards)), formed.Settings)
 	if err != nil {
 		return err
 	}
@@ -324,8 +317,9 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswe
 	if !e.Stored {
 		return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
-	answer := joinAnswer{Shards: len(e.Placement.Shards) - 1, Settings: e.Settings}
+	answer := joinAnswer{Shards: g.formed.Shards, Settings: e.Settings}
 	if len(e.Placement.Holds(asks.Server())) > 0 { // a founder that does not know it: the others count on its votes
+		answer.Settings = g.formed.Settings // it works the first placement out, whatever was set since
 		if answer.Founders = g.formed.Founders; answer.Founders == nil {
 			return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second) // another founder can tell it
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 )
@@ -23,6 +24,8 @@ type groupsAnswer struct {
 	Origins map[shard.ShardID]map[string]float64 `json:"origins,omitempty"`
 	// Notices are what is wrong with the node, since VersionNotices.
 	Notices []placement.Problem `json:"notices,omitempty"`
+	// Claims are the slots of all shards, once one was split.
+	Claims []shard.Claim `json:"claims,omitempty"`
 }
 
 // groups says what this node holds and leads. A configuration that is not committed
@@ -31,7 +34,7 @@ func (g *Control) groups() (says groupsAnswer) {
 	self, _ := placement.ParseServer(g.Server)
 	says.Origins = map[shard.ShardID]map[string]float64{}
 	says.Notices = g.config.Notices()
-	for _, s := range g.Shards {
+	for _, s := range g.Shards() {
 		r := s.Held.Load()
 		if r == nil || r.Group() == nil {
 			continue
@@ -45,6 +48,10 @@ func (g *Control) groups() (says groupsAnswer) {
 			continue
 		}
 		led := placement.Group{Shard: placement.ShardID(s.ID), Index: members.Index, Leader: self}
+		led.Bytes, led.Generation = jobs.Of(r).Size()
+		if err := jobs.Of(r).SplitWaits(); err != nil {
+			led.SplitWaits = err.Error()
+		}
 		last := r.Group().LastIndex()
 		for _, of := range members.Servers {
 			server, err := placement.ParseServer(string(of.ID))
@@ -70,6 +77,7 @@ func (g *Control) groups() (says groupsAnswer) {
 			says.Origins[s.ID] = from
 		}
 	}
+	says.Claims = g.Claims() // last: a configuration that was told is not later than they are
 	return says
 }
 
@@ -103,6 +111,7 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 	holding := map[placement.ShardID][]placement.Server{}
 	var notices []placement.Problem
 	for i, said := range says {
+		g.Learn(said.Claims...)
 		for _, notice := range said.Notices {
 			notice.Node = nodes[i].ID
 			notice.Text = fmt.Sprintf("%s (%s): %s", nodes[i].ID, nodes[i].DataCentre, notice.Text)

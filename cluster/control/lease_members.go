@@ -57,7 +57,7 @@ func (g *Control) Retire() {
 	}
 	for range 3 {
 		<-g.Clock.Base.After(shard.LeaseGiven)
-		if !slices.ContainsFunc(g.Shards, func(s *shard.Shard) bool { return s.Leads() != nil }) {
+		if !slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.Leads() != nil }) {
 			return
 		}
 		g.handOverAll()
@@ -72,7 +72,7 @@ func (g *Control) handOverAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), retireTime)
 	defer cancel()
 	var handing sync.WaitGroup
-	for _, s := range g.Shards {
+	for _, s := range g.Shards() {
 		r := s.Leads()
 		if r == nil {
 			continue

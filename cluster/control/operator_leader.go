@@ -99,7 +99,7 @@ func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to s
 	if err != nil {
 		return err
 	}
-	s := g.Shards[of]
+	s := g.Numbered(shard.ShardID(of))
 	request := stepRequest{Shard: s.ID, Kind: placement.HandOver, Server: server.String()}
 	return s.AtLeader(ctx,
 		func(r *shard.Replica) error {

@@ -51,7 +51,7 @@ func (g *Control) planLoop(ctx context.Context) {
 			g.Fail(ErrRemoved)
 			return
 		}
-		if control := g.Shards[0].Held.Load(); control == nil || !control.Established() {
+		if control := g.Numbered(0).Held.Load(); control == nil || !control.Established() {
 			continue
 		}
 		looking, cancel := context.WithTimeout(ctx, planPatience)
@@ -96,13 +96,14 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 		}
 	}
 	changed, err := n.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
-		changed := false
+		now, changed := now.ObserveSlots(shardsOf(n.Claims()))
 		for _, g := range groups {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
 		}
 		decision := placement.Plan(now, nodes, settings, n.Now())
-		return decision.Placement, changed || decision.Changed
+		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, n.Now())
+		return now, changed || decision.Changed || begun
 	})
 	if err != nil {
 		return false, err
@@ -124,7 +125,7 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	for _, g := range groups {
 		errs = append(errs, p.handOver(ctx, now, g, nodes))
 	}
-	return len(groups) == led && (changed || len(now.Moves) > 0), errors.Join(errs...)
+	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits) > 0), errors.Join(errs...)
 }
 
 // heed takes over who did not answer, whom gathering has set down. One that may only be busy is up
@@ -333,10 +334,11 @@ func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err
 
 // step does what a move needs in the group that this node leads.
 func (g *Control) step(ctx context.Context, q stepRequest) (stepAnswer, error) {
-	if int(q.Shard) >= len(g.Shards) {
+	s := g.Numbered(q.Shard)
+	if s == nil {
 		return stepAnswer{}, shard.ErrPeerCodec
 	}
-	r := g.Shards[q.Shard].Leads()
+	r := s.Leads()
 	if r == nil {
 		return stepAnswer{}, shard.ErrNotLeader
 	}

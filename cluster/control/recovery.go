@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -23,8 +25,8 @@ type Lone struct {
 
 // Alone says what makes a server the only one of its cluster. The view is of the control group, and formed what the folder
 // has noted of its formation. All other nodes are removed: with what they have on disk they are not let in again. cluster is
-// the new id, by which gossip tells both clusters apart if the others should run again.
-func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uint64) (l Lone, err error) {
+// the new id, by which gossip tells both clusters apart if the others should run again. states are those of all shards.
+func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard) (l Lone, err error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil {
 		return l, err
@@ -66,6 +68,7 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	err = errors.Join(err, failed)
 	now.Version++
 	now.Replicas, now.Leaders, now.Moves = nil, nil, nil
+	now.Shards, now.Splits = placed(states)
 	for i := range now.Shards {
 		now.Replicas = append(now.Replicas, placement.Replica{Shard: now.Shards[i].ID, Server: self, Role: placement.Voter})
 	}
@@ -73,9 +76,26 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	put(placementKey(), places.Version, body, failed)
 	id, _, failed := v.Get(controlKey("cluster-id"))
 	put(controlKey("cluster-id"), id.Version, strconv.AppendUint(nil, cluster, 16), failed)
+	claims := shard.ClaimsOf(states)
+	formed.Shards = shard.FormedWith(claims)
 	note, failed := json.Marshal(formed)
-	l.Notes = map[string][]byte{formationNote: note}
+	routes, _ := json.Marshal(claims) // numbers
+	l.Notes = map[string][]byte{formationNote: note, shard.ClaimsNote: routes}
 	return l, errors.Join(err, failed)
+}
+
+// placed returns the shards and splits of a placement that goes on from some states. The placement that came with them may be
+// before or behind their splits.
+func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Split) {
+	for _, s := range states {
+		if b := s.Bounds(); b.Next != 0 {
+			splits = append(splits, placement.Split{
+				Shard: placement.ShardID(s.ID()), Generation: b.Generation, New: placement.ShardID(b.Next),
+				Reason: "begun before", Started: time.UnixMicro(s.Time()),
+			})
+		}
+	}
+	return shardsOf(shard.ClaimsOf(states)), splits
 }
 
 // Succeed bars the cluster that a folder was of, whose nodes end when they meet one of the new cluster. It is for a recovery: a

@@ -27,7 +27,7 @@ func (g registration) registerSoon(ctx context.Context) bool {
 func (g registration) isForgotten(ctx context.Context) bool {
 	asking, cancel := context.WithTimeout(ctx, planPatience)
 	defer cancel()
-	return g.Shards[0].Follows("") && errors.Is(g.belongs(asking), ErrRemoved)
+	return g.Numbered(0).Follows("") && errors.Is(g.belongs(asking), ErrRemoved)
 }
 
 // belongs asks the others whether this node still belongs to them: while it was away it may have been
@@ -64,7 +64,7 @@ func (g registration) belongs(ctx context.Context) error {
 // have been replaced since, and the group's log does not reach it any more. A founder that does not know its cluster's id
 // yet does not ask: the others might be of another cluster, and let it in.
 func (g registration) askAdmitted(ctx context.Context) error {
-	if len(g.Shards[0].Away()) > 0 || g.formed.Cluster == 0 && len(g.formed.Founders) > 0 {
+	if len(g.Numbered(0).Away()) > 0 || g.formed.Cluster == 0 && len(g.formed.Founders) > 0 {
 		return nil
 	}
 	for _, server := range g.Connections.Others() {

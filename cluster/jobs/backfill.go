@@ -105,7 +105,7 @@ const (
 
 // noteBackfill writes how a backfill of the shard stands, unless it is done, which it reports.
 func (j *jobs) noteBackfill(ctx context.Context, b Backfill, stands string) (done bool, err error) {
-	key := record.Key{Subject: j.Shard.Own("backfill/" + b.Name), Table: record.ShardComposites}
+	key := noteKey(j.claim(), backfillNotes+b.Name)
 	err = j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
 		now, _, err := v.Get(key)
 		if done = string(now.Body) == BackfillDone; done || err != nil {

@@ -56,24 +56,28 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 
 // CollectLoop runs until the node closes.
 func (a *All) CollectLoop(ctx context.Context) {
-	collectors := make([]collector, len(a.Shards))
+	collectors := map[shard.ShardID]*collector{}
 	for {
 		select {
 		case <-a.host.Clock.Base.After(collectEvery):
 		case <-ctx.Done():
 			return
 		}
-		for i, s := range a.Shards {
+		for _, s := range a.Shards() {
 			r := s.Held.Load()
 			if r == nil || !r.Established() {
 				continue
 			}
+			Of(r).splitting.size.Store(&size{r.State.Bounds().Generation, r.State.DiskBytes()})
 			now := a.host.Clock.Base.Now()
 			everywhere, told := r.Reports.Least(r.Group().Members().Servers, r.Server, now.Add(-collectEvery))
 			if !told {
 				continue // one that is away would be left with positions that nobody can read
 			}
-			floor := collectors[i].floor(now, r.Visible.Load(), everywhere, r.Changes.Load())
+			if collectors[s.ID] == nil {
+				collectors[s.ID] = &collector{}
+			}
+			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.Changes.Load())
 			if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
 				a.host.Log.Warn("collection put off", "shard", r.ID, "error", err)
 			}

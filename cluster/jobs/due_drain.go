@@ -121,7 +121,7 @@ func answerDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error)
 
 // WakeTimers has every shard's timers looked at: the clock was moved.
 func (a *All) WakeTimers() {
-	for _, s := range a.Shards {
+	for _, s := range a.Shards() {
 		if r := s.Held.Load(); r != nil {
 			Of(r).timers.wake()
 		}

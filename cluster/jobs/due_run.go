@@ -55,14 +55,15 @@ func newTimerRun(j *jobs, term uint64) *timerRun {
 	}
 }
 
-// loop returns when this node does not lead the term any more.
+// loop returns when this node does not lead the term any more, or a split has taken some of what the run remembers.
 func (t *timerRun) loop(ctx context.Context) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer close(t.ended)
 	j := t.jobs
+	generation := j.claim().Generation
 	for ctx.Err() == nil {
-		if term, _, leading := j.Tenure(); !leading || term != t.term {
+		if term, _, leading := j.Tenure(); !leading || term != t.term || j.claim().Generation != generation {
 			return
 		}
 		t.collectJobs()

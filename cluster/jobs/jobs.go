@@ -26,7 +26,20 @@ type jobs struct {
 	// with the shard.
 	reindexing *reindexing
 	backfills  map[string]*backfilling
+	splitting  splitting
 }
+
+// splitting is what a leader remembers of a split beside the shard's state.
+type splitting struct {
+	// waits is why the last step was not taken.
+	waits atomic.Pointer[error]
+	size  atomic.Pointer[size]
+	// rested is when events may be held back again. It belongs to the node's SplitLoop.
+	rested time.Time
+}
+
+// claim is the shard's claim at the applied index.
+func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.ID, j.State.Bounds()) }
 
 // All is what the jobs of all shards share. A timer or an event of one shard may concern people in any other.
 type All struct {

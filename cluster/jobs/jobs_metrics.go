@@ -32,7 +32,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 	for _, one := range c.collectors() {
 		one.Collect(to)
 	}
-	for _, s := range c.all.Shards {
+	for _, s := range c.all.Shards() {
 		r := s.Held.Load()
 		if r == nil {
 			continue

@@ -63,6 +63,9 @@ func (j *jobs) give(ctx context.Context, to record.Subject, deliveries []Deliver
 	// Shards do not wait for each other in a mailbox's line: what they append does not clash.
 	_, err := j.all.ShardOf(to).DecideAside(ctx, to, func(v record.Reader) (record.Mutation, error) {
 		key := markKey(to, j.ID)
+		if first := slices.IndexFunc(deliveries, func(d Delivery) bool { return !d.Again }); first >= 0 && j.claim().Generation > 0 {
+			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split has the events of the shard that was split
+		}
 		mark, _, err := v.Get(key)
 		if err != nil {
 			return record.Mutation{}, err

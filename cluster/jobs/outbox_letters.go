@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -54,7 +55,7 @@ type OutboxAnswer struct {
 
 // DeadLetters lists deliveries that were given up, of all shards, at most limit.
 func (a *All) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
-	for _, s := range a.Shards {
+	for _, s := range a.Shards() {
 		if len(all) >= limit {
 			break
 		}
@@ -85,13 +86,15 @@ const ReplayTime = 2 * time.Second
 // ReplayPart is Replay for some of the events behind one; the zero EventID is in front of all. It
 // returns behind which the next part begins, nil after the last.
 func (a *All) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
-	if int(behind.Shard) >= len(a.Shards) {
+	shards := a.Shards()
+	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
+	if at < 0 {
 		return 0, nil, nil
 	}
-	answer, err := askOutbox(ctx, a.Shards[behind.Shard],
+	answer, err := askOutbox(ctx, shards[at],
 		OutboxRequest{Shard: behind.Shard, Replay: string(to), Since: since.UnixMicro(), Behind: &behind})
-	if next = answer.Behind; next == nil && int(behind.Shard)+1 < len(a.Shards) {
-		next = &EventID{Shard: behind.Shard + 1}
+	if next = answer.Behind; next == nil && at+1 < len(shards) {
+		next = &EventID{Shard: shards[at+1].ID}
 	}
 	return answer.Replayed, next, err
 }
@@ -118,7 +121,7 @@ func (a *All) Resend(ctx context.Context, id string) error {
 			return record.Mutation{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
 		}
 		d.Again, d.Reason = true, ""
-		m, err := Queueing(v, TargetKey(s, record.Subject(to.To)), to.To, a.host.Clock.Now(), 0, []string{key.Rest}, []Delivery{d.Delivery})
+		m, err := Queueing(v, record.Key{Subject: key.Subject, Table: record.OutboxTargets}, to.To, a.host.Clock.Now(), 0, []string{key.Rest}, []Delivery{d.Delivery})
 		m.Reads = append(m.Reads, record.Read{Key: key, Version: letter.Version})
 		m.Writes = append(m.Writes, record.Write{Key: key})
 		return m, err
@@ -134,7 +137,7 @@ func LetterID(id shard.ShardID, key record.Key) string {
 func (a *All) cutLetterID(id string) (*shard.Shard, record.Key, error) {
 	parts := strings.SplitN(id, "-", 2)
 	number, err := strconv.ParseUint(parts[0], 10, 16)
-	if err != nil || len(parts) != 2 || number >= uint64(len(a.Shards)) {
+	if err != nil || len(parts) != 2 || a.Numbered(shard.ShardID(number)) == nil {
 		return nil, record.Key{}, ErrNoDeadLetter
 	}
 	for i := range parts[1] { // both parts may have hyphens
@@ -144,8 +147,9 @@ func (a *All) cutLetterID(id string) (*shard.Shard, record.Key, error) {
 		subject, err1 := base64.RawURLEncoding.Strict().DecodeString(parts[1][:i])
 		rest, err2 := base64.RawURLEncoding.Strict().DecodeString(parts[1][i+1:])
 		key := record.Key{Subject: record.Subject(subject), Table: record.DeadLetters, Rest: string(rest)}
-		if err1 == nil && err2 == nil && a.ShardOf(key.Subject).ID == shard.ShardID(number) {
-			return a.Shards[number], key, nil
+		s := a.ShardOf(key.Subject) // which a split may have made since the letter was listed
+		if err1 == nil && err2 == nil && (s.ID == shard.ShardID(number) || s.Claim().Generation > 0) {
+			return s, key, nil
 		}
 	}
 	return nil, record.Key{}, ErrNoDeadLetter
@@ -174,10 +178,11 @@ func askOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (answer Out
 
 // AnswerOutbox answers another node about the outbox of a shard that is led here.
 func (a *All) AnswerOutbox(ctx context.Context, q OutboxRequest) (OutboxAnswer, error) {
-	if int(q.Shard) >= len(a.Shards) {
+	s := a.Numbered(q.Shard)
+	if s == nil {
 		return OutboxAnswer{}, shard.ErrPeerCodec
 	}
-	r := a.Shards[q.Shard].Leads()
+	r := s.Leads()
 	if r == nil {
 		return OutboxAnswer{NotLeading: true}, nil
 	}
@@ -273,7 +278,7 @@ func (j *jobs) enqueueAgain(ctx context.Context, line *outboxLine) error {
 	}
 	for left := line.deliveries; len(left) > 0; {
 		some := portion(left, DeliveryCount)
-		if _, err := j.enqueue(ctx, line.to, some); err != nil {
+		if _, err := j.enqueue(ctx, line, some); err != nil {
 			return err
 		}
 		left = left[len(some):]

@@ -50,6 +50,8 @@ type target struct {
 	Stuck int `json:"stuck,omitempty"`
 	// Due is when it is tried again, in microseconds.
 	Due int64 `json:"due"`
+	// Behind is the subject of the queue that the shard had for the target before a split. Nothing is given until that is gone.
+	Behind string `json:"behind,omitempty"`
 }
 
 // QueuedDelivery is a delivery that waits.
@@ -65,9 +67,9 @@ type QueuedDelivery struct {
 
 // TargetKey is where a shard keeps that it cannot deliver to a target, with the queue
 // beside it, in the same subject.
-func TargetKey(s *shard.Shard, to record.Subject) record.Key {
+func TargetKey(of shard.Claim, to record.Subject) record.Key {
 	sum := sha256.Sum256([]byte(to))
-	return record.Key{Subject: s.Own(hex.EncodeToString(sum[:16])), Table: record.OutboxTargets}
+	return record.Key{Subject: of.Own(hex.EncodeToString(sum[:16])), Table: record.OutboxTargets}
 }
 
 // PlaceRest is the place of an event's nth delivery as a key: in log order.
@@ -87,8 +89,8 @@ func (t target) write(key record.Key, version uint64) (record.Write, error) {
 // enqueue has deliveries wait for their target, behind those that do already. Written
 // again, by a round that is done again, they stand in the same places. It returns the log index from which on
 // the queue has them.
-func (j *jobs) enqueue(ctx context.Context, to record.Subject, deliveries []Delivery) (at uint64, err error) {
-	key := TargetKey(j.Shard, to)
+func (j *jobs) enqueue(ctx context.Context, line *outboxLine, deliveries []Delivery) (at uint64, err error) {
+	key, to := line.queue, line.to
 	rests := make([]string, len(deliveries))
 	for i, d := range deliveries {
 		rests[i] = PlaceRest(d.Event, d.nth)
@@ -224,6 +226,9 @@ func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error
 		return nil, err
 	}
 	to := record.Subject(of.To)
+	if of.Behind != "" {
+		return j.awaitEarlier(record.Key{Subject: record.Subject(of.Behind), Table: record.OutboxTargets}), nil
+	}
 	first, err := ReadQueue(v, key, to, of.Most)
 	if err != nil {
 		return nil, err
@@ -237,6 +242,31 @@ func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error
 			return AfterGiving(v, key, now, first, failed)
 		}
 	}, nil
+}
+
+// awaitEarlier is the job of a queue that waits behind one from before a split: it looks whether that one is gone.
+func (j *jobs) awaitEarlier(earlier record.Key) Job {
+	return func(ctx context.Context) TimerRule {
+		gone := false
+		if view, err := j.all.View(ctx, earlier.Subject, shard.Freshness{}); err == nil {
+			_, found, err := view.Get(earlier)
+			gone = !found && err == nil
+			view.Close()
+		}
+		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+			of, version, err := readTarget(v, key)
+			if err != nil {
+				return record.Mutation{}, err
+			}
+			of.Tries++
+			of.Due = now.Add(min(targetFirst<<min(of.Tries-1, 16), TargetSoon)).UnixMicro()
+			if gone {
+				of.Behind, of.Tries, of.Due = "", 0, now.UnixMicro()+1
+			}
+			state, err := of.write(key, version+1)
+			return record.Mutation{Reads: []record.Read{{Key: key, Version: version}}, Writes: []record.Write{state}}, err
+		}
+	}
 }
 
 // giveWaiting gives a target the first of its queue.

@@ -28,9 +28,10 @@ import (
 type OutboxRun struct {
 	Jobs    *jobs
 	term    uint64
-	cursor  EventID // behind what was delivered
-	version uint64  // of the cursor's record
-	Known   bool    // the cursor has been read
+	claim   shard.Claim // the shard's when the cursor was read: each generation has a cursor and queues of its own
+	cursor  EventID     // behind what was delivered
+	version uint64      // of the cursor's record
+	Known   bool        // the cursor has been read
 	// waits is the log index through which deliveries were left to wait. A view from before shows an empty queue, and
 	// what comes behind them would be given first: their target would take them for given.
 	waits uint64
@@ -153,6 +154,10 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if at < o.waits {
 		return false, at, shard.ErrNotLeader // another leads by now, and this node has not heard of it
 	}
+	if o.Known && view.Place.Generation != o.claim.Generation {
+		o.Known = false
+		return true, at, nil
+	}
 	if !o.Known {
 		if err := o.Recall(view); err != nil {
 			return false, at, err
@@ -211,16 +216,19 @@ func (o *OutboxRun) Moved() error {
 }
 
 func (o *OutboxRun) cursorKey() record.Key {
-	return record.Key{Subject: o.Jobs.Shard.Own("cursor"), Table: record.OutboxCursors}
+	return record.Key{Subject: o.claim.Own("cursor"), Table: record.OutboxCursors}
 }
 
 // Recall reads the cursor.
 func (o *OutboxRun) Recall(view *shard.View) error {
+	o.claim = o.Jobs.claimIn(view.State())
 	found, _, err := view.Get(o.cursorKey())
 	if err != nil {
 		return err
 	}
-	o.cursor, err = cutPlace(found.Body)
+	if o.cursor, err = cutPlace(found.Body); found.Version == 0 {
+		o.cursor.Index = view.State().Bounds().Since // all events before a split were given or queued
+	}
 	o.cursor.Shard, o.version, o.Known = o.Jobs.ID, found.Version, err == nil
 	return err
 }
@@ -244,9 +252,10 @@ func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error
 type outboxLine struct {
 	to         record.Subject
 	deliveries []Delivery
-	queued     bool   // the target's queue is not empty
-	waits      uint64 // the log index through which some of it was queued
-	since      int64  // when the first of its events happened
+	queue      record.Key // the target's
+	queued     bool       // it is not empty
+	waits      uint64     // the log index through which some of it was queued
+	since      int64      // when the first of its events happened
 }
 
 // match asks what the first of the events make, as many as make not too much for memory, and
@@ -258,7 +267,16 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 	by := map[record.Subject]*outboxLine{}
 	for size := 0; matched < len(events) && size <= outboxBytes; matched++ {
 		e := events[matched]
-		deliveries, err := o.Jobs.all.config.Outbox.Match(view, e)
+		of := view
+		if e.Index < view.State().Bounds().Since && !view.Holds(e.Subject) { // it is replayed, and a split has taken its subject
+			if of, err = o.Jobs.all.View(ctx, e.Subject, shard.Freshness{}); err != nil {
+				return nil, 0, err
+			}
+		}
+		deliveries, err := o.Jobs.all.config.Outbox.Match(of, e)
+		if of != view {
+			of.Close()
+		}
 		if err != nil {
 			return nil, 0, fmt.Errorf("matching an event of type %s: %w", e.Type, err)
 		}
@@ -269,8 +287,8 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 			size += len(d.Body)
 			line := by[d.To]
 			if line == nil {
-				line = &outboxLine{to: d.To, since: e.Time}
-				if _, line.queued, err = view.Get(TargetKey(o.Jobs.Shard, d.To)); err != nil {
+				line = &outboxLine{to: d.To, queue: TargetKey(o.Jobs.claimIn(view.State()), d.To), since: e.Time}
+				if _, line.queued, err = view.Get(line.queue); err != nil {
 					return nil, 0, err
 				}
 				by[d.To], lines = line, append(lines, line)
@@ -323,7 +341,7 @@ func (o *OutboxRun) deliverLine(ctx context.Context, line *outboxLine) error {
 	j.outbox.delivered.Add(uint64(len(line.deliveries)))
 	for len(left) > 0 {
 		some := portion(left, DeliveryCount)
-		at, err := j.enqueue(ctx, line.to, some)
+		at, err := j.enqueue(ctx, line, some)
 		if err != nil {
 			return fmt.Errorf("queueing a delivery: %w", err)
 		}

@@ -52,7 +52,7 @@ func (a *All) ReindexLoop(ctx context.Context) {
 			return
 		}
 		next := reindexEvery
-		for _, s := range a.Shards[1:] {
+		for _, s := range a.Shards()[1:] {
 			r := s.Held.Load()
 			if r == nil || !r.Established() {
 				continue
@@ -169,7 +169,15 @@ func (j *jobs) hasNoted(ctx context.Context, notes []uint64) bool {
 
 // CompositesKey is where a shard says which added composites all of its records have.
 func (j *jobs) CompositesKey() record.Key {
-	return record.Key{Subject: j.Shard.Own("composites"), Table: record.ShardComposites}
+	return noteKey(j.claim(), compositesNote)
+}
+
+// The names of the notes that a split hands down: that of the composites, and what those of backfills begin with. On disk.
+const compositesNote, backfillNotes = "composites", "backfill/"
+
+// noteKey is where a shard has the note of a name.
+func noteKey(of shard.Claim, name string) record.Key {
+	return record.Key{Subject: of.Own(name), Table: record.ShardComposites}
 }
 
 // HasAll reports whether a shard's note has all of the numbers, which rise.
@@ -264,7 +272,7 @@ func (j *jobs) Reindex(ctx context.Context) error {
 // noteBegun returns the log index at which the shard's leader found for the first time that every node
 // knows what this build adds. Another leader goes by the same, and leaves alone what was done.
 func (j *jobs) noteBegun(ctx context.Context) (uint64, error) {
-	key := record.Key{Subject: j.Shard.Own(fmt.Sprint("composites/", j.all.config.composedSince())), Table: record.ShardComposites}
+	key := noteKey(j.claim(), fmt.Sprint("composites/", j.all.config.composedSince()))
 	err := j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
 		_, found, err := v.Get(key)
 		if found || err != nil {

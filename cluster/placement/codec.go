@@ -44,6 +44,7 @@ type placementRecord struct {
 	NextMove uint64        `json:"nextMove"`
 	Shards   []shardRecord `json:"shards"`
 	Moves    []Move        `json:"moves,omitempty"`
+	Splits   []Split       `json:"splits,omitempty"`
 }
 
 type nodeRecord struct {
@@ -59,7 +60,7 @@ type settingsRecord struct {
 // EncodePlacement returns the placement as it is stored. The same placement gives the
 // same bytes.
 func EncodePlacement(p Placement) ([]byte, error) {
-	r := placementRecord{Format: format, Version: p.Version, NextMove: p.NextMove, Moves: p.Moves}
+	r := placementRecord{Format: format, Version: p.Version, NextMove: p.NextMove, Moves: p.Moves, Splits: p.Splits}
 	for _, s := range p.Shards {
 		shard := shardRecord{Shard: s, Leader: p.Leader(s.ID)}
 		for _, replica := range p.ReplicasOf(s.ID) {
@@ -81,7 +82,7 @@ func DecodePlacement(body []byte) (Placement, error) {
 	if err := decode(body, &r); err != nil {
 		return Placement{}, err
 	}
-	p := Placement{Version: r.Version, NextMove: r.NextMove, Moves: r.Moves}
+	p := Placement{Version: r.Version, NextMove: r.NextMove, Moves: r.Moves, Splits: r.Splits}
 	known := map[ShardID]bool{}
 	for _, s := range r.Shards {
 		if known[s.ID] || s.Low > s.High {

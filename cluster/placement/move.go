@@ -46,6 +46,11 @@ type Group struct {
 	Behind []Server
 	// Holding are the servers, in the group or not, that say they still have data of it.
 	Holding []Server
+	// Bytes is about what the shard's records took on the leader's disk lately, in that Generation.
+	Generation uint32 `json:",omitempty"`
+	Bytes      uint64 `json:",omitempty"`
+	// SplitWaits is what a split of the shard waits for, if it does.
+	SplitWaits string `json:",omitempty"`
 }
 
 // StepKind is what a step does.
@@ -296,7 +301,7 @@ func (p Placement) Observe(g Group, nodes []Node) (_ Placement, changed bool) {
 			m.relieve(g, nodes, p.Shards[i].Everywhere)
 		}
 	}
-	if slices.Equal(next.Replicas, p.Replicas) && slices.Equal(next.Moves, p.Moves) {
+	if slices.Equal(next.Replicas, p.Replicas) && slices.Equal(next.Moves, p.Moves) && !p.Shards[i].Unobserved() {
 		return p, false // a later index of the same servers is not worth a write
 	}
 	next.Version++

@@ -58,6 +58,7 @@ type Placement struct {
 	Replicas []Replica // by shard, voters first, then by server
 	Leaders  []Leader  // by shard
 	Moves    []Move    // by id
+	Splits   []Split   // by the new shard
 	// NextMove is the id that the next move gets.
 	NextMove uint64
 }
@@ -114,6 +115,7 @@ func (p Placement) clone() Placement {
 	p.Replicas = slices.Clone(p.Replicas)
 	p.Leaders = slices.Clone(p.Leaders)
 	p.Moves = slices.Clone(p.Moves)
+	p.Splits = slices.Clone(p.Splits)
 	return p
 }
 
@@ -139,6 +141,8 @@ type Settings struct {
 	MovesPerNode int `json:"movesPerNode,omitempty"`
 	// Grace is how long a lost node keeps its place; 0 means ten minutes.
 	Grace time.Duration `json:"grace,omitempty"`
+	// AutoSplit: a split that is due is begun without an operator.
+	AutoSplit bool `json:"autoSplit,omitempty"`
 	// Origins says where each shard's writes came from lately: any unit, as long as it is
 	// the same for all data centres of a shard. It is measured and not stored.
 	Origins map[ShardID]map[string]float64 `json:"-"`
@@ -155,8 +159,11 @@ const (
 	defaultGrace        = 10 * time.Minute
 )
 
+// Replicas is how many voters a shard has that does not say.
+func (s Settings) Replicas() int { return cmp.Or(s.Voters, DefaultVoters) }
+
 func (s Settings) withDefaults() Settings {
-	s.Voters = cmp.Or(s.Voters, DefaultVoters)
+	s.Voters = s.Replicas()
 	s.LearnersPerCentre = cmp.Or(s.LearnersPerCentre, 1)
 	s.Moves = cmp.Or(s.Moves, defaultMoves)
 	s.MovesPerNode = cmp.Or(s.MovesPerNode, defaultMovesPerNode)

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -18,13 +19,16 @@ type Status struct {
 	Nodes   []NodeStatus  `json:"nodes"`
 	Shards  []ShardStatus `json:"shards"`
 	Moves   []MoveStatus  `json:"moves"`
-	Blocked []Blocked     `json:"blocked"`
+	Splits  []SplitStatus `json:"splits,omitempty"`
+	// Replicas is how many voters each shard shall have.
+	Replicas int       `json:"replicas"`
+	Blocked  []Blocked `json:"blocked"`
 	// Problems are what an operator should know, worst first.
 	Problems []Problem `json:"problems"`
 	// Healthy: every shard takes writes and would after one failure more, as far as it
 	// ever could, and every node that holds any of them answers and can write.
 	Healthy bool `json:"healthy"`
-	// Settled: no move is under way, and none is due.
+	// Settled: no move or split is under way, and no move is due.
 	Settled bool `json:"settled"`
 	// Backups says how old the newest backup is; nil where the node does not say.
 	Backups *Backups `json:"backups,omitempty"`
@@ -61,12 +65,18 @@ type MoveStatus struct {
 	Step Step `json:"step"`
 }
 
+// SplitStatus is a split with what it waits for; "" while it goes on.
+type SplitStatus struct {
+	Split
+	Waits string `json:"waits,omitempty"`
+}
+
 // Describe makes the status of a placement. Groups are what the shards' leaders say; a
 // shard without one is shown as the placement has it.
 func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now time.Time) Status {
 	d := Plan(p, nodes, settings, now)
 	s := Status{
-		At: now, Version: p.Version, Settled: len(p.Moves)+len(d.New) == 0,
+		At: now, Version: p.Version, Replicas: settings.Replicas(), Settled: len(p.Moves)+len(d.New)+len(p.Splits) == 0,
 		// Empty lists, and not null, for scripts.
 		Blocked: append([]Blocked{}, d.Blocked...), Moves: []MoveStatus{},
 	}
@@ -97,7 +107,14 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 		}
 		s.Nodes = append(s.Nodes, node)
 	}
+	for _, split := range p.Splits {
+		s.Splits = append(s.Splits, SplitStatus{split, groupOf(p, groups, split.Shard).SplitWaits})
+	}
 	s.Problems = s.problems()
+	if id, reason := p.DueSplit(groups, nodes, settings); reason != "" {
+		s.Problems = append(s.Problems, Problem{Severity: Note, Shards: []ShardID{id}, Text: fmt.Sprintf(
+			"shard %d is due to be split: %s. Run: vertebra cluster split %d", id, reason, id)})
+	}
 	s.Healthy = isHealthy(s.Problems)
 	return s
 }

@@ -57,6 +57,12 @@ func (s Status) Text() string {
 			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s\t%s\t%s", m.ID, m.Shard, orDash(m.Remove.Node), orDash(m.Add.Node), m.Step, lasted(m.Started, s.At), reason)
 		})
 	}
+	if len(s.Splits) > 0 {
+		table(&b, "SPLIT\tNEW\tFOR\tWHY\tWAITS BECAUSE", len(s.Splits), func(i int) string {
+			split := s.Splits[i]
+			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s", split.Shard, split.New, lasted(split.Started, s.At), split.Reason, orDash(split.Waits))
+		})
+	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
 

@@ -94,7 +94,7 @@ var errServedHere = errors.New("cluster: the shard is served here now")
 func (s *Shard) askNear(ctx context.Context, kind byte, question []byte) (answer []byte, server string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nearPatience)
 	defer cancel()
-	mayTurnUp := kind == CallView && s.Serving() == nil
+	mayTurnUp := s.Serving() == nil
 	for attempt := 0; ; attempt++ {
 		away := s.Away()
 		for i, at := range away {
@@ -130,7 +130,7 @@ var ErrNotHeld = errors.New("cluster: the node gives no answer for the shard")
 
 // final reports whether another replica would say the same.
 func final(err error) bool {
-	return errors.Is(err, ErrBadPosition) || errors.Is(err, ErrTooBroad) || errors.Is(err, ErrPeerCodec) || errors.Is(err, storage.ErrCollected)
+	return errors.Is(err, ErrMoved) || errors.Is(err, ErrBadPosition) || errors.Is(err, ErrTooBroad) || errors.Is(err, ErrPeerCodec) || errors.Is(err, storage.ErrCollected)
 }
 
 // Close implements reading: nothing is kept open anywhere.
@@ -215,9 +215,25 @@ func (r *ReadingAway) Outcome(subject record.Subject, request record.RequestID) 
 // gone at another that has come as far.
 func (r *ReadingAway) ask(what byte, key record.Key, skip int) (bundle, error) {
 	question := appendReadQuestion(nil, r.shard.ID, r.at, what, key, skip)
-	answer, err := r.shard.Host.CallAt(r.ctx, r.server, CallRead, question)
+	answer, err := []byte(nil), ErrNotHeld
+	if r.server != "" {
+		answer, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, question)
+	}
+	if err != nil && !final(err) && r.shard.Serving() != nil {
+		_, size := binary.Uvarint(question)
+		answer, err = r.shard.AnswerRead(r.ctx, question[size:])
+	}
 	if err != nil && !final(err) {
 		answer, _, err = r.shard.askNear(r.ctx, CallRead, question)
+	}
+	if errors.Is(err, ErrMoved) { // the shard that has the record now has the versions from before the split too
+		if r.shard, err = r.shard.follow(r.ctx, key.Subject); err != nil {
+			return bundle{}, err
+		}
+		r.server, err = "", errServedHere
+	}
+	if errors.Is(err, errServedHere) {
+		return r.ask(what, key, skip)
 	}
 	if errors.Is(err, storage.ErrCollected) {
 		err = Retry(ErrUnavailable, time.Second) // asked again, it is read as it is then
@@ -329,6 +345,9 @@ func (s *Shard) AnswerRead(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, HeldNoMore(err)
 	}
 	defer view.Close()
+	if b := view.Bounds(); hasMoved(b, key.Slot()) && at < b.Since {
+		return nil, ErrMoved
+	}
 	b, err := readOf(view, what, key, skip)
 	if err != nil {
 		return nil, err

@@ -52,6 +52,8 @@ const (
 	VersionBackups
 	// VersionReferrals brought the tables of referrals and bookings, and large notices of services.
 	VersionReferrals
+	// VersionSplits brought the commands that split a shard, and splits in the placement.
+	VersionSplits
 
-	VersionNewest = VersionReferrals
+	VersionNewest = VersionSplits
 )

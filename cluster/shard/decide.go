@@ -59,7 +59,13 @@ func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Deci
 			return Decided{}, d.failure(Retry(ErrContended, time.Second))
 		}
 		// The second attempt has a fresher view: most likely nobody is in the way.
-		if attempt > 1 || !errors.Is(err, ErrAgain) {
+		if errors.Is(err, ErrMoved) { // the decision keeps its place in the line where it began: its conditions keep it right
+			d.Shard.endTurn(d.turn)
+			d.turn = Turn{}
+			if d.Shard, err = d.Shard.follow(ctx, d.Subject); err != nil {
+				return Decided{}, d.failure(err)
+			}
+		} else if attempt > 1 || !errors.Is(err, ErrAgain) {
 			if errors.Is(err, ErrOutcomeUnknown) {
 				wait = againMost // somebody has to be elected first
 			}
@@ -78,7 +84,7 @@ func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Deci
 
 // isOpen reports whether a decision that came to err is to be taken again.
 func (d *Decision) isOpen(ctx context.Context, err error) bool {
-	return errors.Is(err, ErrAgain) || errors.Is(err, ErrOutcomeUnknown) && d.Remembered && ctx.Err() == nil
+	return errors.Is(err, ErrAgain) || errors.Is(err, ErrMoved) || errors.Is(err, ErrOutcomeUnknown) && d.Remembered && ctx.Err() == nil
 }
 
 // DecideAside takes a decision beside the subject's line, and in it only when something was
@@ -87,7 +93,7 @@ func (d *Decision) isOpen(ctx context.Context, err error) bool {
 func (s *Shard) DecideAside(ctx context.Context, subject record.Subject, rule Rule) (Decided, error) {
 	d := &Decision{Shard: s, Subject: subject, Rule: rule}
 	decided, err := d.take(ctx, false)
-	if errors.Is(err, ErrAgain) {
+	if errors.Is(err, ErrAgain) || errors.Is(err, ErrMoved) {
 		return s.Decide(ctx, subject, record.RequestID{}, rule)
 	}
 	return decided, err
@@ -181,7 +187,7 @@ func (d *Decision) take(ctx context.Context, fresh bool) (Decided, error) {
 // unchanged is the answer of a decision that changes nothing, a linearizable read. That of
 // a request which was answered before needs no proof.
 func (d *Decision) unchanged(decided Decided, refusal error, proof func() bool) (Decided, error) {
-	if decided.Replay == nil && !proof() {
+	if decided.Replay == nil && !errors.Is(refusal, ErrMoved) && !proof() {
 		return Decided{}, ErrAgain
 	}
 	return decided, refusal
@@ -226,6 +232,9 @@ func (r *Replica) firstView(ctx context.Context) (*View, func(context.Context) b
 // Consult gives the rule the view, unless the request was answered before. Without a
 // mutation decided is the answer, if it is proved.
 func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decided, refusal error) {
+	if !view.Holds(d.Subject) {
+		return record.Mutation{}, Decided{}, ErrMoved
+	}
 	decided.Position = view.Position()
 	if !d.Request.IsZero() {
 		outcome, _, found, err := view.Reading.Outcome(d.Subject, d.Request)
@@ -284,5 +293,5 @@ func (d *Decision) Made(result record.Result, err error) (Decided, error) {
 		return Decided{}, err
 	}
 	at := max(result.Index, result.ReplayIndex)
-	return Decided{Replay: result.Replay, Position: Position{}.With(Place{d.Shard.ID, d.Shard.generation, at})}, nil
+	return Decided{Replay: result.Replay, Position: Position{}.With(Place{d.Shard.ID, d.Shard.Claim().Generation, at})}, nil
 }

@@ -82,6 +82,8 @@ type Map interface {
 	Leader(id ShardID) string
 	// Centre is the data centre that a node is in; "" when that is not known.
 	Centre(node string) string
+	// Split is the split of a shard that is under way.
+	Split(id ShardID) PlannedSplit
 	// Version is the cluster version.
 	Version() int
 	// Leases reports whether all servers heed read leases.

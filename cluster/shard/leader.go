@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"vertebra/consensus"
@@ -225,6 +226,9 @@ func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, fr
 	r.Origins.Count(from, len(commands), r.Clock.Base.Now())
 	ctx, done := r.Pace.WhileMoving(ctx)
 	defer done()
+	if held := r.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
+		<-*held // a second at most
+	}
 	if err := r.admit(ctx); err != nil {
 		err = r.elsewhere(err)
 		hop.End(err)
@@ -257,6 +261,9 @@ func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err e
 	}
 	if command.Kind == record.KindMutation {
 		if err := r.State.Accepts(&command.Mutation); err != nil {
+			if hasMoved(r.State.Bounds(), command.Mutation.Subject.Slot()) {
+				return p, ErrMoved
+			}
 			return p, err // apply would stop for good
 		}
 		p.Footprint = command.Mutation.Footprint()

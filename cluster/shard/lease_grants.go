@@ -77,6 +77,10 @@ func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 		return g.term == term
 	}
 	g.term, g.Given, g.earlier = term, nil, time.Time{}
+	// Term 1 has no leader. So the first leader of a shard that a split has made, for which requests wait, has no predecessor.
+	if term == 2 && r.State.Bounds().Generation > 0 {
+		return true
+	}
 	if r.ID != 0 && r.Host.EarlierLeases() {
 		g.earlier = r.Clock.Base.Now().Add(LeaseGiven)
 	}

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"encoding/binary"
 
 	"github.com/hashicorp/raft"
 
@@ -13,7 +14,7 @@ import (
 // a leader has, and control is nil for all shards but the control group.
 func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Replica, error) {
 	h := s.Host
-	state, err := h.Store.Shard(storage.ShardID(s.ID), s.Slots.Low, s.Slots.High)
+	state, err := h.Store.Replica(storage.ShardID(s.ID), s.Claim().Bounds())
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +48,9 @@ func (r *Replica) Join(servers []raft.Server) error {
 		KeepForArchive: Source{r}.keepForArchive,
 		Observers:      h.Counts.observers(r.ID),
 		Compresses:     func() bool { return h.Places.Version() >= VersionCompressed },
+	}
+	if r.State.Bounds().Generation > 0 { // the log may begin before a split, with slots that another replica here has now
+		config.FirstState = binary.AppendUvarint(nil, 1)
 	}
 	group, err := h.Peers.Group(r.ID)
 	if err != nil {
@@ -84,6 +88,7 @@ func (r *Replica) Close() error {
 	r.life.Lock()
 	r.end()
 	r.life.Unlock()
+	r.loan.Load().end(true)
 	if link := r.Link.Load(); link != nil {
 		_ = link.Close()
 	}

@@ -40,6 +40,8 @@ const (
 	verdictReadOnly
 	// verdictCollected: what was visible at that position is not kept any longer.
 	verdictCollected
+	// verdictMoved: a split has given the subject to another shard.
+	verdictMoved
 )
 
 // verdicts pairs each with the error that it stands for; the first that fits is told.
@@ -58,6 +60,7 @@ var verdicts = []struct {
 	{verdictCollected, storage.ErrCollected},
 	{verdictNotHeld, ErrNotHeld},
 	{verdictReadOnly, ErrReadOnly},
+	{verdictMoved, ErrMoved},
 }
 
 // verdictOf is what a peer is told of an error.
@@ -184,6 +187,8 @@ const (
 	CallHistory byte = 22
 	// CallBackup is all that the node which takes backups asks of others; see package backup.
 	CallBackup byte = 30
+	// CallSplit asks a node what it knows of splits, and whether a replica is ready for one.
+	CallSplit byte = 23
 )
 
 // SayVerdict puts the verdict in front of an answer.

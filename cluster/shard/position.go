@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// ShardID numbers a shard: 0 is the control group, data shards are 1 to N.
+// ShardID numbers a shard: 0 is the control group, data shards are 1 and up.
 type ShardID uint16
 
 // maxPositionShards bounds what a client's header can make us allocate.
@@ -15,8 +15,7 @@ const maxPositionShards = 1024
 // Place is a place in the log of one shard.
 type Place struct {
 	Shard ShardID
-	// Generation changes when the shard's slot range does; a place of another generation
-	// is compared with none.
+	// Generation counts the splits that the shard has behind it. Log indexes go on through a split, in both halves.
 	Generation uint32
 	// Index is a log index.
 	Index uint64
@@ -34,9 +33,8 @@ func (p Position) With(place Place) Position {
 	switch {
 	case !found:
 		places = slices.Insert(places, at, place)
-	case places[at].Generation < place.Generation,
-		places[at].Generation == place.Generation && places[at].Index < place.Index:
-		places[at] = place
+	default:
+		places[at].Generation, places[at].Index = max(places[at].Generation, place.Generation), max(places[at].Index, place.Index)
 	}
 	return Position{places}
 }

@@ -30,15 +30,12 @@ func TestPositionSurvivesItsHeader(t *testing.T) {
 }
 
 func TestPositionJoinIsALeastUpperBound(t *testing.T) {
-	later := func(a, b Place) bool {
-		return a.Generation > b.Generation || a.Generation == b.Generation && a.Index >= b.Index
-	}
 	rapid.Check(t, func(t *rapid.T) {
 		p, q := drawPosition(t), drawPosition(t)
 		both := p.Join(q)
 		for shard := range ShardID(10) {
 			got, a, b := both.Of(shard), p.Of(shard), q.Of(shard)
-			if !later(got, a) || !later(got, b) || got != a && got != b {
+			if got.Generation != max(a.Generation, b.Generation) || got.Index != max(a.Index, b.Index) {
 				t.Fatalf("shard %d: %v of %v and %v", shard, got, a, b)
 			}
 		}

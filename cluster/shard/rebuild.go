@@ -33,6 +33,8 @@ type rebuild struct {
 	over   chan struct{}
 	// epoch counts the rebuilds: a search that one began under has to be made again.
 	epoch atomic.Uint64
+	// running counts the rebuilds and sheddings that are under way.
+	running atomic.Int32
 }
 
 // Feeder gives a replica's changes to the search index, and has its part there made anew where that is needed.
@@ -45,6 +47,12 @@ func (r Feeder) BeginRebuild() {
 		return
 	}
 	r.HideFromSearch()
+	r.runBeside(r.Rebuild)
+}
+
+// runBeside has work on the search index done beside the replica's, again after a failure, until endRebuild.
+func (r Feeder) runBeside(work func(context.Context) error) {
+	r.rebuilding.running.Add(1)
 	r.rebuilding.mu.Lock()
 	defer r.rebuilding.mu.Unlock()
 	ctx, cancel := context.WithCancel(r.Ctx)
@@ -52,9 +60,10 @@ func (r Feeder) BeginRebuild() {
 	r.rebuilding.cancel, r.rebuilding.over = cancel, over
 	r.Work.Go(func() {
 		defer close(over)
+		defer r.rebuilding.running.Add(-1)
 		defer cancel()
 		for {
-			err := r.Rebuild(ctx)
+			err := work(ctx)
 			if err == nil || ctx.Err() != nil {
 				return
 			}
@@ -71,6 +80,7 @@ func (r Feeder) BeginRebuild() {
 func (r Feeder) HideFromSearch() {
 	r.Searchable.Store(false)
 	r.rebuilding.epoch.Add(1)
+	r.loan.Load().end(true)
 }
 
 // endRebuild stops a rebuild that is under way: the state is about to be another one.
@@ -87,10 +97,16 @@ func (r Feeder) endRebuild() {
 // Rebuild indexes the shard from its state, some slots at a time.
 func (r Feeder) Rebuild(ctx context.Context) error {
 	began := r.Clock.Base.Now()
-	if err := r.index.Reset(ctx, uint16(r.ID)); err != nil {
-		return FromIndex(err)
+	borrowed := r.loan.Load()
+	if borrowed == nil || borrowed.borrower != r.Replica { // a borrower's part has nothing but what changed since the split, and is being searched
+		borrowed = nil
+		r.HideFromSearch()
+		if err := r.index.Reset(ctx, uint16(r.ID)); err != nil {
+			return FromIndex(err)
+		}
 	}
-	low, high := r.State.Slots()
+	bounds := r.State.Bounds()
+	low, high := bounds.Low, bounds.High
 	at := r.Fed.Load()
 	for slot := low; slot <= high; slot += rebuildSlots {
 		// Most of the index's queue is left to writes, which would be refused if it were full.
@@ -120,12 +136,20 @@ func (r Feeder) Rebuild(ctx context.Context) error {
 	if err := r.Visible.Wait(ctx, at); err != nil {
 		return err
 	}
+	if r.State.Bounds().Generation != bounds.Generation {
+		r.HideFromSearch()
+		return errors.New("the shard was split meanwhile")
+	}
+	r.indexed.Store(bounds.Generation) // first: from now on the part has nothing to lend of an earlier split
+	borrowed.end(false)
 	r.Searchable.Store(true)
 	// The note goes when all of it is on disk, and not when the search index says that it has
 	// come to some position: a batch in between has that of the whole.
-	r.index.Advance(uint16(r.ID), r.Visible.Load())
-	if err := r.index.Flush(ctx); err != nil {
-		return FromIndex(err)
+	if err := r.flushIndex(ctx, at); err != nil {
+		return err
+	}
+	if err := r.noteIndexed(bounds.Generation); err != nil {
+		return err
 	}
 	if err := r.State.SetLocal(rebuildNote, nil); err != nil {
 		return err

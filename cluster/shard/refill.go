@@ -36,6 +36,12 @@ func (r Feeder) refill() error {
 		r.BeginRebuild()
 		return nil
 	}
+	noted, err := r.State.Local(generationNote)
+	if err != nil {
+		return err
+	}
+	generation, _ := binary.Uvarint(noted)
+	r.indexed.Store(uint32(generation))
 	r.Searchable.Store(true)
 	var updates []index.Update
 	for queued, err := range r.State.Queue(from, r.State.AppliedIndex()) {

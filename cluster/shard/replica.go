@@ -48,6 +48,8 @@ type Replica struct {
 	searched
 	// restoring: the state is coming from another node.
 	restoring atomic.Bool
+	// shownGeneration is that of the last split that has become visible here.
+	shownGeneration atomic.Uint32
 	// Pace is what the watchdog looks at.
 	Pace pace
 	// Changes counts the mutations applied since the start.
@@ -78,6 +80,8 @@ type asLeader struct {
 	// Origins is where the shard's writes came from, and led how many were proposed here.
 	Origins origins
 	Led     atomic.Uint64
+	// eventsHeld is closed when mutations with events may be proposed again; nil while they may.
+	eventsHeld atomic.Pointer[chan struct{}]
 }
 
 // asFollower is how a replica keeps up with its leader.
@@ -109,6 +113,9 @@ type searched struct {
 	// Searchable: the search index has, or is being given, all of the shard.
 	Searchable atomic.Bool
 	rebuilding rebuild
+	// indexed is what generationNote says, and loan the one in which the replica lends or borrows.
+	indexed atomic.Uint32
+	loan    atomic.Pointer[loan]
 }
 
 // settings keep what a node holds in memory of the control group current. They are called where entries are applied.
@@ -192,6 +199,7 @@ func (r *Replica) Expose() {
 	if r.index != nil {
 		r.index.Advance(uint16(r.ID), to)
 	}
+	Splitter{r}.showSplit(to)
 	r.Jobs.OnVisible(to)
 }
 

@@ -36,6 +36,8 @@ type Found struct {
 	Age      time.Duration
 	// Servers are those that searched a shard in this node's place.
 	Servers map[ShardID]string
+	// routes are those that the search went by.
+	routes *routes
 }
 
 // IsAway reports whether other nodes searched some of the shards: to read what was found there
@@ -72,16 +74,19 @@ func (f *Found) add(part Found, limit int) {
 // record is answered that would not have matched. Where that position has been
 // collected meanwhile, which takes minutes, the view is of the present.
 func (t *Table) ViewFound(ctx context.Context, found Found, subject record.Subject) (*View, error) {
-	s := t.ShardOf(subject)
+	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
 	at := found.Position.Of(s.ID)
 	if r := s.Held.Load(); r != nil && found.Servers[s.ID] == "" {
-		if v, err := r.State.View(at.Index); err == nil {
+		if v, err := r.State.View(at.Index); err == nil && hasMoved(v.Bounds(), subject.Slot()) {
+			v.Close()
+			return &View{Reading: &ReadingAway{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
+		} else if err == nil {
 			return &View{Reading: v, Place: at, age: found.Age}, nil
 		}
 	}
 	server := found.Servers[s.ID]
 	if server == "" { // searched here; the replica has gone since, has come anew, or collected that position
-		v, err := s.View(ctx, subject, Freshness{Level: Positioned, Position: Position{}.With(at)}, nil)
+		v, err := t.View(ctx, subject, Freshness{Level: Positioned, Position: Position{}.With(at)})
 		if err == nil {
 			v.age = found.Age
 		}
@@ -110,17 +115,37 @@ func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Fo
 	return found, err
 }
 
+// search searches by the node's routes. The parts have every slot exactly once if each is of the generation that the routes
+// know; otherwise the search is made again.
 func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
-	for range searchTries {
-		here, away := t.Searchers()
+	for tries := 0; tries < searchTries; {
+		routes := t.routes.Load()
+		here, away := routes.searchers()
 		if q.In != "" {
-			in := t.ShardOf(record.Subject(q.In))
+			in := routes.shardOf(record.Subject(q.In))
 			here = slices.DeleteFunc(here, func(r *Replica) bool { return r.Shard != in })
 			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
 		}
-		found, err := t.searchAll(ctx, q, f, here, away)
-		if !errors.Is(err, ErrNotHeld) {
+		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away)
+		if errors.Is(err, ErrNotHeld) {
+			tries++
+			continue
+		}
+		if errors.Is(err, errServedHere) {
+			continue
+		}
+		other := slices.IndexFunc(found.Position.places, func(at Place) bool { return at.Generation != routes.claim(at.Shard).Generation })
+		if err != nil || other < 0 {
+			found.routes = routes
 			return found, err
+		}
+		at := found.Position.places[other]
+		s := routes.byID[at.Shard]
+		if err := s.awaitSplit(ctx, func() bool { return s.Claim().Generation >= at.Generation }); err != nil {
+			return Found{}, err
+		}
+		if at.Generation < routes.claim(at.Shard).Generation { // the replica is behind the routes, and has to catch up
+			f.Level, tries = Linearizable, tries+1
 		}
 	}
 	return Found{}, Retry(ErrUnavailable, time.Second)
@@ -180,6 +205,9 @@ func (s *search) searchIn(engine *index.Engine, in []*Replica, epochs []uint64) 
 		shards := make([]uint16, len(in))
 		for i, r := range in {
 			shards[i] = uint16(r.ID)
+			if l := r.loan.Load(); l != nil && !slices.Contains(in, l.lender) {
+				shards = append(shards, uint16(l.lender.ID))
+			}
 		}
 		if s.reading, err = engine.Begin(shards); err != nil {
 			return at, FromIndex(err)
@@ -333,7 +361,12 @@ func (s *search) run() error {
 	var failed error
 	err := s.reading.Candidates(s.ctx, s.open, func(shard uint16, id string) bool {
 		key, ok := DocumentKey(id)
-		if at, held := slices.BinarySearch(s.ids, ShardID(shard)); ok && held {
+		at, held := slices.BinarySearch(s.ids, ShardID(shard))
+		if ok && (!held || s.views[at].Bounds().Generation > 0) { // after a split it may be under the number that it had before
+			slot := key.Slot()
+			at = slices.IndexFunc(s.views, func(v *storage.View) bool { return v.Bounds().Owns(slot) })
+		}
+		if ok && at >= 0 {
 			failed = s.Consider(s.views[at], key, nil)
 		}
 		return failed == nil && !s.full()

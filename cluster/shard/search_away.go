@@ -17,9 +17,11 @@ import (
 
 // Searchers says where the data shards are searched: the replicas here that may, and the
 // shards that others must search.
-func (t *Table) Searchers() (here []*Replica, away []*Shard) {
-	here = make([]*Replica, 0, len(t.Shards)-1)
-	for _, s := range t.Shards[1:] {
+func (t *Table) Searchers() (here []*Replica, away []*Shard) { return t.routes.Load().searchers() }
+
+func (r *routes) searchers() (here []*Replica, away []*Shard) {
+	here = make([]*Replica, 0, len(r.shards)-1)
+	for _, s := range r.shards[1:] {
 		r := s.Serving()
 		if r == nil || !r.Searchable.Load() {
 			away = append(away, s)
@@ -77,6 +79,11 @@ func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness
 			return nil
 		}
 		away = left
+		for _, s := range left { // a split's new shard is opened a moment after it is known, and there may be no other node
+			if r := s.Serving(); r != nil && r.Searchable.Load() && s.parent != nil {
+				return errServedHere
+			}
+		}
 		if attempt < searchTries {
 			continue
 		}
@@ -208,7 +215,7 @@ func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 	c := cutter{record.Cutter{Rest: body}}
 	name, args := string(c.Bytes()), c.Bytes()
 	count := c.Uvarint()
-	if c.Bad || count > uint64(len(t.Shards)) {
+	if c.Bad || count > MaxShards {
 		return nil, ErrPeerCodec
 	}
 	maker, known := t.Host.Queries[name]
@@ -225,10 +232,14 @@ func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 	for range count {
 		id := ShardID(c.Uvarint())
 		part := c.freshness(id)
-		if c.Bad || int(id) >= len(t.Shards) || id == 0 {
+		if c.Bad || id > MaxShards || id == 0 {
 			return nil, ErrPeerCodec
 		}
-		r := t.Shards[id].Serving()
+		s := t.Numbered(id)
+		if s == nil {
+			return nil, ErrNotHeld // a split has made it, of which this node has not heard
+		}
+		r := s.Serving()
 		if r == nil || !r.Searchable.Load() {
 			return nil, ErrNotHeld
 		}

@@ -2,25 +2,25 @@ package shard
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"vertebra/storage/record"
 )
 
 // Shard is what this node knows of one shard, whether it holds a replica of it or
 // not: the way to it.
 type Shard struct {
-	ID         ShardID
-	generation uint32
-	Slots      SlotRange
-	Host       *Host
+	ID ShardID
+	// Slots are those that the shard had when this node learned of it; Claim has those of now.
+	Slots SlotRange
+	Host  *Host
 	// Queue lets one decision of this node at a time through for each subject; at the
 	// leader the turns of other nodes stand in the same line.
 	Queue *SubjectQueue
 	turns turns
+	table *Table // nil for a shard that runs without others
+	// parent is the shard that had the slots before a split, as far as this node knew; nil for one of the first.
+	parent *Shard
 	// Held is this node's replica, nil when it has none.
 	Held atomic.Pointer[Replica]
 	// told is the server that was last said to lead, for as long as no replica here knows.
@@ -128,7 +128,11 @@ const (
 // nearest first.
 func (s *Shard) Away() []standing {
 	var found []standing
-	for _, r := range s.Host.Places.Replicas(s.ID) {
+	replicas := s.Host.Places.Replicas(s.ID)
+	for from := s.parent; len(replicas) == 0 && from != nil; from = from.parent { // the placement here lacks the split
+		replicas = s.Host.Places.Replicas(from.ID)
+	}
+	for _, r := range replicas {
 		server := r.Server.String()
 		if server == s.Host.Server || !s.Host.Peers.Alive(r.Server) {
 			continue
@@ -152,17 +156,4 @@ func (s *Shard) NotLeading() []byte {
 		leader, _ = r.Group().Leader()
 	}
 	return append([]byte{byte(VerdictNotLeader)}, leader...)
-}
-
-// Own returns a subject of the shard's own, of which there is one for each name.
-func (s *Shard) Own(name string) record.Subject {
-	if s.ID == 0 {
-		return record.Subject(record.ControlPrefix + "outbox/" + name)
-	}
-	for salt := 0; ; salt++ {
-		subject := record.Subject(fmt.Sprintf("outbox/%d/%s", salt, name))
-		if slot := subject.Slot(); s.Slots.Low <= slot && slot <= s.Slots.High {
-			return subject
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/storage/record"
@@ -13,20 +14,30 @@ import (
 // Table has the shards of a cluster, and the way from a subject to its own.
 type Table struct {
 	Host   *Host
-	Slots  [record.Slots + 1]ShardID
-	Shards []*Shard // by ShardID; 0 is the control group
+	routes atomic.Pointer[routes]
+	// learning is held while the routes are replaced.
+	learning sync.Mutex
+	watchers []chan struct{}
 }
 
 // ShardOf is the first hop of every request.
-func (t *Table) ShardOf(subject record.Subject) *Shard {
-	return t.Shards[t.Slots[subject.Slot()]]
-}
+func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().shardOf(subject) }
 
 // View returns the subject's shard as fresh as is asked for: from the replica here, and
 // where there is none from the nearest. It returns ErrUnavailable when no leader can be
 // proved in the context's time and ErrStale when no replica is fresh enough.
 func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
-	return t.ShardOf(subject).View(ctx, subject, f, nil)
+	routes := t.routes.Load()
+	s, f := routes.shardOf(subject), routes.fresh(f)
+	for {
+		view, err := s.View(ctx, subject, f, nil)
+		if !errors.Is(err, ErrMoved) {
+			return view, err
+		}
+		if s, err = s.follow(ctx, subject); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // Decide takes a decision on a subject and makes it so, wherever it is led: the rule
@@ -85,7 +96,7 @@ func (t *Table) DecideAll(ctx context.Context, asks []Ask) []Answer {
 // AwaitControl returns when this node knows of the control group all that was acknowledged
 // before the call.
 func (t *Table) AwaitControl(ctx context.Context) error {
-	control := t.Shards[0].Held.Load()
+	control := t.Numbered(0).Held.Load()
 	if control == nil || control.Group() == nil {
 		return Retry(ErrUnavailable, 50*time.Millisecond)
 	}
@@ -94,9 +105,10 @@ func (t *Table) AwaitControl(ctx context.Context) error {
 
 // AtEach asks every shard at once, and says whether any said yes.
 func (t *Table) AtEach(ask func(*Shard) (bool, error)) (any bool, err error) {
-	yes, errs := make([]bool, len(t.Shards)), make([]error, len(t.Shards))
+	shards := t.Shards()
+	yes, errs := make([]bool, len(shards)), make([]error, len(shards))
 	var asking sync.WaitGroup
-	for i, s := range t.Shards {
+	for i, s := range shards {
 		asking.Go(func() { yes[i], errs[i] = ask(s) })
 	}
 	asking.Wait()

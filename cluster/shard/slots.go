@@ -15,16 +15,3 @@ func SlotsOf(shard ShardID, shards int) SlotRange {
 	start := func(k int) record.Slot { return record.Slot(k * record.Slots / shards) }
 	return SlotRange{start(int(shard) - 1), start(int(shard)) - 1}
 }
-
-// SlotTable says which shard holds each slot. It is made once: a look-up in an
-// array is the first hop of every request.
-func SlotTable(shards int) [record.Slots + 1]ShardID {
-	var table [record.Slots + 1]ShardID
-	for shard := range ShardID(shards) {
-		slots := SlotsOf(shard+1, shards)
-		for slot := slots.Low; slot <= slots.High; slot++ {
-			table[slot] = shard + 1
-		}
-	}
-	return table
-}

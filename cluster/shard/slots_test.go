@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"strconv"
 	"testing"
 
 	"vertebra/storage/record"
@@ -8,7 +9,9 @@ import (
 
 func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 	for _, shards := range []int{1, 2, 3, 6, 7, 100, 1024} {
-		table := SlotTable(shards)
+		var routed Table
+		routed.NewRoutes(nil, shards)
+		table := routed.routes.Load().bySlot
 		held := make([]int, shards+1)
 		for slot, shard := range table {
 			held[shard]++
@@ -23,6 +26,42 @@ func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 		}
 		if held[0] != 1 {
 			t.Errorf("%d shards: the control group holds %d slots, not its own alone", shards, held[0])
+		}
+	}
+}
+
+// Routes take splits over in any order, never leave a slot without a shard, and keep saying where a subject was at first.
+func TestRoutesLearnSplits(t *testing.T) {
+	var table, first Table
+	table.NewRoutes(nil, 3)
+	first.NewRoutes(nil, 3)
+	one := []Claim{{1, 1, 0, 681}, {4, 1, 682, 1364}}
+	two := []Claim{{1, 2, 0, 340}, {6, 2, 341, 681}}
+	for _, step := range []struct {
+		what   string
+		claims []Claim
+		shards int
+	}{
+		{"a split behind one that is not known", two, 4},
+		{"half of a split", one[1:], 4},
+		{"a split", one, 5},
+		{"the next one, whose number leaves a gap", two, 6},
+		{"the first one again", one, 6},
+	} {
+		table.Learn(step.claims...)
+		if len(table.Shards()) != step.shards || !Covers(table.routes.Load().claims) || FormedWith(table.routes.Load().claims) != 3 {
+			t.Fatalf("after %s the routes are %v", step.what, table.routes.Load().claims)
+		}
+	}
+	for i := range 20_000 {
+		subject := record.Subject(strconv.Itoa(i))
+		if now := table.ShardOf(subject).Claim(); subject.Slot() < now.Low || subject.Slot() > now.High || table.FirstShard(subject) != first.ShardOf(subject).ID {
+			t.Fatalf("slot %d is in %v, and was in shard %d", subject.Slot(), now, table.FirstShard(subject))
+		}
+	}
+	for at, want := range map[Place]Level{{4, 1, 9}: Positioned, {1, 0, 9}: Positioned, {4, 2, 9}: Linearizable, {5, 1, 9}: Linearizable} {
+		if got := table.routes.Load().fresh(Freshness{Level: Positioned, Position: Position{}.With(at)}); got.Level != want {
+			t.Errorf("a read at %v has the level %d", at, got.Level)
 		}
 	}
 }

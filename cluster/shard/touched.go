@@ -70,9 +70,12 @@ func (t *Touched) truncate(from uint64) {
 	}
 }
 
-// raise and lower need no comparison and swap: the log is written by one goroutine. cover runs
-// on another one, while raft restores a state and appends nothing.
-func raise(at *atomic.Uint64, index uint64) { at.Store(max(at.Load(), index)) }
+// raise may run on two goroutines: the one that writes the log, and the one that restores a state.
+func raise(at *atomic.Uint64, index uint64) {
+	for have := at.Load(); have < index && !at.CompareAndSwap(have, index); {
+		have = at.Load()
+	}
+}
 
 func lower(at *atomic.Uint64, from uint64) {
 	if at.Load() >= from {

@@ -213,6 +213,8 @@ func CallName(kind byte) string {
 		return "checksum"
 	case CallHistory:
 		return "history"
+	case CallSplit:
+		return "split"
 	}
 	return strconv.Itoa(int(kind))
 }

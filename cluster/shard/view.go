@@ -108,13 +108,22 @@ func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 func (v *View) Covers(subject record.Subject) bool {
 	slot := subject.Slot()
 	switch {
-	case v.Of == nil:
+	case v.Of == nil || !v.Holds(subject):
 		return false
 	case slot == v.slot || v.Of.Lease.Touched == nil:
 		return true
 	}
 	return v.Of.Lease.Touched.Newest(slot) <= v.Place.Index
 }
+
+// Holds reports whether a view of a replica here has a subject's slot; true for one on another node, which has said so.
+func (v *View) Holds(subject record.Subject) bool {
+	state := v.State()
+	return state == nil || !hasMoved(state.Bounds(), subject.Slot())
+}
+
+// hasMoved reports whether a split has taken a slot from a shard, given that some routes lead there.
+func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.Generation > 0 && !b.Owns(slot) }
 
 // Close lets go of what the view keeps.
 func (v *View) Close() { v.Reading.Close() }
@@ -168,6 +177,10 @@ func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*V
 	if err != nil {
 		return nil, err
 	}
+	if hasMoved(v.State().Bounds(), slot) {
+		v.Close()
+		return nil, ErrMoved
+	}
 	v.age, v.slot = age, slot
 	return v, nil
 }
@@ -177,14 +190,11 @@ func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*V
 func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age time.Duration, err error) {
 	if at := f.Position.Of(r.ID); at.Index > 0 {
 		// A place beyond what the leader shows was not handed out by this shard: waiting for it would hang.
-		if at.Generation != r.Shard.generation {
-			return 0, ErrBadPosition
-		}
-		if at.Index > r.Visible.Load() {
+		if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
 			if err := r.Prove(ctx); err != nil {
 				return 0, err
 			}
-			if at.Index > r.Visible.Load() {
+			if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
 				return 0, ErrBadPosition
 			}
 		}
@@ -236,13 +246,23 @@ func (r *Replica) StateView(ctx context.Context) (*storage.View, Place, error) {
 
 // visibly opens the state at the visible index. What is visible can be below the
 // collection floor for the moment between the two being raised: a collection or a
-// wipe that is applied and not yet visible. Then the view waits for it.
+// wipe that is applied and not yet visible. Then the view waits for it, as it does for a split.
 func (r *Replica) visibly(ctx context.Context, open func(at uint64) (*storage.View, error)) (*storage.View, Place, error) {
 	for {
 		at := r.Visible.Load()
 		v, err := open(at)
 		if err == nil {
-			return v, Place{r.ID, r.Shard.generation, at}, nil
+			b := v.Bounds()
+			if at >= b.Since {
+				return v, Place{r.ID, b.Generation, at}, nil
+			}
+			v.Close()
+			patient, cancel := context.WithTimeout(ctx, ProofPatience)
+			err := r.Visible.Wait(patient, b.Since)
+			if cancel(); err != nil {
+				return nil, Place{}, Retry(ErrUnavailable, time.Second)
+			}
+			continue
 		}
 		if errors.Is(err, storage.ErrClosed) {
 			return nil, Place{}, ErrClosed

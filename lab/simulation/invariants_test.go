@@ -28,7 +28,7 @@ func (w *world) inspect() {
 			replicas = replicas[:0]
 			for _, m := range w.machines {
 				if node := m.running(); node != nil {
-					if r := node.Shards[id].Held.Load(); r != nil && r.Group() != nil {
+					if r := node.Shards()[id].Held.Load(); r != nil && r.Group() != nil {
 						replicas = append(replicas, r)
 					}
 				}

@@ -125,7 +125,11 @@ func (a *Archive) eachBlocks(ctx context.Context, q *audit.Question, from, to ti
 func (a *Archive) blocksWithin(ctx context.Context, q *audit.Question, from, to time.Time) ([]audit.FoundBlock, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	found, err := a.Cluster.Search(ctx, q.Query(from, to, mostBlocks), cluster.Freshness{})
+	query := q.Query(from, to, mostBlocks)
+	if q.Person != "" {
+		query.In = string(homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person)))
+	}
+	found, err := a.Cluster.Search(ctx, query, cluster.Freshness{})
 	if err == nil && found.TooMany {
 		err = cluster.ErrTooBroad
 	}

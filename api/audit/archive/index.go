@@ -32,10 +32,11 @@ const (
 // errIndexChanged: another node makes the index now.
 var errIndexChanged = errors.New("archive: the audit log's index was changed meanwhile")
 
-// homeOf is the subject under which a shard's blocks are kept: the first of a row of names that falls into it.
+// homeOf is the subject under which a shard's blocks are kept: the first of a row of names that falls into it. The shard is one
+// that the cluster was formed with: splits leave the blocks and the index of its people together, in one of its parts.
 func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
 	for n := 0; ; n++ {
-		if name := record.Subject("audit/" + strconv.Itoa(n)); c.Shard(name) == shard {
+		if name := record.Subject("audit/" + strconv.Itoa(n)); backend.FirstShard(c, name) == shard {
 			return name
 		}
 	}
@@ -187,7 +188,7 @@ type indexed struct {
 func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Question, own int) (of indexed, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	home := homeOf(a.Cluster, a.Cluster.Shard(q.Person))
+	home := homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person))
 	view, err := a.Cluster.View(ctx, home, cluster.Freshness{})
 	if err != nil {
 		return of, err

@@ -239,7 +239,7 @@ func (s *Shipper) next() (*shipment, error) {
 // kept where the log's own name leads.
 func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed, err error) {
 	by := map[cluster.ShardID][]audit.Line{}
-	nobody := s.Cluster.Shard(record.Subject("audit/" + s.Log.Name()))
+	nobody := backend.FirstShard(s.Cluster, record.Subject("audit/"+s.Log.Name()))
 	var people []record.Subject
 	for _, line := range lines {
 		people = line.AppendSubjects(people[:0])
@@ -247,13 +247,13 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 		case 0:
 			by[nobody] = append(by[nobody], line)
 		case 1: // nearly all
-			shard := s.Cluster.Shard(people[0])
+			shard := backend.FirstShard(s.Cluster, people[0])
 			by[shard] = append(by[shard], line)
 		default:
 			// Each shard gets the access with those of its people that the shard holds.
 			parts := map[cluster.ShardID][]record.Subject{}
 			for _, subject := range people {
-				shard := s.Cluster.Shard(subject)
+				shard := backend.FirstShard(s.Cluster, subject)
 				parts[shard] = append(parts[shard], subject)
 			}
 			for shard, held := range parts {

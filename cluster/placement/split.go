@@ -1,0 +1,143 @@
+package placement
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Split is a shard that is to give the upper half of its slots to a new one. It says what shall be; how far it has come is read
+// from the shard's state.
+type Split struct {
+	Shard ShardID `json:"shard"`
+	// Generation is the shard's before the split.
+	Generation uint32 `json:"generation"`
+	// New is the number of the new shard. No number is given twice.
+	New ShardID `json:"new"`
+	// Reason is shown to operators.
+	Reason string `json:"reason"`
+	// Started is when the split was planned, in cluster time.
+	Started time.Time `json:"started"`
+}
+
+// MaxShard is the highest number that a shard can have.
+const MaxShard = 1023
+
+// SplitOf returns the split of a shard that is under way.
+func (p Placement) SplitOf(id ShardID) (Split, bool) {
+	i := slices.IndexFunc(p.Splits, func(s Split) bool { return s.Shard == id })
+	if i < 0 {
+		return Split{}, false
+	}
+	return p.Splits[i], true
+}
+
+// WithSplit returns the placement with a split of one of its shards, or why there can be none.
+func (p Placement) WithSplit(id ShardID, reason string, now time.Time) (Placement, Split, error) {
+	s, _ := p.Shard(id)
+	split := Split{Shard: id, Generation: s.Generation, Reason: reason, Started: now}
+	for _, other := range p.Shards {
+		split.New = max(split.New, other.ID+1)
+	}
+	for _, other := range p.Splits {
+		split.New = max(split.New, other.New+1)
+	}
+	switch _, under := p.SplitOf(id); {
+	case id == 0:
+		return p, split, errors.New("shard 0 is the control group, which is not split")
+	case under:
+		return p, split, fmt.Errorf("a split of shard %d is under way", id)
+	case s.Low == s.High:
+		return p, split, fmt.Errorf("shard %d has one slot, which cannot be divided", id)
+	case split.New > MaxShard:
+		return p, split, fmt.Errorf("a cluster has at most %d shards", MaxShard)
+	}
+	p = p.clone()
+	p.Splits = append(p.Splits, split)
+	return p, split, nil
+}
+
+// ObserveSlots returns the placement with the splits that were made. shards say which slots all shards have, none in an earlier
+// generation than the placement knows. A new shard has the servers of the one that had its slots, until its own leader is observed.
+func (p Placement) ObserveSlots(shards []Shard) (_ Placement, changed bool) {
+	next := p.clone()
+	for _, s := range shards {
+		if at := slices.IndexFunc(p.Shards, func(was Shard) bool { return was.ID == s.ID }); at >= 0 {
+			if was := &next.Shards[at]; s.Generation > was.Generation {
+				was.Generation, was.High, changed = s.Generation, s.High, true
+			}
+			continue
+		}
+		for _, parent := range p.Shards {
+			if parent.Low <= s.Low && s.Low <= parent.High {
+				next.Shards, changed = append(next.Shards, Shard{ID: s.ID, Generation: s.Generation, Low: s.Low, High: s.High}), true
+				for _, r := range p.ReplicasOf(parent.ID) {
+					next.Replicas = append(next.Replicas, Replica{s.ID, r.Server, r.Role})
+				}
+			}
+		}
+	}
+	if !changed {
+		return p, false
+	}
+	slices.SortFunc(next.Shards, func(a, b Shard) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(next.Replicas, compareReplicas)
+	next.Splits = slices.DeleteFunc(next.Splits, func(split Split) bool {
+		s, _ := next.Shard(split.Shard)
+		return s.Generation > split.Generation
+	})
+	next.Version++
+	return next, true
+}
+
+// Unobserved reports whether a split has made the shard and its own leader has not said yet who its servers are.
+func (s Shard) Unobserved() bool { return s.Generation > 0 && s.Configured == 0 }
+
+// When a split is due, by the bytes that a shard's records take on its leader's disk.
+const (
+	// largeBytes is about two million people. A replica that is lost takes minutes to copy from there on.
+	largeBytes = 4 << 30
+	// worthBytes is the least that is split to give each node a shard to lead.
+	worthBytes = 256 << 20
+)
+
+// DueSplit returns the shard that ought to be split next, and why; "" when none ought to. That is the largest, if it is large or
+// if there are nodes that have no shard to lead. None is due while one is under way.
+func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ ShardID, reason string) {
+	var largest Group
+	for _, g := range groups {
+		if g.Bytes < worthBytes || g.Bytes <= largest.Bytes {
+			continue
+		}
+		s, known := p.Shard(g.Shard)
+		if _, _, err := p.WithSplit(g.Shard, "", time.Time{}); err == nil && known && s.Generation == g.Generation {
+			largest = g
+		}
+	}
+	leaders := 0
+	for _, n := range nodes {
+		if n.State == Active && !slices.Contains(settings.ReadingCentres, n.DataCentre) {
+			leaders++
+		}
+	}
+	switch shards := len(p.Shards) - 1; {
+	case len(p.Splits) > 0:
+	case largest.Bytes >= largeBytes:
+		return largest.Shard, fmt.Sprintf("it takes %s, and a lost replica takes long to copy", size(largest.Bytes))
+	case largest.Bytes > 0 && shards < leaders:
+		return largest.Shard, fmt.Sprintf("%s may lead, and there %s %s", count(leaders, "node"), verb(shards, "is", "are"), count(shards, "shard"))
+	}
+	return 0, ""
+}
+
+// WithDueSplit returns the placement with the split that is due, where the settings ask for that and no replica is being moved.
+func (p Placement) WithDueSplit(groups []Group, nodes []Node, settings Settings, now time.Time) (_ Placement, begun bool) {
+	id, reason := p.DueSplit(groups, nodes, settings)
+	if reason == "" || !settings.AutoSplit || len(p.Moves) > 0 {
+		return p, false
+	}
+	next, _, err := p.WithSplit(id, reason, now)
+	return next, err == nil
+}

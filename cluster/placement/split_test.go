@@ -1,0 +1,73 @@
+package placement
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+// threeAndTwo is a cluster of three nodes with two data shards.
+func threeAndTwo(t *testing.T) (Placement, []Node) {
+	nodes := []Node{{ID: "a", Incarnation: "1", State: Active}, {ID: "b", Incarnation: "1", State: Active}, {ID: "c", Incarnation: "1", State: Active}}
+	p, err := Initial(nodes, []Shard{{Low: 4096, High: 4096, Everywhere: true}, {ID: 1, High: 2047}, {ID: 2, Low: 2048, High: 4095}}, Settings{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p, nodes
+}
+
+func TestSplitsAreObservedInAnyOrder(t *testing.T) {
+	p, _ := threeAndTwo(t)
+	if stored, err := EncodePlacement(p); err != nil || strings.Contains(string(stored), "split") {
+		t.Errorf("a placement without splits has a member that older builds refuse: %s, %v", stored, err)
+	}
+	p, first, _ := p.WithSplit(1, "asked for", time.Time{})
+	p, second, err := p.WithSplit(2, "asked for", time.Time{})
+	if first.New != 3 || second.New != 4 || err != nil {
+		t.Fatalf("the new shards are %d and %d: %v", first.New, second.New, err)
+	}
+	halves := []Shard{{ID: 2, Generation: 1, Low: 2048, High: 3071}, {ID: 4, Generation: 1, Low: 3072, High: 4095}}
+	p, changed := p.ObserveSlots(halves)
+	if born, _ := p.Shard(4); !changed || !born.Unobserved() || len(p.ReplicasOf(4)) != 3 || !reflect.DeepEqual(p.Splits, []Split{first}) {
+		t.Errorf("after the second split: %+v", p)
+	}
+	if _, changed := p.ObserveSlots(halves); changed {
+		t.Error("a split is observed twice")
+	}
+	if _, third, _ := p.WithSplit(4, "asked for", time.Time{}); third.New != 5 || third.Generation != 1 {
+		t.Errorf("the next split is %+v", third)
+	}
+	stored, _ := EncodePlacement(p)
+	if again, err := DecodePlacement(stored); err != nil || !reflect.DeepEqual(again, p) {
+		t.Errorf("it is stored as %+v, %v", again, err)
+	}
+}
+
+func TestWhenASplitIsDue(t *testing.T) {
+	p, nodes := threeAndTwo(t)
+	under, _, _ := p.WithSplit(1, "asked for", time.Time{})
+	for _, c := range []struct {
+		what  string
+		p     Placement
+		nodes int
+		group Group
+		due   string
+	}{
+		{"a small shard", p, 3, Group{Shard: 2, Bytes: worthBytes - 1}, ""},
+		{"a node with nothing to lead", p, 3, Group{Shard: 2, Bytes: worthBytes}, "3 nodes may lead, and there are 2 shards"},
+		{"a shard for each node", p, 2, Group{Shard: 2, Bytes: largeBytes - 1}, ""},
+		{"a large shard", p, 2, Group{Shard: 2, Bytes: largeBytes}, "it takes 4G"},
+		{"a size from before a split", p, 2, Group{Shard: 2, Bytes: largeBytes, Generation: 1}, ""},
+		{"the control group", p, 2, Group{Bytes: largeBytes}, ""},
+		{"another split under way", under, 2, Group{Shard: 2, Bytes: largeBytes}, ""},
+	} {
+		groups := []Group{c.group}
+		said := strings.Contains(Describe(c.p, nodes[:c.nodes], groups, Settings{}, time.Time{}).Text(), "shard 2 is due to be split: "+c.due)
+		next, begun := c.p.WithDueSplit(groups, nodes[:c.nodes], Settings{AutoSplit: true}, time.Time{})
+		_, unasked := c.p.WithDueSplit(groups, nodes[:c.nodes], Settings{}, time.Time{})
+		if _, planned := next.SplitOf(2); said != (c.due != "") || begun != said || planned != said || unasked {
+			t.Errorf("%s: the status says so %t, it is begun %t, and without the setting %t", c.what, said, begun, unasked)
+		}
+	}
+}

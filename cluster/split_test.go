@@ -1,0 +1,462 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"vertebra/cluster/jobs"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+func oneShard(c *Config) { c.Shards = 1 }
+
+// split splits shards, and returns when the placement has the new ones with leaders.
+func split(t testing.TB, n *Node, ids ...placement.ShardID) {
+	t.Helper()
+	var splits []placement.Split
+	for _, id := range ids {
+		splits = append(splits, beginSplit(t, n, id))
+	}
+	for _, planned := range splits {
+		awaitSplit(t, n, planned)
+	}
+}
+
+func beginSplit(t testing.TB, n *Node, id placement.ShardID) (planned placement.Split) {
+	t.Helper()
+	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
+	whenLed(t, func() (err error) {
+		if planned, _ = n.Directory.Load().Placement.SplitOf(id); planned.New == 0 {
+			planned, err = n.SplitShard(t.Context(), id)
+		}
+		return err
+	})
+	return planned
+}
+
+func awaitSplit(t testing.TB, n *Node, planned placement.Split) {
+	t.Helper()
+	defer func() {
+		if status, _ := n.Status(context.Background()); t.Failed() {
+			t.Log(status.Text())
+		}
+	}()
+	until(t, fmt.Sprint("shard ", planned.Shard, " is split"), func() bool {
+		made, known := n.Directory.Load().Placement.Shard(planned.New)
+		return known && !made.Unobserved()
+	})
+}
+
+// swept waits until no replica has postings or documents that it gave away, and checks the nodes' stores and search indexes.
+func swept(t testing.TB, nodes ...*Node) {
+	t.Helper()
+	for _, n := range nodes {
+		ready(t, n)
+		until(t, n.identity.Node+" has removed what its shards gave away", func() bool {
+			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
+				r := s.Held.Load()
+				return r != nil && (r.State.Bounds().Sorting() || !shard.Feeder{Replica: r}.IsSettled(r.State.Bounds()))
+			})
+		})
+		ready(t, n)
+		report, err := n.Check(t.Context(), CheckOptions{Found: func(f string) { t.Error(n.identity.Node, f) }})
+		if err != nil || report.Indexed > report.Records {
+			t.Errorf("%s: %+v, %v", n.identity.Node, report, err)
+		}
+	}
+}
+
+// traffic is clients that write people with events, and read and search them through all nodes. Each person has one writer, so
+// every answer can be judged as it comes.
+type traffic struct {
+	t        *testing.T
+	nodes    func() []*Node
+	versions [trafficPeople]atomic.Uint64 // that were acknowledged
+	rounds   atomic.Int64
+	ended    atomic.Bool
+	clients  sync.WaitGroup
+}
+
+const trafficPeople, trafficClients = 48, 4
+
+func trafficSubject(i int) record.Subject { return record.Subject(fmt.Sprint("p", i)) }
+
+func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
+	c := &traffic{t: t, nodes: nodes}
+	for i := range trafficPeople {
+		tell(t, nodes()[0], trafficSubject(i), "1", "m"+fmt.Sprint(i%3))
+		c.versions[i].Store(1)
+	}
+	for client := range trafficClients {
+		c.clients.Go(func() {
+			for !c.ended.Load() && !t.Failed() {
+				c.round(client + trafficClients*rand.N(trafficPeople/trafficClients))
+				c.rounds.Add(1)
+			}
+		})
+	}
+	t.Cleanup(c.end)
+	return c
+}
+
+func (c *traffic) end() { c.ended.Store(true); c.clients.Wait() }
+
+// do makes a request at any node. It is made again only where a busy machine has cost a shard its leader.
+func (c *traffic) do(what string, request func(*Node) error) {
+	for !c.t.Failed() {
+		nodes := c.nodes()
+		began := time.Now()
+		err := request(nodes[rand.N(len(nodes))])
+		if took := time.Since(began); took > electionTimeout {
+			c.t.Logf("a %s took %v", what, took)
+		}
+		if err == nil {
+			return
+		}
+		lost := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)
+		if !lost || len(nodes) == 1 {
+			c.t.Errorf("%s: %v", what, err)
+		} else {
+			c.t.Logf("%s is made again: %v", what, err)
+		}
+	}
+}
+
+func (c *traffic) round(i int) {
+	ctx, subject, next := c.t.Context(), trafficSubject(i), c.versions[i].Load()+1
+	var id record.RequestID
+	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
+	var written Decided
+	c.do("write", func(n *Node) (err error) {
+		written, err = n.Decide(ctx, subject, id, func(v record.Reader) (record.Mutation, error) {
+			m, err := telling(subject, fmt.Sprint(next), "m"+fmt.Sprint(i%3))(v)
+			m.Request = id
+			return m, err
+		})
+		return err
+	})
+	c.versions[i].Store(next)
+	read := func(i int, open func(*Node) (*View, error)) {
+		least := c.versions[i].Load()
+		c.do("read", func(n *Node) error {
+			v, err := open(n)
+			if err != nil {
+				return err
+			}
+			defer v.Close()
+			found, _, err := v.Get(person(trafficSubject(i)))
+			if err == nil && (found.Version < least || found.Version > c.versions[i].Load()+1) {
+				c.t.Errorf("%s reads version %d of person %d, after %d was acknowledged", n.identity.Node, found.Version, i, least)
+			}
+			return err
+		})
+	}
+	read(i, func(n *Node) (*View, error) {
+		return n.View(ctx, subject, Freshness{Level: Positioned, Position: written.Position})
+	})
+	other := rand.N(trafficPeople)
+	read(other, func(n *Node) (*View, error) { return n.View(ctx, trafficSubject(other), Freshness{}) })
+	read(other, func(n *Node) (*View, error) { // all have one name, which postings find, and one town, which bleve does
+		q, _ := testQuery([]byte([]string{"100 1 ann", "100 2 leeds"}[next%2]))
+		found, err := n.Search(ctx, q, Freshness{})
+		if err != nil {
+			return nil, err
+		}
+		if len(found.Matches) != trafficPeople {
+			c.t.Errorf("%s finds %d of %d by %s", n.identity.Node, len(found.Matches), trafficPeople, q.Args)
+		}
+		return n.ViewFound(ctx, found, trafficSubject(other))
+	})
+}
+
+// goOn returns when the clients have made some more rounds.
+func (c *traffic) goOn() {
+	c.t.Helper()
+	enough := c.rounds.Load() + 20
+	until(c.t, "the clients go on", func() bool { return c.rounds.Load() >= enough || c.t.Failed() })
+}
+
+// verify ends the traffic, and holds versions and mailboxes against what was acknowledged: each once, and in order.
+func (c *traffic) verify() {
+	c.t.Helper()
+	c.end()
+	n, total := c.nodes()[0], 0
+	for i := range trafficPeople {
+		total += int(c.versions[i].Load())
+	}
+	var lines []string
+	until(c.t, "all events have arrived", func() bool {
+		lines = slices.Concat(inbox(c.t, n, "m0"), inbox(c.t, n, "m1"), inbox(c.t, n, "m2"))
+		return len(lines) >= total || c.t.Failed()
+	})
+	for i := range trafficPeople {
+		var got, want []string
+		for _, line := range lines {
+			if version, is := strings.CutPrefix(line, string(trafficSubject(i))+" "); is {
+				got = append(got, version)
+			}
+		}
+		for version := range c.versions[i].Load() {
+			want = append(want, fmt.Sprint(version+1))
+		}
+		if _, version := get(c.t, n, trafficSubject(i), Freshness{}); int(version) != len(want) || !slices.Equal(got, want) {
+			c.t.Errorf("person %d has version %d and the events %v, after %d writes", i, version, got, len(want))
+		}
+	}
+}
+
+// A node that stands alone goes from one shard to four under traffic, fails no request, and opens them all again.
+func TestSplitOfALoneNode(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t.TempDir())
+	oneShard(&config)
+	withAlarms(&config)
+	newPost().config(&config)
+	n := startNode(t, config)
+	t.Cleanup(func() { closeNode(t, n) })
+	remembered := func(subject record.Subject) shard.Rule {
+		return func(record.Reader) (record.Mutation, error) {
+			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: pictures}}}}, nil
+		}
+	}
+	positions := map[record.Subject]Position{}
+	for i := range 16 {
+		subject := record.Subject(fmt.Sprint("a", i))
+		setAlarm(t, n, alarmKey(subject, "x"), "3600")
+		positions[subject] = decide(t, n, subject, record.RequestID{7}, remembered(subject)).Position
+	}
+	clients := beginTraffic(t, func() []*Node { return []*Node{n} })
+	split(t, n, 1)
+	split(t, n, 1, 2)
+	clients.goOn()
+	clients.verify()
+	swept(t, n)
+	closeNode(t, n)
+
+	n = startNode(t, config)
+	if fmt.Sprint(n.Claims()) != "[{0 0 4096 4096} {1 2 0 1023} {2 2 2048 3071} {3 2 1024 2047} {4 2 3072 4095}]" {
+		t.Errorf("the shards are %v", n.Claims())
+	}
+	clients.verify()
+	advance(t, n, 2*time.Hour)
+	for subject, position := range positions {
+		if lines := rung(t, n, subject); len(lines) != 1 {
+			t.Errorf("a timer from before the splits has fired %d times", len(lines))
+		}
+		get(t, n, subject, Freshness{Level: Positioned, Position: position})
+	}
+	for subject := range positions {
+		if decide(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
+			t.Error("a request from before the splits is not remembered")
+		}
+	}
+	never := Position{}.With(Place{Shard: n.Shard("a0"), Generation: 3, Index: 1})
+	if _, err := n.View(t.Context(), "a0", Freshness{Level: Positioned, Position: never}); !errors.Is(err, ErrBadPosition) {
+		t.Errorf("a position of a generation that there never was: %v", err)
+	}
+}
+
+// Deliveries that wait at a split come first, in both halves, wherever their queue ends up; so do those of a second split. Events
+// from before can be replayed.
+func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
+	t.Parallel()
+	n, p := postNode(t, oneShard)
+	mailboxes := make([]string, 2) // one whose queue stays in the lower half, and one whose queue goes
+	for i := 0; slices.Contains(mailboxes, ""); i++ {
+		mailboxes[jobs.TargetKey(n.Numbered(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
+	}
+	const people = 12
+	tellAll := func(text string) {
+		for i := range people {
+			tell(t, n, trafficSubject(i), text, mailboxes...)
+		}
+	}
+	shut := func(closed bool) {
+		for _, m := range mailboxes {
+			p.shut(record.Subject(m), closed)
+		}
+	}
+	began := n.Now()
+	shut(true)
+	tellAll("1")
+	split(t, n, 1)
+	tellAll("2")
+	split(t, n, 1, 2)
+	shut(false) // what comes now would be taken at once, before the queues are tried again
+	tellAll("3")
+	for _, m := range mailboxes {
+		var lines []string
+		until(t, "all has arrived", func() bool {
+			advance(t, n, time.Hour)
+			lines = inbox(t, n, record.Subject(m))
+			return len(lines) >= 3*people
+		})
+		for i := range people {
+			of := string(trafficSubject(i))
+			got := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, of+" ") })
+			if !slices.Equal(got, []string{of + " 1", of + " 2", of + " 3"}) {
+				t.Errorf("%s has %q", m, got)
+			}
+		}
+	}
+	if again, err := n.Replay(t.Context(), record.Subject(mailboxes[0]), began); again != 3*people || err != nil {
+		t.Errorf("%d are replayed: %v", again, err)
+	}
+}
+
+// Three nodes split under traffic, while a fourth that holds no shard takes requests too. The fourth then gets replicas of shards
+// whose logs begin before their splits.
+func TestSplitOfThreeNodes(t *testing.T) {
+	t.Parallel()
+	for _, leases := range []bool{false, true} {
+		t.Run(fmt.Sprint("leases ", leases), func(t *testing.T) {
+			changes := []func(*Config){oneShard, newPost().config, func(c *Config) { c.ReadLeases = leases }}
+			nodes := startCluster(t, 3, changes...)
+			nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", changes...)))
+			clients := beginTraffic(t, func() []*Node { return nodes })
+			split(t, nodes[1], 1)
+			clients.goOn()
+			split(t, nodes[2], 1, 2)
+			clients.goOn()
+			whenLed(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
+			whenLed(t, func() error { return nodes[0].SetReplicas(t.Context(), 4, false) })
+			until(t, "the fourth node has all shards", func() bool { return len(holds(nodes[3])) == 4 })
+			settle(t, nodes[0])
+			clients.verify()
+			swept(t, nodes...)
+			compareAll(t, nodes[3])
+		})
+	}
+}
+
+// A node that was away for two splits applies them when it is back, or gets copies where the log is gone. Its folder alone is
+// then enough to recover the cluster.
+func TestSplitWhileANodeIsAway(t *testing.T) {
+	t.Parallel()
+	for name, log := range map[string]func(*Config){"by the log": oneShard, "by copies": compactOften} {
+		t.Run(name, func(t *testing.T) {
+			const people = 60
+			nodes := startCluster(t, 3, log, oneShard)
+			populate(t, nodes[0], people)
+			settle(t, nodes[0])
+			config := nodes[2].config
+			closeNode(t, nodes[2])
+			split(t, nodes[0], 1)
+			populate(t, nodes[0], people)
+			split(t, nodes[0], 2)
+			populate(t, nodes[0], people)
+			config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
+			nodes[2] = follow(t, nodes[0], config)
+			everyone(t, nodes, people)
+			until(t, "it has all shards", func() bool { return len(holds(nodes[2])) == 3 })
+			swept(t, nodes...)
+			compareAll(t, nodes[2])
+			for _, n := range nodes {
+				closeNode(t, n)
+			}
+			if err := Recover(t.Context(), config.Dir, nil); err != nil {
+				t.Fatal(err)
+			}
+			config.Network = networkConfig(t, t.TempDir(), "n3").Network
+			alone := startNode(t, config)
+			defer closeNode(t, alone)
+			split(t, alone, 3)
+			everyone(t, []*Node{alone}, people)
+		})
+	}
+}
+
+// The power is lost at each step of a split. The node finishes it by itself, and has all that it had acknowledged.
+func TestSplitSurvivesALossOfPower(t *testing.T) {
+	t.Parallel()
+	const people = 40
+	config := testConfig(t.TempDir())
+	oneShard(&config)
+	disk := storage.NewCrashableMemFS()
+	config.FS = disk
+	n := startNode(t, config)
+	crashes := map[string]*storage.CrashableFS{}
+	crash := func(step string) { // with the state as it happens to be on disk, and flushed
+		crashes[step] = storage.CrashClone(disk, 50, 1)
+		if err := n.Store.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
+	}
+	populate(t, n, people)
+	parent := n.Numbered(1).Held.Load()
+	parent.Searchable.Store(false) // so it is not ready
+	planned := beginSplit(t, n, 1)
+	until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
+	crash("copied")
+	n.holder.mu.Lock() // so the new shard is not opened
+	parent.Searchable.Store(true)
+	until(t, "the split is visible", func() bool { return n.Numbered(2) != nil })
+	crash("split")
+	born, err := n.Store.Replica(2, n.Numbered(2).Claim().Bounds())
+	if err == nil {
+		err = shard.SeedLog(n.Store, born)
+	}
+	crashes["seeded"] = storage.CrashClone(disk, 0, 1)
+	if n.holder.mu.Unlock(); err != nil {
+		t.Fatal(err)
+	}
+	populate(t, n, people)
+	crash("written to")
+	closeNode(t, n)
+	for step, disk := range crashes {
+		t.Run(step, func(t *testing.T) {
+			config.FS = disk
+			if err := os.RemoveAll(config.Dir); err != nil { // the search index, which is on the machine's disk
+				t.Fatal(err)
+			}
+			n := startNode(t, config)
+			defer closeNode(t, n)
+			awaitSplit(t, n, planned)
+			ready(t, n)
+			everyone(t, []*Node{n}, people)
+			swept(t, n)
+		})
+	}
+}
+
+func TestWhatOperatorsAreRefused(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 2, oneShard, func(c *Config) {
+		if c.Voters = 2; c.NodeID == "n2" {
+			c.knows = shard.VersionSplits - 1
+		}
+	})
+	n := nodes[0]
+	settle(t, n)
+	until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
+	_, split := n.SplitShard(t.Context(), 1)
+	_, unknown := n.SplitShard(t.Context(), 9)
+	for err, want := range map[error]string{
+		split:                                "upgrade n2 first",
+		unknown:                              "no such shard",
+		n.SetAutoSplit(t.Context(), true):    "upgrade n2 first",
+		n.SetReplicas(t.Context(), 3, false): "there are 2",
+		n.SetReplicas(t.Context(), 0, true):  "at least one",
+		n.SetReplicas(t.Context(), 1, false): "--yes",
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+	whenLed(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
+	until(t, "the shard has one replica", func() bool { return len(holds(nodes[0]))+len(holds(nodes[1])) == 1 })
+}
