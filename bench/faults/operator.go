@@ -180,6 +180,48 @@ func (f *move) do(ctx context.Context, l *lab) error {
 
 func (f *move) heal(context.Context, *lab) error { return nil }
 
+// split begins to split a shard, until each of the first has become splitFactor.
+type split struct{ draw int }
+
+const splitFactor = 4
+
+func (f *split) String() string { return "split" }
+
+func (f *split) do(ctx context.Context, l *lab) error {
+	status, err := l.status(ctx)
+	if err != nil || len(status.Shards) < 2 || len(status.Shards)-1+len(status.Splits) >= splitFactor*l.config.Shards {
+		return errNobody
+	}
+	shards := status.Shards[1:]
+	for i := range shards {
+		shard := shards[(f.draw+i)%len(shards)]
+		if 1<<shard.Generation < splitFactor && l.order(ctx, fmt.Sprintf("shards/%d/split", shard.ID), struct{}{}) == nil {
+			return nil
+		}
+	}
+	return errNobody
+}
+
+func (f *split) heal(context.Context, *lab) error { return nil }
+
+// brokenSplit is a split with another fault in the middle of it.
+type brokenSplit struct {
+	split
+	after time.Duration
+	by    fault
+}
+
+func (f *brokenSplit) String() string { return "split and " + f.by.String() }
+
+func (f *brokenSplit) do(ctx context.Context, l *lab) error {
+	if f.split.do(ctx, l) != nil || wait(ctx, f.after) != nil {
+		return errNobody
+	}
+	return f.by.do(ctx, l)
+}
+
+func (f *brokenSplit) heal(ctx context.Context, l *lab) error { return f.by.heal(ctx, l) }
+
 // compareReplicas waits until nothing moves, has a node compare the replicas of all shards byte by byte, and
 // returns what differs.
 func (l *lab) compareReplicas(ctx context.Context) (differ []string, err error) {

@@ -50,6 +50,22 @@ func TestShortRun(t *testing.T) {
 	}
 }
 
+// TestShortRunWithSplits splits the shards of three real nodes under their clients, and nothing is wrong with what those saw.
+func TestShortRunWithSplits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs three processes for eight seconds")
+	}
+	c := Default(builtBinary(t))
+	c.Duration, c.Mix, c.Shards, c.Dir, c.Out, c.MinimumLoad = 8*time.Second, "split", 1, t.TempDir(), t.TempDir(), 5
+	r, err := Run(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Verdict != Passed { // which it is only if a split was begun, and all were over in the end
+		t.Errorf("%s after %d splits: %v", r.Verdict, len(r.Faults), r.Findings)
+	}
+}
+
 // TestANodeStartsBesideADeadShard: a node that is started again serves whom it can, although
 // another shard has lost its only voter.
 func TestANodeStartsBesideADeadShard(t *testing.T) {

@@ -83,6 +83,13 @@ func makers() []maker {
 		{"move", func(dice *rand.Rand) (fault, time.Duration) {
 			return &move{draw: dice.IntN(1 << 20)}, between(dice, 500*time.Millisecond, 4*time.Second)
 		}},
+		{"split", func(dice *rand.Rand) (fault, time.Duration) {
+			return &split{draw: dice.IntN(1 << 20)}, between(dice, 0, 2*time.Second)
+		}},
+		{"broken-split", func(dice *rand.Rand) (fault, time.Duration) {
+			by := []fault{kill(befalls(dice)), pause(befalls(dice)), &killAll{}}[dice.IntN(3)]
+			return &brokenSplit{split{dice.IntN(1 << 20)}, between(dice, 0, 200*time.Millisecond), by}, between(dice, 0, 2*time.Second)
+		}},
 		{"replace", func(dice *rand.Rand) (fault, time.Duration) {
 			return &replace{befalls(dice), dice.IntN(2) == 0}, between(dice, 500*time.Millisecond, 4*time.Second)
 		}},
@@ -108,6 +115,8 @@ func mixOf(name string) ([]string, error) {
 		}, nil
 	case "process":
 		return []string{"kill", "pause"}, nil
+	case "growth":
+		return []string{"split", "split", "broken-split", "broken-split", "broken-split", "kill", "pause", "cut", "old-folder", "empty-folder", "transfer", "move"}, nil
 	case "long":
 		return []string{"hang", "hang", "long-pause", "kill", "cut", "move", "transfer"}, nil
 	}
@@ -119,7 +128,7 @@ func mixOf(name string) ([]string, error) {
 
 // Mixes lists the names of the mixes of faults, for a command's help.
 func Mixes() []string {
-	names := []string{"all", mixNone, "process", "long"}
+	names := []string{"all", mixNone, "process", "long", "growth"}
 	for _, m := range makers() {
 		names = append(names, m.sort)
 	}
@@ -139,7 +148,7 @@ func (c capabilities) unable(sort string) string {
 		return "--wan"
 	case (sort == "disk" || sort == "hang") && !c.disk:
 		return "--lab-disk"
-	case slices.Contains([]string{"transfer", "move", "replace", "old-folder", "empty-folder"}, sort) && !c.operator:
+	case slices.Contains([]string{"transfer", "move", "split", "broken-split", "replace", "old-folder", "empty-folder"}, sort) && !c.operator:
 		return "operator's calls"
 	}
 	return ""

@@ -41,6 +41,9 @@ const (
 //	POST /cluster/v1/shards/{id}/move     {"from": "n1", "to": "n4"}
 //	POST /cluster/v1/shards/{id}/transfer {"to": "n2"}
 //	POST /cluster/v1/reload               {}   of this node alone
+//	POST /cluster/v1/shards/{id}/split    {}
+//	POST /cluster/v1/auto-split           {"on": true}
+//	POST /cluster/v1/replicas             {"replicas": 5, "force": false}
 //	POST /cluster/v1/check                {}   a line of JSON for each comparison
 //
 // An error is {"error", "code"} with 400, 404, 409 or 503. The subject is in the body,
@@ -76,6 +79,9 @@ func (c *clusterCalls) route(mux routes) {
 	mux.Handle("POST /cluster/v1/shards/{id}/move", c.call(moveCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/transfer", c.call(transferCall))
 	mux.Handle("POST /cluster/v1/reload", c.call(c.reloadCall))
+	mux.Handle("POST /cluster/v1/shards/{id}/split", c.call(splitCall))
+	mux.Handle("POST /cluster/v1/auto-split", c.call(autoSplitCall))
+	mux.Handle("POST /cluster/v1/replicas", c.call(replicasCall))
 	mux.HandleFunc("POST /cluster/v1/check", c.check)
 }
 
@@ -367,6 +373,12 @@ type clusterOperator interface {
 	TransferLeader(ctx context.Context, shard placement.ShardID, to string) error
 	// Preview says what a change would lead to, or why it would be refused. It changes nothing.
 	Preview(intent placement.Intent) (placement.Outlook, error)
+	// SplitShard begins to split a shard.
+	SplitShard(ctx context.Context, shard placement.ShardID) (placement.Split, error)
+	// SetAutoSplit says whether shards are split as soon as that is due.
+	SetAutoSplit(ctx context.Context, on bool) error
+	// SetReplicas says how many voters each shard shall have; one takes force.
+	SetReplicas(ctx context.Context, voters int, force bool) error
 	// CompareReplicas compares the replicas of every shard at one log index each. It reports
 	// each shard as it goes on, one call of report at a time.
 	CompareReplicas(ctx context.Context, report func(cluster.Comparison)) error

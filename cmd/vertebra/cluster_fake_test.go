@@ -25,6 +25,7 @@ type fakeCluster struct {
 	groups    map[placement.ShardID]*placement.Group
 	now       time.Time
 	frozen    bool
+	voters    int                  // as set by an operator
 	fails     error                // of every call
 	compared  []cluster.Comparison // what a comparison reports
 	breaks    error                // how it ends
@@ -58,7 +59,7 @@ func newFakeCluster(t *testing.T, shards int, centres ...string) *fakeCluster {
 }
 
 func (f *fakeCluster) settings() placement.Settings {
-	return placement.Settings{Voters: min(len(f.nodes), 3)}
+	return placement.Settings{Voters: cmp.Or(f.voters, min(len(f.nodes), 3))}
 }
 
 func (f *fakeCluster) join(id, centre string, state placement.State) {
@@ -98,6 +99,28 @@ func (f *fakeCluster) Status(ctx context.Context) (placement.Status, error) {
 	s := placement.Describe(f.placement, f.nodes, f.told(), f.settings(), f.now)
 	s.From = f.nodes[0].ID
 	return s, nil
+}
+
+func (f *fakeCluster) SplitShard(ctx context.Context, id placement.ShardID) (split placement.Split, err error) {
+	defer f.mu.Unlock()
+	if err := f.enter(ctx, fmt.Sprint("split ", id)); err != nil {
+		return split, err
+	}
+	if f.placement, split, err = f.placement.WithSplit(id, "asked for", f.now); err != nil {
+		return split, &cluster.RefusedError{Reason: err.Error()}
+	}
+	return split, nil
+}
+
+func (f *fakeCluster) SetAutoSplit(ctx context.Context, on bool) error {
+	defer f.mu.Unlock()
+	return f.enter(ctx, fmt.Sprint("auto-split ", on))
+}
+
+func (f *fakeCluster) SetReplicas(ctx context.Context, voters int, force bool) error {
+	defer f.mu.Unlock()
+	f.voters = voters
+	return f.enter(ctx, fmt.Sprint("replicas ", voters, force))
 }
 
 func (f *fakeCluster) told() (groups []placement.Group) {
@@ -233,6 +256,19 @@ func (f *fakeCluster) CompareReplicas(ctx context.Context, report func(cluster.C
 
 // round plans and carries out one step of each move, as leaders would.
 func (f *fakeCluster) round() {
+	for _, split := range f.placement.Splits {
+		if g := f.groups[split.Shard]; g.SplitWaits == "" {
+			g.SplitWaits = "the replica on n2 is not ready"
+			continue
+		}
+		s, _ := f.placement.Shard(split.Shard)
+		middle, born := (s.Low+s.High+1)/2, *f.groups[s.ID]
+		f.placement, _ = f.placement.ObserveSlots([]placement.Shard{
+			{ID: s.ID, Generation: s.Generation + 1, Low: s.Low, High: middle - 1}, {ID: split.New, Generation: s.Generation + 1, Low: middle, High: s.High},
+		})
+		born.Shard, born.Servers, born.Holding = split.New, f.placement.ReplicasOf(split.New), slices.Clone(born.Holding)
+		f.groups[split.New] = &born
+	}
 	f.placement = placement.Plan(f.placement, f.nodes, f.settings(), f.now).Placement
 	for _, m := range slices.Clone(f.placement.Moves) {
 		g := f.groups[m.Shard]

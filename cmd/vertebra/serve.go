@@ -42,7 +42,7 @@ of the YAML file of --config. Flags win over variables, variables over the file.
 	flags.Int("bootstrap-expect", unsetExpect, "how many nodes form the cluster at its first start; 0 joins one that is there (default 1, or 0 with --join)")
 	flags.Lookup("bootstrap-expect").DefValue = "0" // which help leaves out: it cannot say the truth
 	flags.StringSlice("join", nil, "gossip addresses of some other nodes")
-	flags.Int("shards", 6, "data shards, fixed at the first start of the cluster")
+	flags.Int("shards", 6, "data shards that the cluster begins with")
 	flags.Int("replicas", 3, "voters of each shard wanted")
 	flags.StringSlice("reading-dc", nil, "data centre that holds copies which do not vote; repeatable")
 	flags.String("certs", "", "directory of certificates for TLS between nodes and to clients")

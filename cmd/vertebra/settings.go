@@ -48,7 +48,7 @@ type settings struct {
 	// that joins one. Join is where some of them gossip.
 	BootstrapExpect int      `koanf:"bootstrap-expect"`
 	Join            []string `koanf:"join"`
-	// Shards counts data shards; shard 0 is not counted. Fixed at the first start.
+	// Shards counts data shards; shard 0 is not counted. It counts at the first start.
 	Shards int `koanf:"shards"`
 	// Replicas is how many voters of each shard are wanted.
 	Replicas int `koanf:"replicas"`

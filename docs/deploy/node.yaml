@@ -27,7 +27,7 @@ gossip: 0.0.0.0:7946
 # reach it.
 admin: 127.0.0.1:7070
 
-# Fixed when the cluster first starts: about two for each node and pair of cores.
+# What the cluster begins with: about two for each node and pair of cores.
 shards: 6
 # Voters of each shard. Three survive the loss of one node, and of one data centre of three.
 replicas: 3

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/cluster/placement"
+)
+
+// The commands and calls that change how many shards and replicas there are.
+
+// replicasRequest is the body of the call that sets the number of replicas.
+type replicasRequest struct {
+	Replicas int  `json:"replicas"`
+	Force    bool `json:"force"`
+}
+
+// autoSplitRequest is the body of the call that turns automatic splits on or off.
+type autoSplitRequest struct {
+	On bool `json:"on"`
+}
+
+func (c *clusterCommand) replicasCommand() *cobra.Command {
+	var body replicasRequest
+	cmd := c.waiting(&cobra.Command{
+		Use:   "replicas N",
+		Short: "Have every shard kept on N nodes",
+		Long: `Have every shard kept on N nodes, while the cluster serves.
+Replicas are added or removed one at a time, and a new one votes when it has caught up.
+3 survive the loss of one node, 5 of two; an even number survives no more than the odd one below it.`,
+		Args: cobra.ExactArgs(1),
+	}, func(ctx context.Context, args []string) (goal, error) {
+		count, err := strconv.ParseUint(args[0], 10, 8)
+		if err != nil {
+			return nil, misuse(errors.New("not a number of replicas"))
+		}
+		body.Replicas = int(count)
+		return func(s placement.Status) outlook {
+			left := 0
+			for _, shard := range s.Shards {
+				if shard.Voters() != body.Replicas {
+					left++
+				}
+			}
+			now := outlook{text: fmt.Sprintf("%d of %d shards have %d replicas%s", len(s.Shards)-left, len(s.Shards), body.Replicas, moving(s.Moves))}
+			if now.done = left == 0 && len(s.Moves) == 0; !now.done && s.Replicas == body.Replicas && s.Settled && !s.MayChange("") {
+				now.stuck = "no node can take a replica; the status says why"
+			}
+			return now
+		}, c.post(ctx, "replicas", body)
+	})
+	cmd.Flags().BoolVar(&body.Force, "yes", false, "also down to one replica, which survives no failure")
+	return cmd
+}
+
+func (c *clusterCommand) splitCommand() *cobra.Command {
+	var auto autoSplitRequest
+	cmd := &cobra.Command{
+		Use:   "split [SHARD...]",
+		Short: "Give the upper half of a shard's slots to a new shard",
+		Long: `Give the upper half of a shard's slots to a new shard, while the cluster serves.
+The new shard begins on the same nodes, and is then moved and led like any other.
+A split is not undone. It goes on through restarts and changes of leader.
+
+With --auto-split and no shard, the cluster splits by itself, one shard at a time,
+whenever the status says that a split is due; --auto-split=false ends that.`,
+	}
+	cmd.Flags().BoolVar(&auto.On, "auto-split", false, "split from now on whenever it is due")
+	return c.waiting(cmd, func(ctx context.Context, args []string) (goal, error) {
+		switch setsAuto := cmd.Flags().Changed("auto-split"); {
+		case setsAuto == (len(args) > 0):
+			return nil, misuse(errors.New("either shards or --auto-split are needed"))
+		case setsAuto:
+			return func(placement.Status) outlook { return outlook{done: true} }, c.post(ctx, "auto-split", auto)
+		}
+		shards := make([]placement.ShardID, len(args))
+		for i, arg := range args { // all before the first is begun
+			var err error
+			if shards[i], err = shardArg(arg); err != nil {
+				return nil, err
+			}
+		}
+		splits := make([]placement.Split, len(shards))
+		for i, shard := range shards {
+			if err := c.client.call(ctx, http.MethodPost, fmt.Sprintf("shards/%d/split", shard), struct{}{}, &splits[i]); err != nil {
+				return nil, err
+			}
+			if err := c.print(splits[i], fmt.Sprintf("shard %d gives the upper half of its slots to shard %d", shard, splits[i].New)); err != nil {
+				return nil, err
+			}
+		}
+		return func(s placement.Status) outlook {
+			for _, split := range splits {
+				if made, _ := s.Shard(split.New); made.Leader != "" {
+					continue
+				}
+				now := outlook{text: fmt.Sprintf("shard %d is being split", split.Shard)}
+				for _, under := range s.Splits {
+					if under.New == split.New && under.Waits != "" {
+						now.text += ": " + under.Waits
+					}
+				}
+				return now
+			}
+			return outlook{text: fmt.Sprintf("the cluster has %d shards beside the control group", len(s.Shards)-1), done: true}
+		}, nil
+	})
+}
+
+func replicasCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
+	var body replicasRequest
+	if err := readCall(r, &body); err != nil {
+		return nil, err
+	}
+	return callDone{fmt.Sprintf("replicas of each shard: %d", body.Replicas)}, o.SetReplicas(ctx, body.Replicas, body.Force)
+}
+
+func splitCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
+	shard, err := shardOfCall(r, &struct{}{})
+	if err != nil {
+		return nil, err
+	}
+	return o.SplitShard(ctx, shard)
+}
+
+func autoSplitCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
+	var body autoSplitRequest
+	if err := readCall(r, &body); err != nil {
+		return nil, err
+	}
+	done := callDone{"shards are split when an operator says so"}
+	if body.On {
+		done.Done = "shards are split when that is due"
+	}
+	return done, o.SetAutoSplit(ctx, body.On)
+}
