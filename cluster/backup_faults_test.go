@@ -203,7 +203,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 			lines[n.config.NodeID].set(false)
 		}},
 		{"a node takes all leaderships", func(_ int, n *Node) {
-			for id := range n.Shards {
+			for id := range n.Shards() {
 				_ = n.TransferLeader(t.Context(), placement.ShardID(id), n.config.NodeID) // which may be refused
 			}
 		}},
@@ -225,7 +225,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 	for round := range *backupRounds {
 		began, victim, fault := time.Now(), random.IntN(3), faults[(int(*backupSeed)+round+len(faults)-1)%len(faults)]
 		if random.IntN(2) == 0 { // the node that takes the backups
-			victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards[0].Leads() != nil }))
+			victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].Leads() != nil }))
 		}
 		witness := nodes[(victim+1)%3].Load()
 		id := askBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
@@ -357,7 +357,7 @@ func TestAHold(t *testing.T) {
 		until(t, "the leader holds", func() bool {
 			for _, n := range nodes {
 				var err error
-				r.Replica = n.Shards[1].Held.Load()
+				r.Replica = n.Numbered(1).Held.Load()
 				if _, visible, err = r.Hold(id); err == nil {
 					return true
 				}

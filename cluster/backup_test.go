@@ -236,16 +236,16 @@ func TestABackupTakesNewBases(t *testing.T) {
 	bases("a new key", 1, 2)
 
 	until(t, "the run is over", func() bool { // and renews no claim
-		n.Shards[1].Unarchived.Store(nil)
+		n.Numbered(1).Unarchived.Store(nil)
 		<-time.After(3 * n.config.backupPace)
-		return n.Shards[1].Unarchived.Load() == nil
+		return n.Numbered(1).Unarchived.Load() == nil
 	})
 	for range 10 {
-		if _, err := n.Shards[1].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+		if _, err := n.Numbered(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := n.Shards[1].Held.Load().Group().Snapshot(); err != nil {
+	if err := n.Numbered(1).Held.Load().Group().Snapshot(); err != nil {
 		t.Fatal(err)
 	}
 	bases("the log was compacted", 1)

@@ -87,7 +87,7 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	if err := loading.Wait(); err != nil {
 		return err
 	}
-	notes, err := r.adopt(store, states[0], goal)
+	notes, err := r.adopt(store, states, goal)
 	if err != nil {
 		return fmt.Errorf("the control group: %w", err)
 	}
@@ -176,7 +176,8 @@ const dropsAtOnce = 1024
 
 // adopt makes the control group that of the new cluster, and returns what the folder is to note of that. The changes are applied
 // without a log, behind the cut: other nodes get this state by a copy.
-func (r Restoration) adopt(store *storage.Store, state *storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
+func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
+	state := states[0]
 	// change applies what a function makes of the state, and reports whether that was anything.
 	change := func(decide func(*storage.View) (record.Mutation, error)) (bool, error) {
 		view, err := state.View(state.AppliedIndex())
@@ -231,7 +232,7 @@ func (r Restoration) adopt(store *storage.Store, state *storage.Shard, goal fold
 		return nil, err
 	}
 	_, err = change(func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster)
+		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
 		notes = lone.Notes
 		return lone.Change, err
 	})

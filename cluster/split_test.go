@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/backup"
+	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -430,6 +432,39 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 			everyone(t, []*Node{n}, people)
 			swept(t, n)
 		})
+	}
+}
+
+// A backup from the middle of a split is restored and finishes the split. A schedule goes on behind a split with new bases, and
+// what is restored from that knows which shards the cluster began with.
+func TestBackupsAcrossASplit(t *testing.T) {
+	t.Parallel()
+	const people = 200
+	n, job := aloneWithPeople(t, people), backup.Job{Archive: t.TempDir()}
+	a := openArchive(t, job.Archive, nil)
+	takeBackup(t, n, job)
+	parent := n.Numbered(1).Held.Load()
+	parent.Searchable.Store(false) // so it is not ready
+	planned := beginSplit(t, n, 1)
+	until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
+	during := takeBackup(t, n, job)
+	whenLed(t, func() error {
+		return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
+	})
+	parent.Searchable.Store(true)
+	awaitSplit(t, n, planned)
+	until(t, "a backup has both halves", func() bool {
+		m, err := a.Find(t.Context(), archive.Choice{})
+		return err == nil && len(m.Cut.Shards) == 4
+	})
+	for _, want := range []archive.Choice{{Backup: during.ID}, {}} {
+		restored := restoreAlone(t, restorationOf(t, a, want))
+		awaitSplit(t, restored, planned)
+		everyone(t, []*Node{restored}, people)
+		swept(t, restored)
+		if !slices.Equal(restored.Claims(), n.Claims()) || restored.Formed().Shards != 2 {
+			t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.Formed().Shards)
+		}
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
+
+	"vertebra/storage/record"
 )
 
 // partBytes is where a part of a snapshot ends, in bytes of keys and values. What
@@ -88,6 +90,9 @@ func (s *Snapshot) Close() error { return s.db.Close() }
 
 // Index is the applied index that the snapshot is of, Term that entry's.
 func (s *Snapshot) Index() uint64 { return s.manifest.Index }
+
+// Slots are those that the shard had at that index, both included.
+func (s *Snapshot) Slots() (low, high record.Slot) { return s.manifest.Low, s.manifest.High }
 
 // Term is the term of the last entry applied.
 func (s *Snapshot) Term() uint64 { return s.manifest.Term }

@@ -148,7 +148,7 @@ func nodeOf(server string) string {
 // replicas are those that this node holds.
 func (s *Service) replicas() map[uint16]shard.Source {
 	held := map[uint16]shard.Source{}
-	for _, of := range s.node.Shards {
+	for _, of := range s.node.Shards() {
 		if r := of.Held.Load(); r != nil && r.Group() != nil {
 			held[uint16(r.ID)] = shard.Source{Replica: r}
 		}

@@ -43,7 +43,7 @@ func isUseless(err error) bool {
 // sources lists the servers that a shard may be copied from, the best first: followers that are neither slow nor short of room,
 // then other followers, and the leader last.
 func (s *Service) sources(id uint16) (followers []string, leader string) {
-	for _, of := range s.node.Shards {
+	for _, of := range s.node.Shards() {
 		if uint16(of.ID) == id {
 			leader = of.Leader()
 		}

@@ -80,7 +80,7 @@ func readPlan(v getter) (p Plan, version uint64, err error) {
 
 // plan is the plan as far as it is applied on this node. It needs no other.
 func (s *Service) plan() (Plan, error) {
-	r := s.node.Shards[0].Held.Load()
+	r := s.node.Numbered(0).Held.Load()
 	if r == nil || r.State.AppliedIndex() == 0 {
 		return Plan{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}

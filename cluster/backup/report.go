@@ -76,7 +76,7 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	if r.Plan, err = s.plan(); err != nil {
 		return r, err
 	}
-	if leader := s.node.Shards[0].Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
+	if leader := s.node.Numbered(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		a, _ := s.ask(ctx, leader, request{Progress: true}) // the report says that it is silent

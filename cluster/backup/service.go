@@ -47,7 +47,7 @@ func New(node *control.Control, keys *sealed.Keyring, pace time.Duration) *Servi
 func (s *Service) Tend(ctx context.Context) {
 	for s.wait(ctx, s.pace) {
 		var wanted []string
-		if r := s.node.Shards[0].Held.Load(); r != nil && r.Established() {
+		if r := s.node.Numbered(0).Held.Load(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue

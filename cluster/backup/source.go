@@ -131,7 +131,7 @@ func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
 	for _, entry := range batch {
 		for i := range entry.Commands {
 			switch entry.Commands[i].Kind {
-			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim:
+			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim, record.KindDivide, record.KindSort:
 			default:
 				return nil, fmt.Errorf("entry %d: %w", entry.Index, errNotReplayed)
 			}
@@ -188,7 +188,7 @@ func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error
 	writing, stop := context.WithCancelCause(r.Ctx)
 	w = &baseWriter{job: q.Job, stop: stop, asked: s.now().Now()}
 	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, Mark: consensus.Mark{Index: snapshot.Index(), Term: snapshot.Term()}}
-	w.progress.Low, w.progress.High = r.State.Slots()
+	w.progress.Low, w.progress.High = snapshot.Slots()
 	if !s.node.Run(func() {
 		defer stop(nil)
 		err := errors.Join(s.writeBase(writing, w, snapshot, chain, q.Rate), snapshot.Close())

@@ -185,10 +185,10 @@ const (
 	CallOutbox   byte = 21
 	// CallHistory asks a shard's leader for the end of its log; see meet.
 	CallHistory byte = 22
-	// CallBackup is all that the node which takes backups asks of others; see package backup.
-	CallBackup byte = 30
 	// CallSplit asks a node what it knows of splits, and whether a replica is ready for one.
 	CallSplit byte = 23
+	// CallBackup is all that the node which takes backups asks of others; see package backup.
+	CallBackup byte = 30
 )
 
 // SayVerdict puts the verdict in front of an answer.
