@@ -135,6 +135,8 @@ func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
 	if least, most := s.between(at); count < least || count > most {
 		t.Errorf("%s: %d writes are restored; at %s %d were acknowledged and %d begun", s.name, count, archive.Stamp(at), least, most)
 	}
+	// A delivery that was queued at that moment is given by a timer, for which Delivered does not wait.
+	until(t, "the queued deliveries are given", func() bool { return len(inbox(t, n, record.Subject("box-"+s.name))) >= count })
 	var events []int
 	for _, line := range inbox(t, n, record.Subject("box-"+s.name)) {
 		write, _ := strconv.Atoi(line[strings.LastIndexByte(line, ' ')+1:])
@@ -329,7 +331,7 @@ func TestACutIsOneMoment(t *testing.T) {
 		return len(cuts) >= 10**backupRounds
 	})
 	var unheld []uint64
-	for id := range nodes[0].Shards {
+	for id := range nodes[0].Shards() {
 		from := written()
 		until(t, "writes go on", func() bool { return written() > from+30 })
 		unheld = append(unheld, nodes[0].visibleOf(ShardID(id)))

@@ -191,7 +191,7 @@ func plants() []plant {
 			name: "a moved replica does not index its copy", nodes: 4,
 			edits: []edit{
 				{"cluster/shard/restore.go", "\tFeeder{r}.HideFromSearch()\n", ""},
-				{"cluster/shard/restore.go", "\t\trebuildNote: {1},\n", ""},
+				{"cluster/shard/restore.go", ", rebuildNote: {1}}", "}"},
 				{"cluster/shard/restore.go", "\tFeeder{r}.BeginRebuild()\n", "\tr.Searchable.Store(true)\n"},
 			},
 		},
