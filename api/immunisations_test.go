@@ -283,7 +283,9 @@ func TestOperatorsAddVaccineTypes(t *testing.T) {
 		r.call("", "POST", types, `{"type":"varicella","diseases":["38907003"]}`).is(200, "VARICELLA.0", "38907003", "FLU.0", "6142004")
 	}
 	r.call("app:imms", "POST", imms, chickenpox).is(201)
-	r.call("app:imms", "GET", imms+"?-immunization.target=VARICELLA&patient.identifier="+identified+self, "").is(200, "total", "1")
+	for _, target := range []string{"VARICELLA", "*"} {
+		r.call("app:imms", "GET", imms+"?-immunization.target="+target+"&patient.identifier="+identified+self, "").is(200, "total", "1", "entry.#", "2")
+	}
 }
 
 func TestPublishedVaccinationsAreKept(t *testing.T) {

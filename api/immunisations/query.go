@@ -118,7 +118,7 @@ func parseQuery(sent map[string][]string, may permissions, types vaccineTypes) (
 // values that stand for no type; "" for none.
 func (p parameters) vaccines(types vaccineTypes) (asked []string, ignored string, err error) {
 	name, names := "-immunization.target", slices.Sorted(maps.Keys(types))
-	stands := func(value, vaccine string) bool { return strings.EqualFold(value, vaccine) }
+	stands := func(value, vaccine string) bool { return value == "*" || strings.EqualFold(value, vaccine) }
 	if p["target-disease"] != nil {
 		name = "target-disease"
 		stands = func(value, vaccine string) bool {

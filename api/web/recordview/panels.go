@@ -90,14 +90,11 @@ func readPointer(reference gjson.Result) pointer {
 
 const vaccinationsPath = "/immunisation-fhir-api/FHIR/R4/Immunization"
 
-// vaccineTypes are those that every cluster knows. The API has no search for all types, and tells users no list of them.
-const vaccineTypes = "3IN1,4IN1,6IN1,BCG,COVID,FLU,HEPB,HIB,HIBMENC,HPV,MENACWY,MENB,MMR,MMRV,PERTUSSIS,PNEUMOCOCCAL,ROTAVIRUS,RSV,SHINGLES"
-
 // vaccination is an Immunization. Status is empty for one that was given.
 type vaccination struct{ Name, Date, Place, Status string }
 
 func findVaccinations(subject string) web.Request {
-	return web.Request{Target: vaccinationsPath + query("patient.identifier", subject, "-immunization.target", vaccineTypes)}
+	return web.Request{Target: vaccinationsPath + query("patient.identifier", subject, "-immunization.target", "*")}
 }
 
 func readVaccination(v gjson.Result) vaccination {
