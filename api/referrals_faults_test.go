@@ -22,12 +22,12 @@ var (
 	bookingClients = flag.Int("booking.clients", 8, "clients that want each of them")
 )
 
-// meetAtTheSecondDecision is a fault that holds each call's second mutation back until all calls have theirs: the first
-// claims the request id.
-func meetAtTheSecondDecision(all *sync.WaitGroup) func(context.Context, func()) error {
+// meetAtDecision is a fault that holds each call's nth mutation back until all calls have theirs. The first
+// claims the request id, and a booking's second holds the slot.
+func meetAtDecision(nth int32, all *sync.WaitGroup) func(context.Context, func()) error {
 	var decisions sync.Map
 	return func(ctx context.Context, _ func()) error {
-		if count, _ := decisions.LoadOrStore(ctx.Done(), new(atomic.Int32)); count.(*atomic.Int32).Add(1) == 2 {
+		if count, _ := decisions.LoadOrStore(ctx.Done(), new(atomic.Int32)); count.(*atomic.Int32).Add(1) == nth {
 			all.Done()
 			all.Wait()
 		}
@@ -36,23 +36,27 @@ func meetAtTheSecondDecision(all *sync.WaitGroup) func(context.Context, func()) 
 }
 
 // TestAHoldIsSettled ends a booking's node at each of its mutations, with the mutation lost, applied, or applied only after
-// the hold has run out.
+// the hold has run out. Or the node is so slow that it goes on after that.
 func TestAHoldIsSettled(t *testing.T) {
 	for _, c := range []struct {
 		// at counts claim, hold, book, take.
-		at           int
-		fate         string
-		retry, wantA bool
+		at            int
+		fate          string
+		retry, booked bool
 	}{
 		{2, "lost", false, false}, {2, "applied", false, false}, {2, "applied", true, true},
 		{3, "lost", false, false}, {3, "late", false, false}, {3, "late", true, true}, {3, "applied", false, true}, {3, "applied", true, true},
 		{4, "lost", false, true}, {4, "late", false, true},
+		{3, "slow", false, false}, {3, "slow", true, true}, {4, "slow", false, true},
 	} {
 		r := newBarsRig(t)
 		slot, request, count, late := r.offer(), []string{"X-Request-Id", uuid.NewString()}, 0, func() {}
 		r.stepped.fault = func(_ context.Context, apply func()) error {
 			switch count++; {
-			case count < c.at:
+			case count == c.at && c.fate == "slow":
+				r.advance(time.Minute)
+				return nil
+			case count < c.at || c.fate == "slow":
 				return nil
 			case count == c.at && c.fate == "applied":
 				apply()
@@ -64,17 +68,24 @@ func TestAHoldIsSettled(t *testing.T) {
 		book := func(number string, headers ...string) personaAnswer {
 			return r.as("X27", centre, "POST", "/Appointment", appointmentBody(number, slot), headers...)
 		}
-		book(self, request...).is(map[bool]int{true: 200, false: 504}[c.at == 4])
+		switch answer := book(self, request...); {
+		case c.at == 4:
+			answer.is(200)
+		case c.fate == "slow":
+			answer.is(503)
+		default:
+			answer.is(504)
+		}
 		r.stepped.fault = nil
 		if c.retry {
 			book(self, request...).is(200)
 		}
 		r.advance(59 * time.Second)
-		r.as("X27", centre, "GET", slotsQuery("free"), "").is(200, "total", map[bool]string{true: "1", false: "0"}[c.at == 2 && c.fate == "lost"])
+		r.as("X27", centre, "GET", slotsQuery("free"), "").is(200, "total", map[bool]string{true: "1", false: "0"}[!c.booked && (c.fate == "slow" || c.at == 2 && c.fate == "lost")])
 		r.advance(time.Second)
 		late()
-		book(someone).is(map[bool]int{true: 409, false: 200}[c.wantA])
-		r.as("X27", centre, "GET", "/Appointment?patient:identifier="+self, "").is(200, "total", map[bool]string{true: "1", false: "0"}[c.wantA])
+		book(someone).is(map[bool]int{true: 409, false: 200}[c.booked])
+		r.as("X27", centre, "GET", "/Appointment?patient:identifier="+self, "").is(200, "total", map[bool]string{true: "1", false: "0"}[c.booked])
 		r.mailed("X26ABC1 booking-request|new|booked")
 	}
 }
@@ -111,6 +122,12 @@ func TestOneBookingForASlot(t *testing.T) {
 		dead, kept := map[<-chan struct{}]bool{}, map[string]bool{}
 		r.stepped.fault = func(ctx context.Context, apply func()) error {
 			mu.Lock()
+			slow := random.IntN(8) == 0 && ctx.Done() != t.Context().Done() // timers have the test's context
+			mu.Unlock()
+			if slow && r.stepped.ahead.Load() < int64(20*time.Hour) {
+				r.advance(time.Minute)
+			}
+			mu.Lock()
 			defer mu.Unlock()
 			if len(late) > 0 && random.IntN(6) == 0 {
 				late[0]()
@@ -125,7 +142,7 @@ func TestOneBookingForASlot(t *testing.T) {
 			default:
 				return nil
 			}
-			dead[ctx.Done()] = ctx.Done() != t.Context().Done() && (dead[ctx.Done()] || random.IntN(2) == 0) // timers have the test's context
+			dead[ctx.Done()] = ctx.Done() != t.Context().Done() && (dead[ctx.Done()] || random.IntN(2) == 0)
 			return cluster.ErrOutcomeUnknown
 		}
 		// ask sends a request until its outcome is known; some clients give up sooner.

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strconv"
@@ -161,7 +162,7 @@ func TestOneOfManyEqualReferralsIsTaken(t *testing.T) {
 	statuses := make([]int, 8)
 	var ruled, clients sync.WaitGroup
 	ruled.Add(len(statuses))
-	r.stepped.fault = meetAtTheSecondDecision(&ruled)
+	r.stepped.fault = meetAtDecision(2, &ruled)
 	for i := range statuses {
 		clients.Go(func() { statuses[i] = r.send(referralMessage(self)).Code })
 	}
@@ -347,18 +348,53 @@ func TestBookingLife(t *testing.T) {
 	for version, status := range []string{"arrived", "fulfilled"} {
 		r.as("X26", centre, "PUT", "/Appointment/"+id, `{"resourceType":"Appointment","status":"`+status+`"}`, "If-Match", fmt.Sprintf(`W/"%d"`, version+1)).is(200, "status", status, "slot.0.reference", "Slot/"+slot)
 	}
+	last := r.mailed("X26ABC1 booking-request|new|booked, X26ABC3 booking-request|update|arrived, X26ABC3 booking-request|update|fulfilled")[2].Body
+	if gjson.GetBytes(last, msgFocus+"slot.0.reference").Str != "Slot/"+slot || gjson.GetBytes(last, msgFocus+"participant.0.actor.reference").Str != gjson.GetBytes(last, "entry.2.fullUrl").Str {
+		t.Error(string(last))
+	}
 	r.send(message(updating(id, "cancelled")...)).is(409)
 	r.as("X27", centre, "GET", slotsQuery("busy"), "").is(200, "entry.0.resource.id", slot, "entry.0.resource.status", "busy")
 	r.pointers(someone).is(200, "total", "0")
 }
 
+func TestAServiceHasTwoHundredThousandSlots(t *testing.T) {
+	r := newBarsRig(t)
+	counter := record.Key{Subject: "slots/X26/" + centre, Table: record.TimeSlots}
+	_, err := r.cluster.Decide(t.Context(), counter.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		return record.Mutation{Subject: counter.Subject, Writes: []record.Write{{Key: counter, Version: 1, Body: binary.AppendVarint(nil, 199_998)}}}, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	later := func(n int) string { return strings.ReplaceAll(slotsBody(n), "2026", "2027") }
+	r.as("X26", centre, "POST", "/Slot", later(3)).is(422, "issue.0.code", "too-costly")
+	r.as("X26", centre, "DELETE", "/Slot/"+r.offer(), "").is(200)
+	r.offer()
+	r.advance(100 * 24 * time.Hour)
+	r.as("X26", centre, "POST", "/Slot", later(2)).is(200) // those that were deleted or have expired do not count
+	r.as("X26", centre, "POST", "/Slot", later(1)).is(422)
+}
+
 func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 	r := newBarsRig(t)
 	slots := gjson.Get(r.as("X26", centre, "POST", "/Slot", slotsBody(101)).is(200).Body.String(), "entry.#.resource.id").Array()
-	for _, slot := range slots[:100] {
+	for _, slot := range slots[:99] {
 		r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slot.Str)).is(200) // an organisation without a service of its own
 	}
-	r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slots[100].Str)).is(422, "issue.0.code", "too-costly")
+	// Two at once for the last place.
+	answers := make([]personaAnswer, 2)
+	var ruled, clients sync.WaitGroup
+	ruled.Add(len(answers))
+	r.stepped.fault = meetAtDecision(3, &ruled)
+	for i := range answers {
+		clients.Go(func() {
+			answers[i] = r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slots[99+i].Str))
+		})
+	}
+	clients.Wait()
+	slices.SortFunc(answers, func(a, b personaAnswer) int { return a.Code - b.Code })
+	answers[0].is(200)
+	answers[1].is(422, "issue.0.code", "too-costly")
 	r.as("RR8", centre, "GET", slotsQuery("free"), "").is(200, "total", "1")
 }
 

@@ -116,14 +116,9 @@ func told(r record.Reader, e service.Event) (notices []service.Notice, err error
 		if err != nil || !found || decode(rec.Body, &s) != nil {
 			return nil, err
 		}
-		// The content may be too large for a notice, and both sides have it.
-		event, patient := referralRequest, fhir.Object("reference", "Patient/"+s.Number)
-		content := fhir.Object("resourceType", referral, "intent", "plan", "subject", patient,
-			"category", fhir.Array(concept(coding(categorySystem, s.Category), coding(useCaseSystem, s.UseCase))))
+		event := referralRequest
 		if s.Kind == appointment {
 			event = bookingRequest
-			content = fhir.Object("resourceType", appointment, "start", timestamp(s.Start), "end", timestamp(s.End),
-				"slot", fhir.Array(fhir.Object("reference", "Slot/"+s.Slot)), "participant", fhir.Array(fhir.Object("actor", patient, "status", "declined")))
 		}
 		for _, side := range s.sides() {
 			if side.to.Mailbox == "" {
@@ -132,11 +127,22 @@ func told(r record.Reader, e service.Event) (notices []service.Notice, err error
 			side.id, side.event, side.reason = derivedID(s.ID, "ended", side.to.name()), event, "update"
 			notice.ID = "referrals/" + e.Place + "/" + side.to.name()
 			notice.Mailbox, notice.LocalID, notice.Subject = side.to.Mailbox, side.id, event+"|update|"+s.Status
-			notice.Body = s.message(side, s.over(content.Clone())).JSON()
+			notice.Body = s.message(side, s.over(s.outline())).JSON() // the content may be too large, and both sides have it
 			notices = append(notices, notice)
 		}
 	}
 	return notices, nil
+}
+
+// outline is the resource as far as the state knows it: enough to tell which referral or booking is meant.
+func (s state) outline() *fhir.Value {
+	patient := fhir.Object("reference", "Patient/"+s.Number)
+	if s.Kind == referral {
+		return fhir.Object("resourceType", referral, "intent", "plan", "subject", patient,
+			"category", fhir.Array(concept(coding(categorySystem, s.Category), coding(useCaseSystem, s.UseCase))))
+	}
+	return fhir.Object("resourceType", appointment, "start", timestamp(s.Start), "end", timestamp(s.End),
+		"slot", fhir.Array(fhir.Object("reference", "Slot/"+s.Slot)), "participant", fhir.Array(fhir.Object("actor", patient, "status", "accepted")))
 }
 
 // sides are the envelopes that tell both sides of what neither has done, each in the other's name.

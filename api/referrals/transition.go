@@ -225,6 +225,11 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 			e.id, e.event, e.reason = derivedID(string(c.request[:]), e.to.name()), t.event, t.reason
 			focus, about := t.content.Clone(), t.next
 			focus.SetFirst("id", fhir.NewString(t.next.ID))
+			for _, p := range t.next.outline().Properties { // a PUT that only changes the status need not repeat these, and cannot change them
+				if !t.step.replaces && (p.Name != "participant" || focus.Get(p.Name) == nil) {
+					focus.Set(p.Name, p.Value)
+				}
+			}
 			about.Changed = c.now
 			bundle = about.message(e, focus)
 		}
