@@ -57,7 +57,11 @@ func Open(o Options) (_ *Log, err error) {
 		defer l.mu.Unlock()
 		l.changed.Broadcast()
 	})
-	if err := o.FS.MakeDir(o.Dir); err != nil {
+	err = o.FS.MakeDir(o.Dir)
+	if err == nil { // the folder's own name has to be on the disk, or the whole log goes with the power
+		err = o.FS.SyncDir(o.FS.Join(o.Dir, ".."))
+	}
+	if err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
 	}
 	numbers, err := segmentNumbers(o.FS, o.Dir)

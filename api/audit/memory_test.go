@@ -15,6 +15,8 @@ var errDisk = errors.New("the disk is gone")
 type memoryFS struct {
 	mu    sync.Mutex
 	files map[string]*memoryFile
+	// made are the folders whose names are not durable.
+	made []string
 	// fault is asked before each write, create and sync; it says how much of a write is
 	// done, and the error.
 	fault func(op string, n int) (int, error)
@@ -35,7 +37,12 @@ func (fs *memoryFS) ask(op string, n int) (int, error) {
 	return fs.fault(op, n)
 }
 
-func (fs *memoryFS) MakeDir(string) error { return nil }
+func (fs *memoryFS) MakeDir(dir string) error {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.made = append(fs.made, dir)
+	return nil
+}
 
 func (fs *memoryFS) List(dir string) (names []string, err error) {
 	fs.mu.Lock()
@@ -77,7 +84,13 @@ func (fs *memoryFS) Remove(name string) error {
 	return nil
 }
 
-func (fs *memoryFS) SyncDir(string) error           { return nil }
+func (fs *memoryFS) SyncDir(dir string) error {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.made = slices.DeleteFunc(fs.made, func(made string) bool { return path.Dir(made) == dir })
+	return nil
+}
+
 func (fs *memoryFS) Join(elements ...string) string { return path.Join(elements...) }
 
 // clone is the files as a kill leaves them, or, synced, as a power failure does.
@@ -86,6 +99,9 @@ func (fs *memoryFS) clone(synced bool) *memoryFS {
 	defer fs.mu.Unlock()
 	c := newMemoryFS()
 	for name, f := range fs.files {
+		if synced && slices.Contains(fs.made, path.Dir(name)) {
+			continue
+		}
 		data := f.data
 		if synced {
 			data = data[:f.synced]
