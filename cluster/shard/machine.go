@@ -33,6 +33,9 @@ func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if Asserts {
+		m.Clock.Base.Now() // where the simulator may stall: applied, and not yet fed
+	}
 	answers := make([][]any, len(batch))
 	var updates []index.Update
 	for i, entry := range batch {

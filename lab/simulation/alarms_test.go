@@ -25,7 +25,9 @@ type alarm struct {
 	Every   time.Duration
 	Times   int
 	Stopped bool
-	Rang    []time.Time
+	// Fails is until when its timer fails.
+	Fails time.Time
+	Rang  []time.Time
 }
 
 // alarmHistory is an alarm as its client's last change left it, and as it was in the end.
@@ -57,8 +59,11 @@ func changeAlarm(v record.Reader, key record.Key, change func(*alarm)) (m record
 
 // ring is the timer of alarms. It trusts that it is called once for each time, and leaves the condition to the cluster.
 func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-	m, err := changeAlarm(v, key, func(a *alarm) { a.Rang = append(a.Rang, now) })
-	m.Reads = nil
+	fails := false
+	m, err := changeAlarm(v, key, func(a *alarm) { a.Rang, fails = append(a.Rang, now), now.Before(a.Fails) })
+	if m.Reads = nil; fails {
+		return record.Mutation{}, errors.New("the alarm cannot ring yet")
+	}
 	return m, err
 }
 
@@ -97,8 +102,11 @@ func (all *alarms) work(w *world, ready func()) {
 	for ok := true; ok && c.rest(15*time.Second); {
 		i := len(all.Alarms)
 		all.Alarms = append(all.Alarms, alarmHistory{})
-		wait := upTo(c.dice, oneOf(c.dice, time.Second, 30*time.Second))
-		wanted := alarm{First: time.Now().Add(wait - 200*time.Millisecond), Every: time.Millisecond + upTo(c.dice, 10*time.Second), Times: 1 + c.dice.IntN(3)}
+		wait := oneOf(c.dice, -upTo(c.dice, time.Minute), upTo(c.dice, time.Second), upTo(c.dice, 30*time.Second))
+		wanted := alarm{First: time.Now().Add(wait), Every: time.Millisecond + upTo(c.dice, 10*time.Second), Times: 1 + c.dice.IntN(3)}
+		if c.dice.IntN(6) == 0 {
+			wanted.Fails = wanted.First.Add(upTo(c.dice, 5*time.Second))
+		}
 		if ok = set(i, 0, func(a *alarm) { *a = wanted }); ok && c.dice.IntN(3) == 0 {
 			w.pass(time.Until(wanted.First) - 5*time.Millisecond + upTo(c.dice, 6*time.Millisecond)) // as it rings
 			ok = set(i, 1, func(a *alarm) { a.Stopped = true })

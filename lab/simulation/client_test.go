@@ -87,8 +87,8 @@ func clinician() http.Header {
 // Clients that rest for seconds would seldom have a call under way at the moment of a fault, and clients that never rest
 // would leave no CPU for time to pass. So around some faults they hurry, for rushLasts.
 const (
-	rushLasts  = 2 * time.Second
-	rushFaster = 60
+	rushLasts  = 4 * time.Second
+	rushFaster = 40
 )
 
 // hurry has all clients hurry.
@@ -112,7 +112,7 @@ func (w *world) rest(dice *rand.Rand, usual time.Duration) bool {
 		case <-w.healed:
 		}
 	}
-	return w.passUnless(upTo(dice, 2*max(usual/rushFaster, 50*time.Millisecond)), w.healed) && !isOver(w.healed)
+	return w.passUnless(upTo(dice, 2*max(usual/rushFaster, 90*time.Millisecond)), w.healed) && !isOver(w.healed)
 }
 
 func (c *client) rest(usual time.Duration) bool { return c.w.rest(c.dice, usual) }

@@ -43,6 +43,7 @@ func diskFaults() []faultKind {
 			b.m.losePower(0, 0, false)
 			b.emptyDisk()
 			b.m.insert(old)
+			b.m.forgetful.Store(true)
 			b.m.on()
 			return true
 		}},

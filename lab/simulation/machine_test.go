@@ -32,7 +32,9 @@ type machine struct {
 	onSync atomic.Pointer[func()]
 	// damaged: a file has had a wrong byte, and a node that notices one ends, to repair itself at its next start.
 	damaged atomic.Bool
-	life    *life // nil while it is off
+	// forgetful: its disk has gone back to an older copy.
+	forgetful atomic.Bool
+	life      *life // nil while it is off
 
 	// mu is held for reading by whatever looks into the node's stores, which are closed only afterwards.
 	mu   sync.RWMutex

@@ -83,6 +83,12 @@ func (w *world) suffer() {
 			continue
 		}
 		kind := kinds[known]
+		w.mu.Lock()
+		failed := len(w.findings) > 0
+		w.mu.Unlock()
+		if failed {
+			break // more faults would only bury it
+		}
 		w.pass(f.After)
 		if kind.reach == everywhere {
 			under.Wait()
@@ -100,7 +106,7 @@ func (w *world) suffer() {
 		b.m.struck <- struct{}{}
 		if f.Rush {
 			w.hurry()
-			w.pass(rushLasts / 4)
+			w.pass(rushLasts / 8)
 		}
 		under.Go(func() {
 			w.say("FAULT %s %s begins", f.Kind, b.m.name)

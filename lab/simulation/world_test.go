@@ -172,6 +172,9 @@ func (l nodeLog) Write(line []byte) (int, error) {
 	}
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
 	l.world.say("%s %s", l.name, text)
+	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.forgetful.Load() { // it lacks frames, or was changed
+		l.world.find("audit log damaged", "%s: %s", l.name, text)
+	}
 	if bytes.Contains(line, []byte("999")) && nhsNumber.Match(line) {
 		l.world.find("number in a log", "%s: %s", l.name, text)
 	}

@@ -16,6 +16,8 @@ type plant struct {
 	mix    string
 	nodes  int
 	during time.Duration
+	// leases: the simulator looks for it in clusters with read leases.
+	leases bool
 	// pkg and test are the test that has to fail instead.
 	pkg, test string
 	// unsimulated says why the simulator cannot find it.
@@ -61,7 +63,7 @@ func plants() []plant {
 			mix: "process", nodes: 3, during: 20 * time.Second,
 		},
 		{
-			name:  "a follower shows what is applied",
+			name: "a follower shows what is applied", leases: true,
 			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.announced.Load())", "marker = r.announced.Load()"}},
 			slow: []edit{{
 				"cluster/shard/replica.go", "\tterm, marker, leading := r.Tenure()\n\tif leading {\n",
@@ -76,32 +78,32 @@ func plants() []plant {
 			unsimulated: "no simulated client reads pointers or opt-outs",
 		},
 		{
-			name:  "writes wait for no read lease",
+			name: "writes wait for no read lease", leases: true,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if g.earlier.IsZero() && len(g.Given) == 0 {", "if g.term > 0 {"}},
 			pkg:   "./cluster", test: "^TestNothingIsShownBehindALease$",
 		},
 		{
-			name:  "a new leader forgets the read leases of the last one",
+			name: "a new leader forgets the read leases of the last one", leases: true,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if r.ID != 0 && r.Host.EarlierLeases() {", "if r.ID == 0 {"}},
 			pkg:   "./cluster", test: "^TestNothingIsShownBehindALease$",
 		},
 		{
-			name:  "a leased read does not wait for what the log has",
+			name: "a leased read does not wait for what the log has", leases: true,
 			edits: []edit{{"cluster/shard/touched.go", "return max(t.all.Load(), t.slots[slot-t.low].Load())", "return t.all.Load()"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
-			name:  "a leased search does not wait for what the log has",
+			name: "a leased search does not wait for what the log has", leases: true,
 			edits: []edit{{"cluster/shard/touched.go", "return t.Last.Load()", "return t.all.Load()"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
-			name:  "a restarted node forgets what its log has",
+			name: "a restarted node forgets what its log has", leases: true,
 			edits: []edit{{"consensus/group.go", "tell(max(last, g.feed.applied.load()))", "tell(last - last)"}},
 			pkg:   "./cluster", test: "^TestARestartedNodeKnowsItsLog$",
 		},
 		{
-			name:  "a read lease counts from its answer",
+			name: "a read lease counts from its answer", leases: true,
 			edits: []edit{{"cluster/shard/rounds.go", "r.Lease.hold(sent, 0)", "r.Lease.hold(r.Clock.Base.Now(), 0)"}},
 			pkg:   "./cluster", test: "^TestALeaseCountsFromItsQuestion$",
 		},
@@ -141,7 +143,7 @@ func plants() []plant {
 			pkg:   "./api/prescriptions", test: "^TestNominatedReleaseGivesEachToOne$",
 		},
 		{
-			name: "what is with a dispenser is released once more",
+			name: "what is with a dispenser is released once more", leases: true,
 			edits: []edit{
 				{"api/prescriptions/machine.go", "t.from.has(from) && t.to.has(to) {", "(t.from.has(from) || e == EventRelease && from == WithDispenser) && t.to.has(to) {"},
 				{"api/prescriptions/machine.go", "t.event == e && t.from.has(from) {", "t.event == e && (t.from.has(from) || e == EventRelease && from == WithDispenser) {"},

@@ -14,7 +14,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 )
 
@@ -120,7 +119,7 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 				t.Skip(p.unsimulated)
 			}
 			out, _ := run(t, p.name, "-test.run=^TestCampaign$", "-campaign", simulated.String(), "-first", "-storms", "-for=1m",
-				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(strings.Contains(p.name, "lease")))
+				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases))
 			first := found.FindStringSubmatch(out)
 			if first == nil {
 				t.Fatalf("not found:\n%s", out)

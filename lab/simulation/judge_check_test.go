@@ -1,0 +1,63 @@
+package simulation
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Each check passes a sound history from a file, and finds what one changed word makes of it.
+func TestChecksFindWhatIsWrong(t *testing.T) {
+	const (
+		records = `{"Histories":[{"First":"Old","Operations":[{"kind":"write","outcome":"ok","call":1,"return":2,"expect":1,"value":"New"},` +
+			`{"kind":"read","outcome":"ok","call":3,"return":4,"version":2,"got":"New"}]}]}`
+		lives = `{"Steps":[{"Loaded":{"Place":2}},{"Loaded":{"Place":1,"Restricted":true},"Into":2},` +
+			`{"Asked":1,"Saw":{"Place":2,"Restricted":true,"HasAddress":false,"ByPostcode":false}}]}`
+		deliveries = `{"Sent":{"p":2,"LATE":1},"Got":{"EAGER":[{"Of":"p","Nth":1},{"Of":"p","Nth":2}],` +
+			`"LATE":[{"Of":"p","Nth":1},{"Of":"LATE","Nth":1},{"Of":"p","Nth":2}]}}`
+		prescriptions = `{"Given":{"A":["till 0"]}}`
+		alarms        = `{"Alarms":[{"Set":{"First":"2027-01-04T08:00:00Z","Times":1},"End":{"Rang":["2027-01-04T08:00:01Z"]}}]}`
+		accesses      = `{"Answered":[{"Request":"a","Node":"n1","At":1},{"Request":"b","Node":"n1","At":5}],` +
+			`"Losses":[{"Node":"n1","From":4,"To":6}],"Logged":{"a":true}}`
+	)
+	tested := map[string]bool{}
+	for _, c := range []struct{ workload, history, right, wrong, finds string }{
+		{"records", records, `"version":2,"got":"New"`, `"version":1,"got":"Old"`, "not linearizable"},
+		{"lives", lives, `"ByPostcode":false`, `"ByPostcode":true`, "person shown wrongly"},
+		{"lives", lives, `"Saw":{"Place":2`, `"Saw":{"Place":1`, "person shown wrongly"},
+		{"deliveries", deliveries, `"p":2`, `"p":3`, "not once and in order"},
+		{"deliveries", deliveries, `{"Of":"LATE","Nth":1}`, `{"Of":"LATE","Nth":1},{"Of":"LATE","Nth":1}`, "not once and in order"},
+		{"deliveries", deliveries, `"EAGER":[{"Of":"p","Nth":1}`, `"EAGER":[{"Of":"p","Nth":2},{"Of":"p","Nth":1}`, "not once and in order"},
+		{"prescriptions", prescriptions, `"till 0"`, `"till 0","till 1"`, "prescription not given once"},
+		{"prescriptions", prescriptions, `"till 0"`, ``, "prescription not given once"},
+		{"alarms", alarms, `"Times":1`, `"Times":2`, "timer not once"},
+		{"alarms", alarms, `08:00:01Z`, `07:59:59Z`, "timer early"},
+		{"accesses", accesses, `"From":4`, `"From":6`, "access not logged"},
+	} {
+		judgeText := func(history string) []finding {
+			path := filepath.Join(t.TempDir(), historyName)
+			if err := os.WriteFile(path, fmt.Appendf(nil, `{%q:%s}`, c.workload, history), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			writeJSON(t, path, readHistory(t, path)) // as a run keeps it
+			_, found := judge(readHistory(t, path))
+			return found
+		}
+		if found := judgeText(c.history); len(found) > 0 {
+			t.Errorf("%s, sound: %v", c.workload, found)
+		}
+		found := judgeText(strings.Replace(c.history, c.right, c.wrong, 1))
+		if !slices.ContainsFunc(found, func(f finding) bool { return f.Kind == c.finds }) {
+			t.Errorf("%s with %s: %v, want %q", c.workload, c.wrong, found, c.finds)
+		}
+		tested[c.workload] = true
+	}
+	for name := range workloads() {
+		if !tested[name] {
+			t.Errorf("the check of %s has no row here", name)
+		}
+	}
+}
