@@ -144,7 +144,7 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 				f.Advice = append(f.Advice, "Do not remove it: shards need its vote for a majority.")
 			case n.State == placement.Lost:
 				if wait := n.Replaces.Sub(s.At); wait > 0 {
-					f.Advice = append(f.Advice, fmt.Sprintf("If you do nothing, in %s its places go to other nodes, as far as there are any to take them.", wait.Truncate(time.Second)))
+					f.Advice = append(f.Advice, fmt.Sprintf("If you do nothing, in %s its places go to other nodes, as far as there are any to take them.", duration(wait)))
 				}
 				f.Advice = append(f.Advice, "Only if it will never return:")
 				f.Command = command(r, "vertebra cluster remove "+web.Quote(n.ID)+" --lost --wait")
@@ -216,6 +216,18 @@ func (n nodeRow) DiskFree() string { return web.Figure(float64(n.Busy.DiskFreeBy
 func (n nodeRow) CPUPercent() int { return int(100*n.Busy.CPU + 0.5) }
 
 // Lasted is for how long something has been so, by the cluster's clock.
-func (p clusterPage) Lasted(since time.Time) time.Duration {
-	return max(p.At.Sub(since), 0).Truncate(time.Second)
+func (p clusterPage) Lasted(since time.Time) string { return duration(p.At.Sub(since)) }
+
+// duration writes a time in its two largest units.
+func duration(d time.Duration) string {
+	switch seconds := int(max(d, 0).Seconds()); {
+	case seconds < 60:
+		return fmt.Sprintf("%d s", seconds)
+	case seconds < 3600:
+		return fmt.Sprintf("%d min %d s", seconds/60, seconds%60)
+	case seconds < 48*3600:
+		return fmt.Sprintf("%d h %d min", seconds/3600, seconds/60%60)
+	default:
+		return fmt.Sprintf("%d days %d h", seconds/86400, seconds/3600%24)
+	}
 }

@@ -130,3 +130,16 @@ func TestMeter(t *testing.T) {
 		pageOf(t, c, Path)
 	})
 }
+
+func TestBackupsAndMoves(t *testing.T) {
+	s := statusOf(t, 2, 0)
+	s.Backups = &placement.Backups{Last: s.At.Add(-372 * time.Minute), Restorable: s.At.Add(-4 * time.Second)}
+	s.Moves = []placement.MoveStatus{{Step: placement.Step{Kind: placement.CatchUp},
+		Move: placement.Move{Shard: 1, Add: s.Nodes[0].Server(), Remove: s.Nodes[1].Server(), Started: s.At.Add(-90 * time.Second)}}}
+	page := pageOf(t, consoleOf(s), Path)
+	for _, want := range []string{"6 h 12 min old", "<dd>4 s ago", "Shard 1: from <b>n2</b> to <b>n1</b>", "Now: catch up. Began 1 min 30 s ago", `<td class="m"`} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %q", want)
+		}
+	}
+}
