@@ -86,19 +86,27 @@ func (s sizing) SplitShard(ctx context.Context, id placement.ShardID) (split pla
 		if err != nil {
 			return nil, err
 		}
-		if _, known := now.Shard(id); !known {
-			return nil, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
-		}
-		if err := s.refuseSplits(); err != nil {
+		if now, split, err = s.withSplit(now, id); err != nil {
 			return nil, err
-		}
-		if now, split, err = now.WithSplit(id, "asked for", s.control.Now()); err != nil {
-			return nil, &RefusedError{err.Error()}
 		}
 		now.Version++
 		return placement.EncodePlacement(now)
 	})
 	return split, err
+}
+
+// withSplit is a placement with the split that an operator asks for, or why there may be none.
+func (s sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placement.Placement, split placement.Split, err error) {
+	if _, known := p.Shard(id); !known {
+		return p, split, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
+	}
+	if err := s.refuseSplits(); err != nil {
+		return p, split, err
+	}
+	if p, split, err = p.WithSplit(id, "asked for", s.control.Now()); err != nil {
+		return p, split, &RefusedError{err.Error()}
+	}
+	return p, split, nil
 }
 
 // claimsIn lists the slots that a placement gives to its shards.

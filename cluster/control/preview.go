@@ -18,6 +18,9 @@ func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
 	case intent.Verb == "transfer":
 		_, err = e.voter(intent.Shard, intent.To)
 		return placement.Outlook{}, err
+	case intent.Verb == "split":
+		_, split, err := g.withSplit(e.Placement, intent.Shard)
+		return placement.Outlook{Split: split}, err
 	case intent.Verb == "move":
 		remove, add, err := e.ends(intent.From, intent.To)
 		if err != nil {

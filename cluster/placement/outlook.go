@@ -4,7 +4,7 @@ import "time"
 
 // Intent is a change that an operator considers.
 type Intent struct {
-	// Verb is the command of `vertebra cluster`: add or drain for Node, move or transfer for Shard.
+	// Verb is the command of `vertebra cluster`: add or drain for Node, move, transfer or split for Shard.
 	Verb  string
 	Node  string
 	Shard ShardID
@@ -18,6 +18,8 @@ type Outlook struct {
 	Moves []Move
 	// Blocked is what would still be wanted after them, and cannot be had.
 	Blocked []Blocked
+	// Split is the one that would begin; zero for other changes.
+	Split Split
 }
 
 // Foresee plans to the end, as if the moves under way, the asked ones and then each further one succeeded at once. Plan decides

@@ -24,8 +24,12 @@ func TestPagesInABrowser(t *testing.T) {
 	}
 	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4")
 	fillForPages(t, node)
-	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
-	defer cancel()
+	ctx := t.Context()
+	if deadline, bounded := t.Deadline(); bounded { // early enough to print what the script has said
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-20*time.Second))
+		defer cancel()
+	}
 	script := exec.CommandContext(ctx, "node", "--test-reporter", "spec", "pages.js")
 	script.Cancel = func() error { return script.Process.Signal(os.Interrupt) } // which closes Chromium too
 	script.Dir, script.WaitDelay = folder, 10*time.Second

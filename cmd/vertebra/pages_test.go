@@ -228,6 +228,7 @@ func TestPagesOfASandbox(t *testing.T) {
 
 	t.Run("a change needs its dry run and a confirmation", func(t *testing.T) {
 		v := newVisitor(t, "http://"+node.admin+"/console/").sees(200, "Healthy", "1 node in 1 data centre, 3 shards")
+		v.open("change?verb=split&shard=0").sees(409, "control group, which is not split")
 		v.open("change?verb=drain&node=n9").sees(409, "This would be refused", "!To do it")
 		v.open("change?verb=drain&node=n1").sees(200, "no node can take its place", "vertebra cluster drain n1 --wait --admin "+node.admin)
 		seen := v.all(`name="seen" value="([^"]+)"`)[0]
@@ -238,7 +239,11 @@ func TestPagesOfASandbox(t *testing.T) {
 		}
 		v.open("", "seen", seen, "sure", " N1 ").sees(200, "has taken your change", "n1 (dc1) drains")
 		v.open("nodes/n1").sees(200, "n1 in dc1 is draining", "Do not stop it now")
-		v.open("../dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
+		v.open("../change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
+		split := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "1"}
+		v.open("", split...).sees(200, "has taken your change")
+		v.open("change?verb=split&shard=1", split...).sees(409) // the form sent again does not split again
+		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 	})
 }
 

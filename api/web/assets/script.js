@@ -17,7 +17,7 @@ addEventListener("click", async ({ target }) => {
   setTimeout(() => (target.textContent = "Copy"), 2000);
 });
 
-const clock = () => new Date().toLocaleTimeString("en-GB");
+const clock = () => new Date().toLocaleTimeString("en-GB", { timeZoneName: "short" });
 
 // ownAttributes are set in the browser, not by the server.
 const ownAttributes = ["open", "data-changed"];
@@ -46,7 +46,7 @@ function morph(node, fresh) {
   let changed = have.length !== want.length;
   want.forEach((child, i) => (have[i] ? (changed = morph(have[i], child) || changed) : node.append(child)));
   have.slice(want.length).forEach((child) => child.remove());
-  if (changed && node.matches(".dated")) node.dataset.changed = clock();
+  if (changed && node.matches(".dated")) node.firstElementChild.dataset.changed = clock();
   return changed && !node.matches(".call");
 }
 

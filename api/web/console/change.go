@@ -54,6 +54,9 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	case p.Verb == "transfer" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Have %s lead shard %d", to, shard), fmt.Sprint(shard)
 		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]string{"to": to}
+	case p.Verb == "split" && err == nil:
+		p.Title, p.Subject = fmt.Sprintf("Split shard %d", shard), fmt.Sprint(shard)
+		target, line = "shards/"+p.Subject, p.Subject+" --wait"
 	default:
 		c.notice(w, r, http.StatusBadRequest, "There is no such change", "Choose one on the page Change.")
 		return
@@ -65,7 +68,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		return
 	}
 	seen := sha256.New()
-	fmt.Fprint(seen, p.Intent, p.Outlook.Blocked)
+	fmt.Fprint(seen, p.Intent, p.Outlook.Blocked, p.Outlook.Split.New, p.Outlook.Split.Generation)
 	for _, m := range p.Outlook.Moves {
 		fmt.Fprint(seen, m.Shard, m.Remove, m.Add)
 	}

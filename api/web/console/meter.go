@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"regexp"
@@ -211,14 +212,8 @@ func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
 	slices.SortFunc(t.Slow, func(a, b slowCall) int { return cmp.Or(cmp.Compare(b.Low, a.Low), b.At.Compare(a.At)) })
 	t.Slow = t.Slow[:min(len(t.Slow), maxSlow)]
 	// The charts of a young node cover less, or its lines would be a sliver.
-	window := keptFor
-	t.Period = "hour"
-	switch age := now.Sub(m.points[0].at); {
-	case age <= 4*time.Minute:
-		window, t.Period = 4*time.Minute, "4 minutes"
-	case age <= 20*time.Minute:
-		window, t.Period = 20*time.Minute, "20 minutes"
-	}
-	t.Charts = charts(m.points, now, window, lostFor)
+	minutes := min(2*(int(now.Sub(m.points[0].at).Minutes())/2+1), int(keptFor.Minutes()))
+	t.Period = fmt.Sprintf("%d minutes", minutes)
+	t.Charts = charts(m.points, now, time.Duration(minutes)*time.Minute, lostFor)
 	return t
 }

@@ -108,8 +108,9 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await page.locator("#details summary").click();
   await change("9995000008", { op: "add", path: "/telecom/-", value: { system: "email", use: "home", value: "m.okafor@example.com" } });
   await shows(page, "m.okafor@example.com");
-  assert.equal(await page.locator("#details[data-changed] details[open] summary:focus").count(), 1, "the panel says when, and keeps its fold and the focus");
-  assert.deepEqual(await page.locator("[data-changed]").evaluateAll((panels) => panels.map(({ id }) => id)), ["details", "versions"]);
+  assert.equal(await page.locator("#details:has([data-changed]) details[open] summary:focus").count(), 1, "the panel says when, and keeps its fold and the focus");
+  assert.deepEqual(await page.locator("section:has([data-changed])").evaluateAll((panels) => panels.map(({ id }) => id)), ["details", "versions"]);
+  assert.match(await page.locator("#details header").evaluate((head) => getComputedStyle(head, "::after").content), /Changed at .*\d\d:\d\d/);
   await inspect(page, "person");
 
   const record = page.url();
@@ -195,7 +196,7 @@ test("the console follows the loss and return of a node under load", async (t) =
   await inspect(page, "console-back");
 });
 
-test("a leader is transferred, a node drained and added, and a replica moved, each after its dry run", async () => {
+test("a leader is transferred, a node drained and added, a shard split and a replica moved, each after its dry run", async () => {
   const page = await open(ADMIN + "/console/change");
   await inspect(page, "change");
   const status = async () => (await fetch(ADMIN + "/cluster/v1/status")).json();
@@ -230,6 +231,10 @@ test("a leader is transferred, a node drained and added, and a replica moved, ea
   await dryRun("Add a node", { node: "n4" });
   await confirm("n4");
   await shows(page, "serves", "tr:has-text('dc4')");
+  await dryRun("Split a shard", { shard: "2" });
+  await shows(page, "A split is not undone");
+  await confirm("2");
+  await shows(page, "6 shards");
   while (!(await status()).settled) await page.waitForResponse(/console/);
 
   const held = (await status()).shards[1].replicas.map(({ node }) => node);
