@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/backup"
 	"vertebra/cluster/control"
 	"vertebra/cluster/folder"
 	"vertebra/cluster/placement"
@@ -86,7 +87,7 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	if shards == 0 {
 		return r, fmt.Errorf("%w: the node has not come to a cluster yet", errIncomplete)
 	}
-	stored, err := store.Stored()
+	stored, err := statesIn(store)
 	if err != nil {
 		return r, err
 	}
@@ -114,12 +115,7 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	if r.Shards[0].Missing {
 		return r, nil
 	}
-	view, err := states[0].View(states[0].AppliedIndex())
-	if err != nil {
-		return r, err
-	}
-	defer view.Close()
-	known, err := control.Stored(view)
+	known, err := controlIn(log, states[0])
 	for _, of := range known.Nodes {
 		if of.State == placement.Removed {
 			r.Removed = append(r.Removed, of.ID)
@@ -152,6 +148,67 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	return r, err
 }
 
+// statesIn opens the states of a stopped node's shards. A state is written to disk only now and then, so a node that was
+// killed may have nothing of a young shard but its log, from the first entry on.
+func statesIn(store *storage.Store) ([]*storage.Shard, error) {
+	states, err := store.Stored()
+	if err != nil {
+		return nil, err
+	}
+	formed, err := control.ShardsFormed(store.Log(0))
+	if err != nil {
+		return nil, err
+	}
+	for id := range storage.ShardID(formed + 1) {
+		first, _, err := store.Log(uint32(id)).Bounds()
+		if err != nil {
+			return nil, err
+		}
+		if first != 1 || slices.ContainsFunc(states, func(s *storage.Shard) bool { return s.ID() == id }) {
+			continue
+		}
+		slots := shard.SlotsOf(ShardID(id), formed)
+		state, err := store.Shard(id, slots.Low, slots.High)
+		if err == nil {
+			states = append(states, state)
+		} else if !errors.Is(err, storage.ErrShardRange) { // it was split, and another part of it is here
+			return nil, err
+		}
+	}
+	slices.SortFunc(states, func(a, b *storage.Shard) int { return cmp.Compare(a.ID(), b.ID()) })
+	return states, nil
+}
+
+// controlIn is what a stopped node knows of nodes and placement: the control group's state, and what its log has behind that.
+func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) {
+	_, last, err := log.Bounds()
+	if err != nil {
+		return control.Entries{}, err
+	}
+	var later []record.Write
+	for index := state.AppliedIndex() + 1; index <= last; index++ {
+		logged, _, err := consensus.ReadLogged(log, index)
+		if err != nil {
+			return control.Entries{}, err
+		}
+		entries, err := backup.Decode([]consensus.Logged{logged})
+		if err != nil {
+			return control.Entries{}, err
+		}
+		for _, entry := range entries {
+			for _, command := range entry.Commands {
+				later = append(later, slices.DeleteFunc(command.Mutation.Writes, func(w record.Write) bool { return w.Key.Table != record.Settings })...)
+			}
+		}
+	}
+	view, err := state.View(state.AppliedIndex())
+	if err != nil {
+		return control.Entries{}, err
+	}
+	defer view.Close()
+	return control.Stored(view, later...)
+}
+
 // Recover makes the data folder of a node that does not run the beginning of its cluster, whose majority is lost for good. The
 // node is then the only one. beside are folders below dir that belong to the identity that the node had: they are put
 // aside with the copy that is kept. A folder that lacks a shard is refused, and nothing is changed.
@@ -170,7 +227,7 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 			return fmt.Errorf("%w: shard %d is not there, or not whole", errIncomplete, s.Shard)
 		}
 	}
-	states, err := store.Stored()
+	states, err := statesIn(store)
 	if err != nil {
 		return err
 	}
@@ -189,7 +246,7 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 			}
 			has[ShardID(state.ID())] = holding{How: added}
 		}
-		if states, err = store.Stored(); err != nil {
+		if states, err = statesIn(store); err != nil {
 			return err
 		}
 	}
@@ -220,7 +277,7 @@ func (r Remains) nextEra() (era uint64) {
 
 // offlineGroup is the group of a shard whose node does not run, with this server alone.
 func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (consensus.Config, *storage.Shard, error) {
-	states, err := store.Stored()
+	states, err := statesIn(store)
 	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return ShardID(s.ID()) == id })
 	if err != nil || at < 0 {
 		return consensus.Config{}, nil, cmp.Or(err, errIncomplete)

@@ -138,16 +138,27 @@ func Without(v *storage.View, lost []string) (m record.Mutation, err error) {
 	return m, err
 }
 
-// Stored returns what a view of the control group says of the nodes, removed ones too, and of the placement.
-func Stored(v *storage.View) (e Entries, err error) {
+// Stored returns what a view of the control group says of the nodes, removed ones too, and of the placement. later are writes
+// that are in the log and not applied: one counts if it is its record's next version, as it would when it is applied.
+func Stored(v *storage.View, later ...record.Write) (e Entries, err error) {
+	newest := map[record.Key]record.Write{}
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
-		switch {
-		case err != nil:
-		case found.Key == placementKey():
-			e.Placement, err = placement.DecodePlacement(found.Body)
-		case isNodeKey(found.Key):
+		if err != nil {
+			return Entries{}, err
+		}
+		newest[found.Key] = record.Write{Version: found.Version, Body: slices.Clone(found.Body)}
+	}
+	for _, w := range later {
+		if w.Version == newest[w.Key].Version+1 {
+			newest[w.Key] = w
+		}
+	}
+	for key, w := range newest {
+		if key == placementKey() {
+			e.Placement, err = placement.DecodePlacement(w.Body)
+		} else if isNodeKey(key) {
 			var of placement.Node
-			of, err = placement.DecodeNode(found.Body)
+			of, err = placement.DecodeNode(w.Body)
 			e.setNode(of)
 		}
 		if err != nil {

@@ -75,7 +75,7 @@ func TestRecoveryUnderLoad(t *testing.T) {
 
 			began, data := time.Now(), filepath.Join(last.temp, "data")
 			said := (&pageWalk{t: t}).must("recover", "--data", data, "--yes")
-			row := regexp.MustCompile(`(?m)^1 +\d+ +\d+ +(.* UTC)`).FindStringSubmatch(said)
+			row := regexp.MustCompile(`(?m)^1 +\d+ +\d+ +(.* UTC) +3 of 3: n1 n2 n3$`).FindStringSubmatch(said)
 			if row == nil {
 				t.Fatal(said)
 			}
@@ -89,8 +89,11 @@ func TestRecoveryUnderLoad(t *testing.T) {
 			if answer, err := client.send(ledger.newborn()); err != nil || answer.status != http.StatusCreated {
 				t.Fatalf("a write after the recovery: %+v, %v", answer, err)
 			}
-			took, missing := time.Since(began), 0
+			took, promised, missing := time.Since(began), 0, 0
 			for number, at := range acknowledged {
+				if at.Before(completeTo) {
+					promised++
+				}
 				answer, err := client.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
 				switch {
 				case err == nil && answer.status == http.StatusOK:
@@ -100,7 +103,7 @@ func TestRecoveryUnderLoad(t *testing.T) {
 					t.Errorf("acknowledged %v before the time that was printed: %+v, %v", completeTo.Sub(at), answer, err)
 				}
 			}
-			t.Logf("a write %v after the command; of %d people %d are missing, all later than it said", took.Round(time.Millisecond), len(acknowledged), missing)
+			t.Logf("a write %v after the command; of %d people it vouched for %d, and %d of the others are missing", took.Round(time.Millisecond), len(acknowledged), promised, missing)
 		})
 	}
 }
