@@ -29,6 +29,7 @@ var tableOf = map[string]string{
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
 	"Referrals":     "referrals",
+	"Quality":       "quality",
 }
 
 // TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
@@ -183,6 +184,12 @@ func samples() []sample {
 		{"deaths", "ReadDeath", "GET", deathsPath + "/1", "", "W", "", "civil-registration", "", ""},
 		{"deaths", "ResolveDeath", "POST", deathsPath + "/1/resolution", "{}", "W", "", "civil-registration", "Content-Type: application/json", ""},
 		{"deaths", "ReadDeathFigures", "GET", deathsPath + "/figures", "", "W", "", "civil-registration", "", ""},
+		{"quality", "ReadIssues", "GET", qualityPath + "/Patient/" + self, "", "WAPS", "", "data-quality", "", ""},
+		{"quality", "ReadIssues", "GET", qualityPath + "/Patient/" + someone, "", "WAP", "", "data-quality", "", ""},
+		{"quality", "ConfirmRecord", "POST", qualityPath + "/Patient/" + self + "/confirmation", "", "WS", "", "data-quality", "", ""},
+		{"quality", "ConfirmRecord", "POST", qualityPath + "/Patient/" + someone + "/confirmation", "", "W", "", "data-quality", "", ""},
+		{"quality", "ListIssues", "GET", qualityPath + "/issues?practice=A83008", "", "W", "", "data-quality", "", ""},
+		{"quality", "SummariseIssues", "GET", qualityPath + "/summary", "", "W", "", "data-quality", "", ""},
 		{"deidentify", "Pseudonymise", "POST", "/de-id/v1/pseudonymise", `{"domain":"dars-0001","type":"nhs-number","values":["` + self + `"]}`, "WAP", "deid:pseudonymise:dars-0001", "", "Content-Type: application/json", ""},
 		{"deidentify", "Reidentify", "POST", "/de-id/v1/reidentify", `{"domain":"dars-0001","type":"nhs-number","values":[]}`, "WAP", "deid:reidentify:dars-0001", "", "Content-Type: application/json", ""},
 		{"events", "CreateSubscription", "POST", nems + "/Subscription", "{}", "WAP", "patient/Subscription.read patient/Subscription.write patient/Subscription.*", "", "InteractionID: " + synchronising + "Post", ""},

@@ -30,6 +30,7 @@ import (
 	"vertebra/api/prescriptions/message"
 	"vertebra/api/prescriptions/operations"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/quality"
 	"vertebra/api/referrals"
 	"vertebra/api/registry"
 	"vertebra/api/safeguarding"
@@ -84,6 +85,9 @@ func services(e *Edge) edge.Services {
 		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
 		edge.MountInbox(e.Edge, batchtrace.Service(cluster.VersionMatching), func(on service.Edge) service.Recipient { return batchtrace.Serve(on, demographics.Index{}) }),
 		edge.Mount(e.Edge, referrals.Service(cluster.VersionReferrals, referring), referring.Serve, vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer),
+		edge.Mount(e.Edge, quality.Service(cluster.VersionQuality), func(on service.Edge) vertebrav1.QualityServer {
+			return quality.Serve(on, demographics.Index{})
+		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
 	)
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))

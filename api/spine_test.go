@@ -38,6 +38,8 @@ type spine struct {
 	metrics *prometheus.Registry
 	// older is whether some node lacks the newest services.
 	older atomic.Bool
+	// backfilling is whether a backfill is still running.
+	backfilling atomic.Bool
 
 	mu       sync.Mutex
 	callers  map[string]access.Caller
@@ -60,7 +62,10 @@ func newSpine(t testing.TB) *spine {
 	}
 	services.Started(node)
 	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
-	s.await("the cluster's version", func() bool { return node.Writes(cluster.VersionMatching) })
+	s.await("the cluster's version and its backfills", func() bool {
+		done, _ := node.Backfilled(t.Context(), "quality")
+		return done && node.Writes(cluster.VersionQuality)
+	})
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
 		Metrics: s.metrics, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
 	if err == nil {
@@ -92,6 +97,11 @@ func (s *spine) intercept(around func(subject record.Subject, decide func(contex
 
 func (s *spine) Writes(version int) bool {
 	return s.Node.Writes(version) && !(s.older.Load() && version >= cluster.VersionMatching)
+}
+
+func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
+	done, err := s.Node.Backfilled(ctx, name)
+	return done && !s.backfilling.Load(), err
 }
 
 func (s *spine) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (decided backend.Decided, err error) {

@@ -239,6 +239,11 @@ func requests() map[string]func(*waysOut) wayOut {
 		"Deaths/ResolveDeath":     with(registered, sending("POST", deathsPath+"/ID!/resolution", saying(`{"dismiss":true}`), "Content-Type", plain)),
 		"Deaths/ReadDeathFigures": reading(deathsPath + "/figures?from=2026-11-01&to=2026-11-30"),
 
+		"Quality/ReadIssues":      reading(qualityPath + "/Patient/NUMBER"),
+		"Quality/ConfirmRecord":   sending("POST", qualityPath+"/Patient/NUMBER/confirmation", saying("")),
+		"Quality/ListIssues":      reading(qualityPath + "/issues?practice=A83008"),
+		"Quality/SummariseIssues": reading(qualityPath + "/summary"),
+
 		"Deidentify/Pseudonymise": sending("POST", "/de-id/v1/pseudonymise", saying(`{"domain":"dars-0001","type":"nhs-number","values":["NUMBER"]}`), "Content-Type", plain),
 		"Deidentify/Reidentify": with(func(w *waysOut) string { return w.idIn("Deidentify/Pseudonymise", `"values":["`, `"`) },
 			sending("POST", "/de-id/v1/reidentify", saying(`{"domain":"dars-0001","type":"nhs-number","values":["ID!"]}`), "Content-Type", plain)),

@@ -142,6 +142,7 @@ const (
 	VersionStatedRoles   = shard.VersionStatedRoles
 	VersionTidyPeople    = shard.VersionTidyPeople
 	VersionMatching      = shard.VersionMatching
+	VersionQuality       = shard.VersionQuality
 )
 
 // The errors of shards, which have their meaning there.

@@ -172,8 +172,8 @@ func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshnes
 		return backend.Found{}, err
 	}
 	found := backend.Found{Position: position(at), Age: age}
-	for _, document := range shelf.Documents {
-		if !q.Matches(document) {
+	for key, document := range shelf.Documents {
+		if uint8(key.Table) != q.Profile.Number || !q.Matches(document) { // a profile has the number of its table
 			continue
 		}
 		if match, ok := q.Check(document); ok {

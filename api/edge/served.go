@@ -331,6 +331,17 @@ func (s *served) SearchWithin(ctx context.Context, age time.Duration, q *index.Q
 	return foundBy(found), err
 }
 
+// Backfilled implements service.Cluster. A cluster that has no backfills has none left.
+func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
+	node, has := s.edge.unwatched().(interface {
+		Backfilled(context.Context, string) (bool, error)
+	})
+	if !has {
+		return true, nil
+	}
+	return node.Backfilled(ctx, name)
+}
+
 // foundBy is what a search of the cluster found, for a service.
 func foundBy(found Found) service.Found {
 	look := func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {

@@ -103,7 +103,7 @@ func digits(s string) bool {
 // signalNames are the signals that there are (contract 3.2), beside those that operators have named: Stages.
 func signalNames() []string {
 	return append(firstSignals(),
-		"pds-change-of-gp-2", "pds-death-notification-2", "pds-record-change-2", "nhs-number-change-2", "patientflags-change-1",
+		"pds-change-of-gp-2", "pds-death-notification-2", "pds-record-change-2", "nhs-number-change-2", "patientflags-change-1", "data-quality-change-1",
 		"imms-vaccination-record-change-1", "gpreg-change-gp-req-1", "nhshco-hc-complete-1",
 		"vrs-proxy-role-created-1", "vrs-proxy-role-changed-1", "vrs-proxy-role-deleted-1",
 		"pathology-laboratory-reporting-test-result-stored-1", "pdm-resource-change-1", "mns-test-signal-1", "mns-test-signal-2")
@@ -115,8 +115,8 @@ func signalTypes(kind string) []string {
 	switch kind {
 	case "pds-change-of-gp", "pds-death-notification", "pds-record-change", "nhs-number-change":
 		return []string{kind + "-2"}
-	case "patientflags-change":
-		return []string{"patientflags-change-1"}
+	case "patientflags-change", "data-quality-change":
+		return []string{kind + "-1"}
 	case "mns-test-signal":
 		return []string{"mns-test-signal-1", "mns-test-signal-2"}
 	}

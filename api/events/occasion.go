@@ -76,7 +76,7 @@ func newOccasion(r record.Reader, e Event, links string) (o occasion, ok bool, e
 func isFact(kind string) bool {
 	switch kind {
 	case fact.Birth, fact.BirthToMother, fact.AddressChange, fact.GPChange, fact.Death, fact.RecordChange, fact.NumberChange, fact.FlagsChange,
-		fact.Message, fact.Signal, fact.TestSignal:
+		fact.QualityChange, fact.Message, fact.Signal, fact.TestSignal:
 		return true
 	}
 	return false
@@ -108,7 +108,9 @@ func (o *occasion) describe() bool {
 		e := CloudEvent{ID: uuidOf(o.event.ID, name), Source: sourceName, Type: name, Time: o.at}
 		if o.fact.Kind != fact.TestSignal {
 			e.Subject = string(o.fact.Of)
-			e.DataRef = o.links + patientPath + e.Subject
+			if e.DataRef = o.links + patientPath + e.Subject; o.fact.Kind == fact.QualityChange {
+				e.DataRef = o.links + "/data-quality/v1/Patient/" + e.Subject
+			}
 			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
 			if !o.about(person.sensitive) { // or who asks for one practice's learns that the person is there
 				e.Filtering = map[string]string{"gpcode": o.people.after.practice}

@@ -83,6 +83,15 @@ func (d Details) probes() []Probe {
 	return all
 }
 
+// fuzzyProbes returns the probes of the algorithmic step; none where it cannot be tried.
+func (d Details) fuzzyProbes() []Probe {
+	probes := d.probes()
+	if _, full := fhir.ParseDay(d.Birth); !full || len(probes) == 0 || probes[0].Gender == "" && probes[0].Postcode == "" {
+		return nil
+	}
+	return probes
+}
+
 // nearly reports whether two FHIR dates have two of day, month and year in common, or are equal but for day and month being
 // swapped.
 func nearly(a, b string) bool {

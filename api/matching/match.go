@@ -80,10 +80,13 @@ type Matcher struct {
 // Match returns the person that the details mean, or why there is none.
 func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 	result, err := m.crossCheck(ctx, d)
-	if _, full := fhir.ParseDay(d.Birth); err != nil || result.Outcome == Matched || !full {
+	if err != nil || result.Outcome == Matched {
 		return result, err
 	}
-	probes := d.probes()
+	probes := d.fuzzyProbes()
+	if len(probes) == 0 {
+		return result, nil
+	}
 	whole := slices.DeleteFunc(slices.Clone(probes), func(p Probe) bool { return p.Family == "" || p.Given == "" || p.Gender == "" })
 	if len(whole) > 0 {
 		found, tooMany, err := m.best(ctx, Alphanumeric, whole, 2)
@@ -100,9 +103,6 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 		if len(found) == 1 && !tooMany {
 			return Result{Matched, Alphanumeric, found[0], result.Number}, nil
 		}
-	}
-	if len(probes) == 0 || probes[0].Gender == "" && probes[0].Postcode == "" {
-		return result, nil
 	}
 	found, tooMany, err := m.best(ctx, Algorithmic, probes, 2)
 	var first, second float64
@@ -129,12 +129,15 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 // Candidates returns the best people of the algorithmic step, best first and however poor. It ignores the NHS number. There
 // are none where the step cannot be tried, or finds too many.
 func (m Matcher) Candidates(ctx context.Context, d Details, most int) ([]Candidate, error) {
-	probes := d.probes()
-	if _, full := fhir.ParseDay(d.Birth); !full || len(probes) == 0 || probes[0].Gender == "" && probes[0].Postcode == "" {
-		return nil, nil
-	}
-	found, _, err := m.best(ctx, Algorithmic, probes, most)
+	found, _, err := m.best(ctx, Algorithmic, d.fuzzyProbes(), most)
 	return found, err
+}
+
+// Score returns the person that a number stands for, with the score that the algorithmic step gives the person's own record. The
+// candidate has no number where there is no such person.
+func (m Matcher) Score(ctx context.Context, n fhir.Number, d Details) (Candidate, error) {
+	c, _, err := m.read(ctx, m.Cluster.Within(m.Age), n, d.fuzzyProbes())
+	return c, err
 }
 
 // crossCheck is the first step. Its result is also that of a match which can try no other.

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/backend"
 	"vertebra/api/fhir"
 	"vertebra/api/service"
+	"vertebra/storage/record"
 )
 
 // Prefix is where the sandbox answers.
@@ -81,6 +82,8 @@ var ErrFault = errors.New("no such fault here")
 type Config struct {
 	// Cluster is where people are loaded.
 	Cluster backend.Cluster
+	// Followed, where it is not nil, adds to a rule what follows from its mutation in the services.
+	Followed func(Rule) Rule
 	// Seeders read the services' parts of a seed.
 	Seeders      []service.Seeder
 	Store        Store
@@ -167,3 +170,6 @@ func read(r *http.Request, value any) error {
 	}
 	return decode("", body, value)
 }
+
+// Rule decides one change of a seed.
+type Rule = func(record.Reader) (record.Mutation, error)

@@ -107,12 +107,16 @@ func (c Config) change(ctx context.Context, subject record.Subject, rule func(re
 	if _, err := io.ReadFull(c.Random, request[:]); err != nil {
 		return fmt.Errorf("request id: %w", err)
 	}
-	_, err := c.Cluster.Decide(ctx, subject, request, func(v record.Reader) (record.Mutation, error) {
+	remembered := func(v record.Reader) (record.Mutation, error) {
 		m, err := rule(v)
 		if len(m.Writes) > 0 {
 			m.Request, m.Outcome = request, record.Outcome{Status: http.StatusOK, Subject: subject}
 		}
 		return m, err
-	})
+	}
+	if c.Followed != nil {
+		remembered = c.Followed(remembered)
+	}
+	_, err := c.Cluster.Decide(ctx, subject, request, remembered)
 	return err
 }

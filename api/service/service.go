@@ -129,6 +129,8 @@ type Cluster interface {
 	Search(context.Context, *index.Query) (Found, error)
 	// SearchWithin searches views that are at most so old; 0 is linearizable. Too many candidates are TooMany, and no error.
 	SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (Found, error)
+	// Backfilled reports whether the Backfill of a name is done in every shard.
+	Backfilled(ctx context.Context, name string) (bool, error)
 }
 
 // Found is what a search found.

@@ -103,6 +103,23 @@ const (
 	BackfillDone  = "done"
 )
 
+// Backfilled reports whether every data shard has noted that a backfill is done.
+func (a *All) Backfilled(ctx context.Context, name string) (bool, error) {
+	for _, s := range a.Shards()[1:] {
+		key := noteKey(s.Claim(), backfillNotes+name)
+		view, err := a.View(ctx, key.Subject, shard.Freshness{})
+		if err != nil {
+			return false, err
+		}
+		note, _, err := view.Get(key)
+		done := string(note.Body) == BackfillDone
+		if view.Close(); err != nil || !done {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
 // noteBackfill writes how a backfill of the shard stands, unless it is done, which it reports.
 func (j *jobs) noteBackfill(ctx context.Context, b Backfill, stands string) (done bool, err error) {
 	key := noteKey(j.claim(), backfillNotes+b.Name)

@@ -54,6 +54,8 @@ const (
 	VersionReferrals
 	// VersionSplits brought the commands that split a shard, and splits in the placement.
 	VersionSplits
+	// VersionQuality: from here on every mutation that writes a Patient keeps the record of its issues in step.
+	VersionQuality
 
-	VersionNewest = VersionSplits
+	VersionNewest = VersionQuality
 )

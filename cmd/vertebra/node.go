@@ -172,7 +172,7 @@ func (p *ports) open(s settings, with parts) error {
 		return err
 	}
 	if s.Sandbox {
-		services = sandboxHandler(p.node, over, tokens, random, s, services)
+		services = sandboxHandler(p.node, over, edge.Followed, tokens, random, s, services)
 	}
 	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.ready), with, p.node.Now))
 }

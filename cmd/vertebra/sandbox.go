@@ -23,13 +23,13 @@ import (
 
 // sandboxHandler puts the sandbox's calls in front of the services. Only dev has
 // it: the node that serve starts knows nothing of the prefix.
-func sandboxHandler(node *cluster.Node, over edge.Cluster, tokens access.Tokens, random io.Reader, s settings, services http.Handler) http.Handler {
+func sandboxHandler(node *cluster.Node, over edge.Cluster, followed func(sandbox.Rule) sandbox.Rule, tokens access.Tokens, random io.Reader, s settings, services http.Handler) http.Handler {
 	generator := people.New(s.Seed)
 	if s.Access == accessStrict {
 		tokens = nil // they come from /oauth2/token only
 	}
 	calls := sandbox.Handler(sandbox.Config{
-		Cluster: over, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
+		Cluster: over, Followed: followed, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
 		Applications: sandboxRecords{over},
 		Remember:     sandboxRecords{over}.remember,
 		Fault:        s.fault,
@@ -65,8 +65,14 @@ func (s sandboxStore) Reset(ctx context.Context) error {
 }
 
 // Settled implements sandbox.Store: what is visible is searchable, so that what is
-// left to wait for is that every node shows what is acknowledged.
-func (s sandboxStore) Settled(ctx context.Context) error { return s.node.Settle(ctx) }
+// left to wait for is what the seed has made due, such as the search for duplicates, and that
+// every node shows what is acknowledged. Timers that take more than a minute go on afterwards.
+func (s sandboxStore) Settled(ctx context.Context) error {
+	if err := s.node.RunTimers(ctx); err != nil && !errors.Is(err, cluster.ErrTimersLeft) {
+		return err
+	}
+	return s.node.Settle(ctx)
+}
 
 // sandboxClock is the cluster's clock as the sandbox moves it.
 type sandboxClock struct{ node *cluster.Node }

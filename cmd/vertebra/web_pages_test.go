@@ -58,7 +58,7 @@ func TestGatewayNodeIsAskedByName(t *testing.T) {
 
 // TestSandboxAndPagesOfElsewhere: they neither seed nor get a token, nor move the clock; all others do.
 func TestSandboxAndPagesOfElsewhere(t *testing.T) {
-	handler := sandboxHandler(nil, nil, nil, rand.Reader, settings{}, http.NotFoundHandler())
+	handler := sandboxHandler(nil, nil, nil, nil, rand.Reader, settings{}, http.NotFoundHandler())
 	for _, call := range []string{"seed", "token", "clock", "applications", "fault"} {
 		for _, c := range []struct {
 			headers map[string]string

@@ -204,9 +204,16 @@ const (
 	Traces Table = 105
 	// TraceParts: rows of its reply. Subject as before; Rest is the part's number.
 	TraceParts Table = 106
+	// Quality: what is wrong with a person's record. Rest is empty.
+	Quality Table = 110
+	// QualityQueues: loaded people whose duplicates are still to be looked for. Subject stands for
+	// their slot; Rest is empty for the queue's head, and ends in the log index for an entry.
+	QualityQueues Table = 111
+	// QualitySummaries: the count of all people's issues. One record.
+	QualitySummaries Table = 112
 	// LastTable is the highest of the tables that services own. A node sends others the records of
 	// the tables up to its own build's: during an upgrade one above it would seem to be empty.
-	LastTable = TraceParts
+	LastTable = QualitySummaries
 
 	// OutboxCursors: up to which event a shard's outbox has delivered. Subject is the shard's
 	// own, Rest is empty. This and the next five belong to package cluster.

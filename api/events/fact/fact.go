@@ -19,6 +19,9 @@ const (
 	FlagsChange   = "patientflags-change"
 )
 
+// QualityChange: a person's record has got its first serious issue, or lost its last.
+const QualityChange = "data-quality-change"
+
 // BirthToMother is a birth on its way to those who asked about the mother: her shard is
 // told by the newborn's.
 const BirthToMother = "pds-birth-notification-to-mother"
