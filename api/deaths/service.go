@@ -85,19 +85,22 @@ type server struct {
 	people  People
 	matcher matching.Matcher
 	events  *prometheus.CounterVec
-	// waiting is the length of the work list when it was last counted.
-	waiting atomic.Int64
+	// waiting is the length of the work list when it was last counted, and counting is set while a scrape counts it.
+	waiting  atomic.Int64
+	counting atomic.Bool
 }
 
-// Metrics implements service.Measured. A scrape does not wait for a shard that has no leader: it gets the last count.
+// Metrics implements service.Measured. One scrape at a time counts the work list. The others get the last count, and so does one
+// that meets a shard without a leader.
 func (s *server) Metrics() []prometheus.Collector {
 	waiting := prometheus.GaugeOpts{Name: "vertebra_deaths_unresolved", Help: "Registrations in the work list, in the whole cluster."}
 	return []prometheus.Collector{s.events, prometheus.NewGaugeFunc(waiting, func() float64 {
+		if !s.edge.Enabled() || s.counting.Swap(true) {
+			return float64(s.waiting.Load())
+		}
+		defer s.counting.Store(false)
 		ctx, cancel := context.WithTimeout(context.Background(), 250*time.Millisecond)
 		defer cancel()
-		if !s.edge.Enabled() {
-			return 0
-		}
 		if n, err := (selection{status: unresolved}).count(ctx, s.edge, 10*time.Second); err == nil {
 			s.waiting.Store(int64(n))
 		}
