@@ -160,9 +160,9 @@ func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequen
 	return all, func() { cancel(); writing.Wait() }
 }
 
-// TestRestoresUnderFaults has clients write while nodes end, are cut off and hand over, replicas are made anew, and the archive
-// is away; backups are taken meanwhile, and the log is shipped. Each round restores the backup and a moment at random, and
-// checks both against the clients' histories.
+// TestRestoresUnderFaults has clients write while nodes end, are cut off and hand over, replicas are made anew, shards are split
+// and the archive is away. Backups are taken meanwhile, and the log is shipped. Each round restores the backup and a moment at
+// random, and checks both against the clients' histories.
 func TestRestoresUnderFaults(t *testing.T) {
 	t.Parallel()
 	random, location := rand.New(rand.NewPCG(*backupSeed, 0)), filepath.Join(t.TempDir(), "archive")
@@ -213,6 +213,11 @@ func TestRestoresUnderFaults(t *testing.T) {
 			_, _ = n.MoveReplica(t.Context(), placement.ShardID(1+random.IntN(3)), n.config.NodeID, "") // which may be refused
 			goOn()
 			settle(t, n)
+		}},
+		{"a shard is split", func(_ int, n *Node) {
+			if shards := len(n.Shards()); shards < 8 {
+				awaitSplit(t, n, beginSplit(t, n, placement.ShardID(1+random.IntN(shards-1))))
+			}
 		}},
 		{"the archive is away", func(int, *Node) {
 			// A write that is under way may make the folder again.

@@ -167,7 +167,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if err := Restore(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
-	one := startNode(t, networkConfig(t, filepath.Dir(r.Dir), "r1", func(c *Config) { c.Keys = r.Keys }))
+	one := startNode(t, networkConfig(t, filepath.Dir(r.Dir), "r1", func(c *Config) { c.Keys, c.Shards = r.Keys, 6 }))
 	t.Cleanup(func() { _ = one.Close() })
 	if body, _ := get(t, one, "later", Freshness{Level: Positioned, Position: position}); body != "later|york" {
 		t.Errorf("at a position of the old cluster the second backup has %q", body)

@@ -30,6 +30,8 @@ type formation struct {
 	Settings placement.Settings `json:"settings"`
 	// Cluster is the id of the cluster; 0 until the control group has told it.
 	Cluster uint64 `json:"cluster,omitempty"`
+	// Restored: the folder was made from a backup, so the node's settings never said how many shards there are.
+	Restored bool `json:"restored,omitempty"`
 }
 
 const formationNote = "formation"
@@ -107,7 +109,7 @@ func (g arrival) recallFormation() (formed formation, known bool, err error) {
 	if err := json.Unmarshal(raw, &formed); err != nil {
 		return formed, false, fmt.Errorf("cluster: how the folder's cluster was formed: %w", err)
 	}
-	if asked := g.config.Asked; asked != 0 && asked != formed.Shards && len(formed.Founders) > 0 {
+	if asked := g.config.Asked; asked != 0 && asked != formed.Shards && len(formed.Founders) > 0 && !formed.Restored {
 		return formed, false, fmt.Errorf("cluster: the data folder began with %d shards, not %d: the setting counts at the first start, and cluster split makes more", formed.Shards, asked)
 	}
 	if g.config.Network == nil && len(formed.Founders) != 1 {

@@ -31,7 +31,7 @@ func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 // Forget says what makes the control group of a backup know one new node and none of those that it had, so that Alone can
 // follow. The node gets the cluster version of the backup: no older build is let in.
 func Forget(v *storage.View, self placement.Node, version int) (l Lone, err error) {
-	formed := formation{Founders: []placement.Node{self}}
+	formed := formation{Founders: []placement.Node{self}, Restored: true}
 	l.Change.Subject = placementKey().Subject
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
 		switch key := found.Key; {
