@@ -54,7 +54,7 @@ func (l *lives) work(w *world, ready func()) {
 		loaded, one := false, &pair[c.dice.IntN(2)]
 		switch roll := c.dice.IntN(3); {
 		case merged:
-			pair, next, merged = [2]patient{{Place: next}, {Place: next + 1}}, next+2, false
+			pair, next, merged = [2]patient{{Place: next, Restricted: roll == 0}, {Place: next + 1}}, next+2, false
 			loaded = load(pair[0], 0) && load(pair[1], 0)
 		case roll == 0 && !one.Restricted:
 			one.Restricted = true
