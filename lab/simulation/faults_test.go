@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -225,6 +226,16 @@ func operatorFaults() []faultKind {
 			b.m.Knows = 0 // without it the cluster may have gone on to a newer version
 			return b.hold(b.emptyDisk, b.m.on, b.add)
 		}},
+		{name: shardSplit, strike: func(b blow) bool {
+			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
+				now := node.Directory.Load().Placement
+				if len(now.Shards) < 2 || len(now.Shards)+len(now.Splits) > mostShards {
+					return errors.New("there are enough shards, or none")
+				}
+				_, err := node.SplitShard(ctx, oneOf(b.dice, now.Shards[1:]...).ID)
+				return err
+			})
+		}},
 		{name: upgraded, strike: restarted(func(b blow) { b.m.Knows = 0 })},
 		{name: "read leases switched", weight: 1, longest: time.Second, strike: restarted(func(b blow) { b.m.ReadLeases = !b.m.ReadLeases })},
 		{name: "election timeout changed", weight: 1, longest: time.Second, strike: restarted(func(b blow) {
@@ -232,6 +243,9 @@ func operatorFaults() []faultKind {
 		})},
 	}
 }
+
+// shardSplit is not drawn with the other faults: -splits puts it in front of some of them. mostShards bounds what it makes.
+const shardSplit, mostShards = "shard split", 8
 
 // add makes the machine's node an active one.
 func (b blow) add() {

@@ -24,11 +24,11 @@ func (w *world) inspect() {
 	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}}
 	var replicas []*shard.Replica
 	for w.passUnless(inspectEvery, w.healed) {
-		for id := range w.plan.Shape.Shards + 1 {
+		for id := range shard.ShardID(max(w.plan.Shape.Shards, mostShards) + 1) {
 			replicas = replicas[:0]
 			for _, m := range w.machines {
-				if node := m.running(); node != nil {
-					if r := node.Shards()[id].Held.Load(); r != nil && r.Group() != nil {
+				if node := m.running(); node != nil && node.Numbered(id) != nil {
+					if r := node.Numbered(id).Held.Load(); r != nil && r.Group() != nil {
 						replicas = append(replicas, r)
 					}
 				}

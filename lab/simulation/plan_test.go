@@ -103,6 +103,14 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 			p.Faults = slices.Insert(p.Faults, d.IntN(len(p.Faults)/2+1), upgrade)
 		}
 	}
+	d = dice(seed, shardSplit)
+	for i := len(p.Faults) - 1; i >= 0 && *splits; i-- {
+		if next := &p.Faults[i]; d.IntN(3) == 0 {
+			split := fault{Kind: shardSplit, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
+			next.After = upTo(d, 400*time.Millisecond).Round(time.Millisecond)
+			p.Faults = slices.Insert(p.Faults, i, split)
+		}
+	}
 	return p
 }
 
@@ -125,7 +133,7 @@ func TestSeedsGivePlans(t *testing.T) {
 		}
 	}
 	for _, k := range faultKinds() {
-		if !kinds[k.name] {
+		if !kinds[k.name] && k.name != shardSplit {
 			t.Errorf("no plan has the fault %q", k.name)
 		}
 	}

@@ -157,6 +157,24 @@ func plants() []plant {
 			unsimulated: "no simulated client cancels a prescription",
 		},
 		{
+			name:  "a posting written during a split does not reach the new shard",
+			edits: []edit{{"storage/split.go", "if err := a.batch.Set(renumbered(key, a.next.Next), value, nil); err != nil {", "if err := error(nil); err != nil {"}},
+			pkg:   "./storage", test: "^TestHalvesEqualTheWhole$",
+			unsimulated: "it splits shards only when asked to",
+		},
+		{
+			name:  "deliveries after a split overtake those that waited before it",
+			edits: []edit{{"cluster/jobs/split.go", "if found.Key != TargetKey(whole, record.Subject(of.To)) {", "if of.To != \"\" {"}},
+			pkg:   "./cluster", test: "^TestSplitKeepsTheOrderOfWaitingDeliveries$",
+			unsimulated: "it splits shards only when asked to",
+		},
+		{
+			name:  "a new replica of a split shard applies the log from before the split",
+			edits: []edit{{"cluster/shard/open.go", "config.FirstState = binary", "_ = binary"}},
+			pkg:   "./cluster", test: "^TestSplitOfThreeNodes$",
+			unsimulated: "it splits shards only when asked to",
+		},
+		{
 			name:  "a vote is not saved while its term is",
 			edits: []edit{{"consensus/promises.go", "return v.setVote(v.voteIn, value)", "return nil"}},
 		},
