@@ -63,7 +63,7 @@ type Options struct {
 	BatchDocuments int
 	// BatchLimit bounds a batch when the engine is behind; 5,000.
 	BatchLimit int
-	// BatchInterval is how long an update waits for its batch at most; 500 ms.
+	// BatchInterval is how long an update waits for its batch at most; 500 ms. A few wait longer (fewIntervals).
 	BatchInterval time.Duration
 	// WipeDocuments bounds how many documents of a wiped shard one batch removes, so that
 	// emptying a big shard does not hold up the other ones; 10,000.

@@ -41,6 +41,13 @@ func (e *Engine) run() {
 	}
 }
 
+// A batch costs a segment and a merge however small it is, and a search matches a short queue in microseconds. So fewer
+// than fewUpdates wait for fewIntervals times the usual interval.
+const (
+	fewUpdates   = 200
+	fewIntervals = 60
+)
+
 // waitForWork returns when a batch is due, or false when the engine is closed.
 func (e *Engine) waitForWork() bool {
 	select {
@@ -50,11 +57,12 @@ func (e *Engine) waitForWork() bool {
 	}
 	timer := time.NewTimer(e.options.BatchInterval)
 	defer timer.Stop()
-	for {
+	for intervals := 0; intervals < fewIntervals; {
 		e.mu.Lock()
 		urgent := e.queued >= e.options.BatchDocuments && !e.stuck || len(e.resets) > 0 || len(e.flush) > 0
+		due := intervals > 0 && (e.queued >= min(fewUpdates, e.options.QueueLimit) || e.stuck)
 		e.mu.Unlock()
-		if urgent {
+		if urgent || due {
 			return true
 		}
 		select {
@@ -62,9 +70,11 @@ func (e *Engine) waitForWork() bool {
 			return false
 		case <-e.kick:
 		case <-timer.C:
-			return true
+			intervals++
+			timer.Reset(e.options.BatchInterval)
 		}
 	}
+	return true
 }
 
 // batch is what goes to bleve at once.

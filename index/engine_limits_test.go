@@ -111,7 +111,7 @@ func (f failures) Write(line []byte) (int, error) {
 // TestWhatCannotBeWrittenIsTriedAfterAPause: a disk can be full for hours.
 func TestWhatCannotBeWrittenIsTriedAfterAPause(t *testing.T) {
 	failed := make(failures, 3)
-	e := open(t, Options{Logger: slog.New(slog.NewTextHandler(failed, nil))})
+	e := open(t, Options{BatchDocuments: 1, Logger: slog.New(slog.NewTextHandler(failed, nil))})
 	away := e.options.Dir + "-away"
 	if err := os.Rename(e.options.Dir, away); err != nil {
 		t.Fatal(err)
