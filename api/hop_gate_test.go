@@ -11,7 +11,7 @@ import (
 // does, and a quarter for what the cluster allocates meanwhile and the race detector adds.
 // Time is no gate on a machine that others use; this is the part of a read's cost that is
 // the same everywhere. Who raises it says why.
-const readAllocations = 170
+const readAllocations = 100
 
 func TestReadAllocatesNoMoreThanItMay(t *testing.T) {
 	r := newRig(t, edge.Limits{})

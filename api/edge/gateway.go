@@ -27,7 +27,8 @@ import (
 // is a call, then grpc-gateway's routes, in process.
 type gateway struct {
 	edge *Edge
-	mux  *runtime.ServeMux
+	// routes are each service's own, by its first prefix: grpc-gateway tries one after the other, and allocates for each.
+	routes map[string]*runtime.ServeMux
 	// bodies are the bytes of bodies that are in memory, shared by applications; all whose credentials
 	// are not known have one share.
 	bodies *shares
@@ -39,23 +40,24 @@ type gateway struct {
 // Handler returns the handler of all FHIR routes. It answers every path, and
 // never with anything but FHIR JSON.
 func (e *Edge) Handler() (http.Handler, error) {
-	g := &gateway{edge: e, bodies: newShares(e.limits.BodiesBytes), nothing: http.Header{}}
-	g.mux = runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, rawMarshaler{}),
-		runtime.SetQueryParameterParser(queryParser{}),
-		runtime.WithErrorHandler(g.writeError),
-		runtime.WithRoutingErrorHandler(g.routingError),
-		runtime.WithForwardResponseOption(g.writeStatus),
-		runtime.WithDisablePathLengthFallback(),
-		runtime.WithDisableHTTPMethodOverride(),
-	)
+	g := &gateway{edge: e, routes: map[string]*runtime.ServeMux{}, bodies: newShares(e.limits.BodiesBytes), nothing: http.Header{}}
 	for _, s := range e.services {
-		if s.Routes == nil { // it speaks gRPC alone
+		if s.Routes == nil || g.routes[s.base] != nil { // it speaks gRPC alone, or this is a further prefix
 			continue
 		}
-		if err := s.Routes(context.Background(), g.mux); err != nil {
+		mux := runtime.NewServeMux(
+			runtime.WithMarshalerOption(runtime.MIMEWildcard, rawMarshaler{}),
+			runtime.SetQueryParameterParser(queryParser{}),
+			runtime.WithErrorHandler(g.writeError),
+			runtime.WithRoutingErrorHandler(g.routingError),
+			runtime.WithForwardResponseOption(g.writeStatus),
+			runtime.WithDisablePathLengthFallback(),
+			runtime.WithDisableHTTPMethodOverride(),
+		)
+		if err := s.Routes(context.Background(), mux); err != nil {
 			return nil, err
 		}
+		g.routes[cmp.Or(s.base, s.Prefix)] = mux
 	}
 	return g, nil
 }
@@ -126,7 +128,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		inner.Method, x.method = http.MethodGet, http.MethodGet
 	}
 	defer func() { x.held.end() }()
-	g.mux.ServeHTTP(w, inner)
+	g.routes[cmp.Or(service.base, service.Prefix)].ServeHTTP(w, inner)
 }
 
 // prepare refuses what no operation may see. A path is decoded once, here: an
