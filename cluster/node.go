@@ -222,29 +222,40 @@ func (n *Node) Ready(ctx context.Context) error {
 // Close hands over what the node leads, leaves the groups, makes the state durable and
 // closes the stores. Calls that are under way are answered with an error. Further calls
 // return what the first did.
+//
+// storage.ErrNoSpace: a write waits for room on the disk, and the stores stay open until there is some. Nothing that was
+// acknowledged depends on that write, so the process may end.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.Retire()
 		n.openedOnce()
 		n.End()
-		if n.snapshots != nil {
-			_ = n.snapshots.Close() // before the groups, which may be waiting for what it sends
-		}
-		n.Work.Wait()
-		var errs []error
-		for _, s := range n.Shards() {
-			if r := s.Held.Load(); r != nil {
-				errs = append(errs, r.Close())
+		closed := make(chan error, 1)
+		go func() {
+			if n.snapshots != nil {
+				_ = n.snapshots.Close() // before the groups, which may be waiting for what it sends
 			}
+			n.Work.Wait()
+			var errs []error
+			for _, s := range n.Shards() {
+				if r := s.Held.Load(); r != nil {
+					errs = append(errs, r.Close())
+				}
+			}
+			errs = append(errs, n.Connections.Close())
+			if n.Index != nil {
+				errs = append(errs, n.Index.Close())
+			}
+			if n.Store != nil {
+				errs = append(errs, n.Store.Close())
+			}
+			closed <- errors.Join(errs...)
+		}()
+		select {
+		case n.closed = <-closed:
+		case <-n.watch.abandoned.Done():
+			n.closed = fmt.Errorf("cluster: the stores are not closed: %w", storage.ErrNoSpace)
 		}
-		errs = append(errs, n.Connections.Close())
-		if n.Index != nil {
-			errs = append(errs, n.Index.Close())
-		}
-		if n.Store != nil {
-			errs = append(errs, n.Store.Close())
-		}
-		n.closed = errors.Join(errs...)
 	})
 	return n.closed
 }

@@ -41,6 +41,9 @@ type watch struct {
 	still atomic.Pointer[ShardID]
 	// refused: a write found no room, whatever the disk says of itself.
 	refused atomic.Bool
+	// abandoned ends when the node closes while a write waits for room.
+	abandoned context.Context
+	abandon   context.CancelFunc
 }
 
 func (w *watch) begin(n *Node) {
@@ -48,6 +51,7 @@ func (w *watch) begin(n *Node) {
 	w.pacer.Rules = n.config.pace.WithDefaults()
 	w.rules = shard.RoomRules{Floor: n.config.DiskFloorBytes}
 	w.roomy = make(chan struct{})
+	w.abandoned, w.abandon = context.WithCancel(context.Background())
 }
 
 // run watches until the context ends.
@@ -219,23 +223,22 @@ func (w *watch) measureRoom() {
 	}
 }
 
-// awaitRoom is called by the store when a write found no room; others wait meanwhile. It
-// returns when there is some, or the node closes.
+// awaitRoom is called by the store when a write found no room; others wait meanwhile. It returns when there is some, and
+// not before: pebble tries a write of its log once more, and then panics. So a node that closes leaves the write behind.
 func (w *watch) awaitRoom() {
 	w.refused.Store(true)
 	w.measureRoom()
-	for w.node.Ctx.Err() == nil {
-		select {
-		case <-w.node.config.Clock.After(loadEvery / 4):
-		case <-w.node.Ctx.Done():
-			return
-		}
+	for {
+		<-w.node.config.Clock.After(loadEvery / 4)
 		usage, err := w.usage()
 		_, following, _ := w.rules.Levels(usage.Total)
 		if (err != nil || usage.Available >= following) &&
 			!errors.Is(storage.TryRoom(w.node.config.FS, w.node.config.Dir), storage.ErrNoSpace) {
 			w.refused.Store(false)
 			return
+		}
+		if w.node.Ctx.Err() != nil {
+			w.abandon()
 		}
 	}
 }

@@ -422,6 +422,33 @@ func TestAFullDiskOfALoneNode(t *testing.T) {
 	decide(t, n, "a", record.RequestID{}, put("a", "bob", "york"))
 }
 
+// A node that is closed while its log cannot be written says so, and loses nothing.
+func TestClosingOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	much := uint64(1 << 40)
+	disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+	config := testConfig(t.TempDir())
+	disks.config(&config)
+	n := startNode(t, config)
+	decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
+	disks.set(t, n, labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much})
+	go func() { _, _ = n.Decide(t.Context(), "b", record.RequestID{}, put("b", "bob", "york")) }()
+	until(t, "the write waits", n.watch.refused.Load)
+	if err := n.Close(); !errors.Is(err, storage.ErrNoSpace) {
+		t.Errorf("closing: %v", err)
+	}
+	disks.set(t, n, labdisk.Faults{})
+	until(t, "the folder is free", func() bool {
+		var err error
+		n, err = Start(t.Context(), config)
+		return err == nil
+	})
+	defer closeNode(t, n)
+	if body, _ := get(t, n, "a", Freshness{}); body != "ann|leeds" {
+		t.Errorf("reads %q", body)
+	}
+}
+
 // Follower and leader wait where the room for the log has gone, and a closing node does
 // not.
 func TestAppendWaitsForRoom(t *testing.T) {

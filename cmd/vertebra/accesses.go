@@ -38,21 +38,9 @@ func openAccesses(ctx context.Context, node *cluster.Node, s settings, with part
 		return nil, nil
 	}
 	over := edge.NodeCluster{Node: node}
-	name := node.Identity().String()
-	var secret []byte
-	var known archive.Anchor
-	err := persist(ctx, func() (err error) {
-		if secret, err = archive.Secret(ctx, over, rand.Reader); err == nil {
-			known, _, err = archive.ReadAnchor(ctx, over, name)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("audit: %w", err)
-	}
-	log, err := audit.Open(audit.Options{
-		FS: logFiles{node.Disk()}, Dir: filepath.Join(s.Data, accessFolder), Name: name, Secret: secret,
-		Random: rand.Reader, Now: time.Now, AtLeast: known.Number, Logger: with.log,
+	log, err := archive.OpenLog(ctx, over, audit.Options{
+		FS: logFiles{node.Disk()}, Dir: filepath.Join(s.Data, accessFolder), Name: node.Identity().String(),
+		Random: rand.Reader, Now: time.Now, Logger: with.log,
 	})
 	if err != nil {
 		return nil, err
@@ -69,23 +57,6 @@ func openAccesses(ctx context.Context, node *cluster.Node, s settings, with part
 	}
 	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil
-}
-
-// persist asks again while the control group has no leader that can be reached: other
-// nodes may be starting too.
-func persist(ctx context.Context, ask func() error) error {
-	for {
-		err := ask()
-		var retry *cluster.RetryError
-		if !errors.As(err, &retry) && !errors.Is(err, cluster.ErrOutcomeUnknown) {
-			return err
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
-	}
 }
 
 // log is where the edge writes accesses down; nil for nowhere.

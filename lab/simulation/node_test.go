@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -75,6 +74,7 @@ func (m *machine) run(ctx context.Context) error {
 	go func() {
 		select {
 		case err := <-node.Failed():
+			w.say("%s cannot go on: %v", m.name, err)
 			stop(err)
 		case <-serving.Done():
 		}
@@ -93,21 +93,7 @@ func (m *machine) run(ctx context.Context) error {
 func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.Node, log *slog.Logger) error {
 	over, name := backend.Node{Node: node}, node.Identity().String()
 	options := audit.Options{FS: logFiles{node.Disk()}, Dir: filepath.Join(m.dir, accessFolder), Name: name, Random: rand.Reader, Now: m.clock.Now, Logger: log}
-	for {
-		var known archive.Anchor
-		secret, err := archive.Secret(ctx, over, rand.Reader)
-		if err == nil {
-			known, _, err = archive.ReadAnchor(ctx, over, name)
-		}
-		if options.Secret, options.AtLeast = secret, known.Number; err == nil {
-			break
-		}
-		var retry *cluster.RetryError
-		if !errors.As(err, &retry) && !errors.Is(err, cluster.ErrOutcomeUnknown) || !m.world.passUnless(200*time.Millisecond, ctx.Done()) {
-			return fmt.Errorf("audit: %w", err)
-		}
-	}
-	accesses, err := audit.Open(options)
+	accesses, err := archive.OpenLog(ctx, over, options)
 	if err != nil {
 		return err
 	}
