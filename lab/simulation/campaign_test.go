@@ -24,17 +24,15 @@ var (
 	nodeCount  = flag.Int("nodes", 0, "a campaign takes only seeds whose clusters have so many nodes")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
 	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
+	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
 )
-
-// runPatience is how much real time a run may take.
-const runPatience = 15 * time.Minute
 
 // runApart runs a plan in a process of its own, so that a panic or a deadlock is a finding like any other. The run's files
 // are in a folder afterwards. It also returns the CPU time that the process took.
 func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration) {
 	_ = os.Remove(filepath.Join(folder, resultName)) // of an earlier run, if there was one
 	writeJSON(t, filepath.Join(folder, planName), p)
-	run := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFaults$", "-test.timeout="+runPatience.String(),
+	run := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFaults$", "-test.timeout="+patience.String(),
 		"-plan", filepath.Join(folder, planName), "-out", folder)
 	run.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "TMPDIR="+t.TempDir()) // a bubble runs one event at a time anyway
 	output, err := run.CombinedOutput()

@@ -2,10 +2,13 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -152,7 +155,12 @@ func (c *client) send(port int, r call.Request) (a call.Answer) {
 
 // try sends a request once, and returns an error unless the node has dealt with it.
 func (c *client) try(m *machine, port int, r call.Request) (call.Answer, error) {
-	a, err := c.Send(c.w.ctx, m.address(port), r)
+	var sent atomic.Int32
+	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Add(1) }}
+	a, err := c.Send(httptrace.WithClientTrace(c.w.ctx, trace), m.address(port), r)
+	if a.Status == http.StatusForbidden && sent.Load() > 1 {
+		return call.Answer{}, errors.New("net/http has sent it again over a new connection, with a nonce that is spent")
+	}
 	if a.Status == http.StatusInternalServerError {
 		c.w.find("status 500", "%s: %s at %s: %s", c.name, r.Method, m.name, a.Body)
 	}
