@@ -129,6 +129,7 @@ func TestPanic(t *testing.T) {
 	r := newRig(t, edge.Limits{})
 	r.cluster.Before = func(context.Context, string) error { panic("Smith 9000000009") }
 	status, _, body := ask(t, r.serve(t).URL, http.MethodGet, "/Patient/9000000009", "")
+	r.cluster.Before = nil // a scrape asks the cluster too
 	id := regexp.MustCompile(`Message ID: (\w{16})`).FindStringSubmatch(body)
 	if status != 500 || id == nil || !strings.Contains(body, "UNKNOWN_ERROR") {
 		t.Fatal(status, body)
@@ -350,9 +351,10 @@ func TestRoutesAreDescribed(t *testing.T) {
 			_, described := operations[strings.ToLower(method)]
 			_, _, body := askURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
 			// Every operation checks the request id, the pointers' the next id behind it, and the
-			// signals' who calls before it; nothing else gets as far. An operation's name fits
+			// signals' and the referrals' the caller before it; nothing else gets as far. An operation's name fits
 			// where an id stands.
-			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token")
+			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token") ||
+				strings.Contains(body, "The request has no access token")
 			named := method == "GET" && strings.Contains(path, "$") || strings.Contains(path, "/_")
 			if reached != described && (described || !named) {
 				t.Errorf("%s %s: described %v, answered %s", method, path, described, body)

@@ -110,7 +110,7 @@ func TestNoSilentSubscriptions(t *testing.T) {
 	s := newShelf()
 	for event, want := range map[string]string{
 		"pds-record-change-2": "", "pds-record-change-1": "pds-record-change-2", "pds-deaht-notification-2": "pds-death-notification-2",
-		"PDS-Record-Change-2": "pds-record-change-2", "anything": "there are gpreg-change-gp-req-1", "ward-round-1": "there are ",
+		"PDS-Record-Change-2": "pds-record-change-2", "anything": "gpreg-change-gp-req-1, ", "ward-round-1": "there are ",
 	} {
 		err := s.signals(t, event, "A", "application/json")
 		var refusal *events.Refusal

@@ -271,7 +271,7 @@ func TestNotices(t *testing.T) {
 	change := service.Event{Event: record.Event{Type: fact.NumberChange, Subject: child}}
 	told, err := safeguarding.Told(withdrawn{s, attributes}, change)
 	if err != nil || len(told) != 2 || string(told[1].Body) != `{"event":"nhs-number-inactivated","nhsNumber":"9990000018","planTypes":["CPP","LAC"]}` {
-		t.Errorf("%s %v", told, err)
+		t.Errorf("%+v %v", told, err)
 	}
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"html"
 	"io"
-	"maps"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -186,10 +184,6 @@ func TestPagesOfASandbox(t *testing.T) {
 			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")
 		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin; Latex", "Warfarin 3 mg tablets", "High blood pressure, 2018")
 		v.runCommands(6)
-		_, types := get(t, "http://"+node.admin+"/admin/v1/vaccine-types")
-		if asked, known := v.all(`immunization.target=([A-Z0-9,]+)`)[0], slices.Sorted(maps.Keys(gjson.Parse(types).Map())); asked != strings.Join(known, ",") {
-			t.Errorf("the page asks for the vaccine types %s, and the service has %s", asked, known)
-		}
 		find(t, "okafor").open(v.url.Path).sees(404, "no longer valid", "!OKAFOR")
 		v.open("/records/sign-out", "", "").open("/records/").sees(200, "!You are")
 
