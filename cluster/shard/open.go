@@ -64,12 +64,16 @@ func (r *Replica) Join(servers []raft.Server) error {
 	if r.Lease.Touched != nil {
 		config.LogHooks = r.Lease.Touched.Hooks()
 	}
+	applied := r.State.AppliedIndex()
 	opened, err := consensus.Open(config)
 	if err != nil {
 		if group != nil {
 			_ = group.Close()
 		}
 		return err
+	}
+	if Asserts && r.Lease.Touched != nil {
+		Assert(r.Lease.Touched.all.Load() >= applied, "entries from before the start count as touching every slot")
 	}
 	r.raft.Store(opened)
 	r.Expose() // what was applied and established before the group could be seen

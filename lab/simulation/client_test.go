@@ -42,6 +42,9 @@ func workloads() map[string]workload {
 		"prescriptions": &prescriptions{},
 		"alarms":        &alarms{},
 		"accesses":      &accesses{},
+		"handovers":     &handovers{},
+		"cancellations": &cancellations{},
+		"opt-outs":      &optOuts{},
 	}
 }
 
@@ -144,10 +147,13 @@ func (c *client) until(what string, try func(*machine) error) bool {
 	}
 }
 
-// send sends a request under its id until a node has dealt with it. The answer is the zero one if none does.
+// send sends a request under its id until a node has dealt with it. The answer is the zero one if none does. One answer in
+// eight to a write is lost.
 func (c *client) send(port int, r call.Request) (a call.Answer) {
 	c.until(r.Method, func(m *machine) (err error) {
-		a, err = c.try(m, port, r)
+		if a, err = c.try(m, port, r); err == nil && r.Method != http.MethodGet && c.dice.IntN(8) == 0 {
+			a, err = c.try(oneOf(c.dice, c.w.machines...), port, r)
+		}
 		return err
 	})
 	return a
@@ -224,7 +230,9 @@ type patient struct {
 const (
 	firstSubscribed = 1000
 	firstAccessed   = 2000
+	firstHandedOver = 2500
 	firstLife       = 3000
+	firstOptedOut   = 9000
 )
 
 func (p patient) number() string { return prescribing.Number(p.Place) }

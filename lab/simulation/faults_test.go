@@ -68,6 +68,21 @@ func machineFaults() []faultKind {
 				close(thaw)
 			})
 		}},
+		// A leader whose loop is stuck in a write does not step down. The others elect one, and then one of them is reached again.
+		{name: "stuck and cut off", weight: 2, longest: 5 * time.Second, strike: func(b blow) bool {
+			if !locksAreWaits {
+				return false
+			}
+			others, mendDisk := b.w.others(b.m), b.breakDisk(labdisk.Faults{Hangs: true})
+			b.w.hurry()
+			b.w.pass(upTo(b.dice, 500*time.Millisecond))
+			first := b.dice.IntN(len(others))
+			mendFirst := b.worsen(others[first:first+1], true, true, conditions{cut: true})
+			mendRest := b.worsen(slices.Concat(others[:first], others[first+1:]), true, true, conditions{cut: true})
+			b.w.pass(2*time.Second + upTo(b.dice, 4*time.Second))
+			mendFirst()
+			return b.hold(mendRest, mendDisk)
+		}},
 		{name: "stalls", weight: 3, longest: 30 * time.Second, strike: func(b blow) bool {
 			if !locksAreWaits {
 				return false

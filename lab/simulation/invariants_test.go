@@ -1,9 +1,12 @@
 package simulation
 
 import (
+	"context"
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/shard"
 )
@@ -16,12 +19,13 @@ const inspectEvery = 200 * time.Millisecond
 type inspector struct {
 	*world
 	visible map[*shard.Replica]uint64
-	leaders map[[2]uint64]string // by shard and term
+	leaders map[[2]uint64]string     // by shard and term
+	latest  map[shard.ShardID]uint64 // the highest term that has had a leader
 }
 
 // inspect looks into the replicas again and again, until the cluster is healed.
 func (w *world) inspect() {
-	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}}
+	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[shard.ShardID]uint64{}}
 	var replicas []*shard.Replica
 	for w.passUnless(inspectEvery, w.healed) {
 		for id := range shard.ShardID(max(w.plan.Shape.Shards, mostShards) + 1) {
@@ -34,6 +38,11 @@ func (w *world) inspect() {
 				}
 			}
 			in.shard(replicas)
+			for _, r := range replicas {
+				if term, _, leading := r.Tenure(); leading {
+					in.leader(r, term, replicas)
+				}
+			}
 		}
 	}
 }
@@ -85,6 +94,35 @@ func (in inspector) shard(replicas []*shard.Replica) {
 		}
 		if without > (len(voters)-1)/2 {
 			in.find("votes not stored", "shard %d: %s leads term %d, and %d of %d voters have stored no vote in it", r.ID, r.Server, term, without, len(voters))
+		}
+	}
+}
+
+// leader looks at a replica that takes itself for the leader of a term. It heeds the read leases that it gave for as long as their
+// holders use them, and cannot prove that it leads once a later term has had a leader.
+func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Replica) {
+	if later := in.latest[r.ID]; term < later {
+		go func() {
+			ctx, cancel := context.WithTimeout(in.ctx, time.Second)
+			defer cancel()
+			if proved, err := r.Group().ProveLeader(ctx); err == nil && proved < later {
+				in.find("deposed leader proved", "shard %d: %s proves term %d after term %d had a leader", r.ID, r.Server, proved, later)
+			}
+		}()
+		return
+	}
+	in.latest[r.ID] = term
+	if !r.Grants.Mu.TryLock() { // its holder may be stalled
+		return
+	}
+	defer r.Grants.Mu.Unlock()
+	for _, holder := range replicas {
+		given := r.Grants.Given[raft.ServerID(holder.Server)]
+		if given == nil || given.Until.IsZero() || holder == r || holder.Group().Term() != term {
+			continue
+		}
+		if over := r.Clock.Base.(*clock).read().Sub(given.Until); over > 0 && holder.Lease.Held.Load().Lasts(holder.Clock.Base.(*clock).read()) {
+			in.find("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s", r.ID, holder.Server, over, r.Server)
 		}
 	}
 }

@@ -35,6 +35,9 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"prescriptions", prescriptions, `"till 0"`, ``, "prescription not given once"},
 		{"alarms", alarms, `"Times":1`, `"Times":2`, "timer not once"},
 		{"alarms", alarms, `08:00:01Z`, `07:59:59Z`, "timer early"},
+		{"handovers", `{"Searches":[{"Found":true}]}`, `true`, `false`, "stale search"},
+		{"cancellations", `{"Answers":[{"Before":"R-0002","After":"R-0006"}]}`, `R-0006`, `R-0001`, "not cancelled"},
+		{"opt-outs", `{"Reads":[{"Restricted":true,"HasAddress":false}]}`, `false`, `true`, "opt-out shown wrongly"},
 		{"accesses", accesses, `"From":4`, `"From":6`, "access not logged"},
 	} {
 		judgeText := func(history string) []finding {

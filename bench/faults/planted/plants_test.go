@@ -20,8 +20,8 @@ type plant struct {
 	leases bool
 	// pkg and test are the test that has to fail instead.
 	pkg, test string
-	// unsimulated says why the simulator cannot find it.
-	unsimulated string
+	// splits: the simulator looks for it while shards are split.
+	splits bool
 }
 
 // plants are the bugs.
@@ -75,7 +75,6 @@ func plants() []plant {
 			name:  "copies of a restricted person's address leave in answers",
 			edits: []edit{{"api/edge/concealment.go", "if c.concealed == nil {", "if c != nil {"}},
 			pkg:   "./api", test: "^TestWaysOut$",
-			unsimulated: "no simulated client reads pointers or opt-outs",
 		},
 		{
 			name: "writes wait for no read lease", leases: true,
@@ -154,25 +153,24 @@ func plants() []plant {
 			name:  "what was to be cancelled is forgotten when it is returned",
 			edits: []edit{{"api/prescriptions/return.go", "\t\t\t\td.cancelIn(place, k, asked)\n", ""}},
 			pkg:   "./api/prescriptions", test: "^TestCancelMarkedAndReturned$",
-			unsimulated: "no simulated client cancels a prescription",
 		},
 		{
 			name:  "a posting written during a split does not reach the new shard",
 			edits: []edit{{"storage/split.go", "if err := a.batch.Set(renumbered(key, a.next.Next), value, nil); err != nil {", "if err := error(nil); err != nil {"}},
 			pkg:   "./storage", test: "^TestHalvesEqualTheWhole$",
-			unsimulated: "it splits shards only when asked to",
+			splits: true,
 		},
 		{
 			name:  "deliveries after a split overtake those that waited before it",
 			edits: []edit{{"cluster/jobs/split.go", "if found.Key != TargetKey(whole, record.Subject(of.To)) {", "if of.To != \"\" {"}},
 			pkg:   "./cluster", test: "^TestSplitKeepsTheOrderOfWaitingDeliveries$",
-			unsimulated: "it splits shards only when asked to",
+			splits: true,
 		},
 		{
 			name:  "a new replica of a split shard applies the log from before the split",
 			edits: []edit{{"cluster/shard/open.go", "config.FirstState = binary", "_ = binary"}},
 			pkg:   "./cluster", test: "^TestSplitOfThreeNodes$",
-			unsimulated: "it splits shards only when asked to",
+			splits: true,
 		},
 		{
 			name:  "a vote is not saved while its term is",

@@ -115,16 +115,14 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 	passes := map[string]bool{} // seeds, without a bug
 	for _, p := range plants() {
 		t.Run(p.name, func(t *testing.T) {
-			if p.unsimulated != "" {
-				t.Skip(p.unsimulated)
-			}
 			out, _ := run(t, p.name, "-test.run=^TestCampaign$", "-campaign", simulated.String(), "-first", "-storms", "-for=1m",
-				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases))
+				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases),
+				"-splits="+strconv.FormatBool(p.splits))
 			first := found.FindStringSubmatch(out)
 			if first == nil {
 				t.Fatalf("not found:\n%s", out)
 			}
-			seed := filepath.Base(first[1])
+			seed := fmt.Sprint(filepath.Base(first[1]), map[bool]string{true: " with splits"}[p.splits])
 			t.Logf("found with %s %s", seed, first[2])
 			if passes[seed] {
 				return

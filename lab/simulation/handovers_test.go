@@ -1,0 +1,56 @@
+package simulation
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"vertebra/bench/call"
+)
+
+// handovers are a change at one node and, the moment that it is acknowledged, a search at another. That node has just answered
+// two searches, so it has a read lease where there are any. The search finds the person as changed.
+type handovers struct{ Searches []handover }
+
+type handover struct {
+	At    time.Duration
+	Node  string
+	Found bool
+}
+
+func (h *handovers) work(w *world, ready func()) {
+	c := w.client("handovers", clinician())
+	defer c.Close()
+	p := patient{Place: firstHandedOver}
+	c.load(p.resource("P99999"))
+	ready()
+	for version := 1; c.rest(2 * time.Minute); version++ {
+		gender, m := [...]string{"male", "female"}[version%2], oneOf(c.dice, w.machines...)
+		query := url.Values{"family": {p.family()}, "gender": {gender}, "birthdate": {"1980-01-01"}}
+		search := func() (call.Answer, error) {
+			return c.try(m, httpPort, call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode()))
+		}
+		for range 2 {
+			w.pass(20 * time.Millisecond)
+			_, _ = search()
+		}
+		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, gender)
+		if !c.expect(http.StatusOK, "a change", c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))) {
+			return
+		}
+		if a, err := search(); err == nil && c.expect(http.StatusOK, "a search", a) {
+			_, found := call.Found(a.Body, p.number())
+			h.Searches = append(h.Searches, handover{w.bus.now(), m.name, found})
+		}
+	}
+}
+
+func (h *handovers) judge(v *verdict) {
+	for _, search := range h.Searches {
+		if v.checked += 2; !search.Found {
+			v.find("stale search", "at %v, %s does not find what was acknowledged", search.At, search.Node)
+		}
+	}
+}
