@@ -279,6 +279,10 @@ func TestUnreadSearchIndex(t *testing.T) {
 	if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
 		t.Fatalf("the node goes on: %v", err)
 	}
+	last.failedGroup(nil, errors.New("applying")) // a group that meets the damage may be the first to end the node
+	if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
+		t.Errorf("the group's failure does not name the damage: %v", err)
+	}
 	_ = last.Close()
 	nodes[2] = restart(t, last, func(*Config) {}, nodes)
 	until(t, "it is searched again", searched(nodes[2]))

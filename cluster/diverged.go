@@ -26,7 +26,7 @@ func (h *holder) notices() (notices []placement.Problem) {
 func (h *holder) failedGroup(r *shard.Replica, err error) {
 	var diverged *consensus.DivergedError
 	if !errors.As(err, &diverged) {
-		h.Fail(err)
+		h.Fail(h.folder.OrDamaged(err))
 		return
 	}
 	h.Run(func() { h.replaceDiverged(r, diverged) })
