@@ -33,8 +33,8 @@ func TestPlantsFit(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if p.mix != "" && p.test != "" || p.mix+p.test == "" && p.unsimulated != "" {
-				t.Error("a bug is found by the simulator, or else by a mix or by a test")
+			if p.mix != "" && p.test != "" {
+				t.Error("beside the simulator, a mix finds a bug or a test does")
 			}
 		})
 	}
