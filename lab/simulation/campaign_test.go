@@ -22,6 +22,7 @@ var (
 	processes  = flag.Int("processes", runtime.GOMAXPROCS(0), "how many runs a campaign has at a time")
 	failFast   = flag.Bool("first", false, "a campaign ends with the first run that fails")
 	nodeCount  = flag.Int("nodes", 0, "a campaign takes only seeds whose clusters have so many nodes")
+	shardCount = flag.Int("shards", 0, "a campaign takes only seeds whose clusters begin with so many shards")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
 	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
@@ -51,6 +52,11 @@ func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration)
 		}
 	}
 	return r, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+}
+
+// isAskedFor reports whether the flags let a campaign run a cluster of a shape.
+func isAskedFor(s shape) bool {
+	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && (s.ReadLeases || !*leasesOnly)
 }
 
 // totals are those of a campaign.
@@ -121,13 +127,13 @@ func TestCampaign(t *testing.T) {
 		if time.Since(began) > *campaign || *days > 0 && all.simulated.Hours() >= *days*24 || *failFast && all.failed > 0 {
 			return p, ""
 		}
-		for ; p.Seed == 0 || *nodeCount != 0 && p.Shape.Nodes != *nodeCount || *leasesOnly && !p.Shape.ReadLeases; seed++ {
+		for ; p.Seed == 0 || !isAskedFor(p.Shape); seed++ {
 			p = drawPlan(seed, cmp.Or(*lasting, 20*time.Minute), *storms)
 		}
 		return p, fmt.Sprint("seed-", p.Seed)
 	}
-	if *nodeCount != 0 && (*nodeCount < 3 || *nodeCount > 9) {
-		t.Fatal("clusters have 3 to 9 nodes")
+	if *nodeCount != 0 && (*nodeCount < 3 || *nodeCount > 9) || *shardCount < 0 || *shardCount > 4 {
+		t.Fatal("clusters have 3 to 9 nodes, and begin with 1 to 4 shards")
 	}
 	var running sync.WaitGroup
 	for range *processes {

@@ -105,7 +105,8 @@ func (d *deliveries) acknowledged(of string) {
 func (d *deliveries) change(w *world, p patient) {
 	c := w.client(fmt.Sprint("changes of ", p.Place), clinician())
 	defer c.Close()
-	for version := 1; c.rest(40 * time.Second); version++ {
+	// A change often follows the last at once, while that one's delivery may still wait.
+	for version := 1; version > 1 && c.dice.IntN(2) == 0 && w.passUnless(upTo(c.dice, time.Second), w.healed) || c.rest(80*time.Second); version++ {
 		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
 		if !c.expect(http.StatusOK, "a change", c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))) {
 			return

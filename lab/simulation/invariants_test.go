@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"vertebra/cluster/shard"
 )
 
@@ -117,7 +115,7 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 	}
 	defer r.Grants.Mu.Unlock()
 	for _, holder := range replicas {
-		given := r.Grants.Given[raft.ServerID(holder.Server)]
+		given := lookUp(r.Grants.Given, holder.Server)
 		if given == nil || given.Until.IsZero() || holder == r || holder.Group().Term() != term {
 			continue
 		}
@@ -129,3 +127,6 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 
 // isAmong reports whether a server is one of raft's.
 func isAmong[ID ~string](ids []ID, server string) bool { return slices.Contains(ids, ID(server)) }
+
+// lookUp returns what a map by raft's ids has of a server.
+func lookUp[ID ~string, V any](by map[ID]V, server string) V { return by[ID(server)] }

@@ -20,6 +20,8 @@ type plant struct {
 	leases bool
 	// pkg and test are the test that has to fail instead.
 	pkg, test string
+	// shards is how many the simulator's clusters begin with; 0 is any number.
+	shards int
 	// splits: the simulator looks for it while shards are split.
 	splits bool
 }
@@ -181,15 +183,15 @@ func plants() []plant {
 			edits: []edit{{"cluster/shard/replica.go", "\tto := r.Fed.Load()\n", "\tto := r.State.AppliedIndex()\n"}},
 		},
 		{
-			name:  "a delivery that its target does not take is dropped",
+			name: "a delivery that its target does not take is dropped", shards: 3,
 			edits: []edit{{"cluster/jobs/outbox_run.go", "\tfor len(left) > 0 {\n", "\tfor len(left) > 0 && line.queued {\n"}},
 		},
 		{
-			name:  "a delivery overtakes those that wait",
+			name: "a delivery overtakes those that wait", shards: 3,
 			edits: []edit{{"cluster/jobs/outbox_run.go", "for len(left) > 0 && !line.queued && ", "for len(left) > 0 && "}},
 		},
 		{
-			name: "the outbox's cursor moves before the deliveries",
+			name: "the outbox's cursor moves before the deliveries", shards: 3,
 			edits: []edit{{"cluster/jobs/outbox_run.go", "\tif err := o.deliver(ctx, lines); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.advance(ctx, events[matched-1].EventID)",
 				"\tif err := o.advance(ctx, events[matched-1].EventID); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.deliver(ctx, lines)"}},
 		},

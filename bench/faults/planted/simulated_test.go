@@ -117,7 +117,7 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			out, _ := run(t, p.name, "-test.run=^TestCampaign$", "-campaign", simulated.String(), "-first", "-storms", "-for=1m",
 				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases),
-				"-splits="+strconv.FormatBool(p.splits))
+				"-shards", strconv.Itoa(p.shards), "-splits="+strconv.FormatBool(p.splits))
 			first := found.FindStringSubmatch(out)
 			if first == nil {
 				t.Fatalf("not found:\n%s", out)
