@@ -46,6 +46,7 @@ func operating(w *waysOut) map[string]string {
 		"POST /admin/v1/events/webhook":     `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`,
 		"GET /admin/v1/events/webhooks":     "",
 		"GET /admin/v1/events/dead-letters": "",
+		"POST /admin/v1/events/person":      `{"nhsNumber":"` + w.number + `"}`,
 		"POST /admin/v1/events/resume":      `{}`,
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
@@ -91,6 +92,10 @@ func (p posting) DeadLetters(context.Context, int) ([]cluster.DeadLetter, error)
 }
 
 func (posting) Resend(context.Context, string) error { return nil }
+
+func (posting) RecentEvents(context.Context, record.Subject) ([]cluster.RecentEvent, error) {
+	return nil, nil
+}
 
 func (posting) Replay(context.Context, record.Subject, time.Time) (int, error) { return 1, nil }
 

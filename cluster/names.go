@@ -37,6 +37,8 @@ type (
 	Backfill = jobs.Backfill
 	// DeadLetter is a delivery that its target does not take.
 	DeadLetter = jobs.DeadLetter
+	// RecentEvent says that a subject had an event.
+	RecentEvent = jobs.RecentEvent
 	// Delivery is an event on its way to one target.
 	Delivery = jobs.Delivery
 	// Event is an event with its place in a log.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/people"
 	"vertebra/storage/record"
 )
 
@@ -181,3 +182,25 @@ func microseconds(t time.Time) int64 { return t.UnixMicro() }
 
 // text is a string of a Value's member for building resources.
 func text(s string) *fhir.Value { return fhir.NewString(s) }
+
+// maxAbout bounds a list of one person's subscriptions.
+const maxAbout = 100
+
+// SubscriptionsAbout lists the first subscriptions that name a number, unless its person is restricted or it was merged.
+func SubscriptionsAbout(r record.Reader, n fhir.Number) (all []Subscription, restricted bool, err error) {
+	holder, err := people.HolderOf(r, n)
+	if err != nil || holder.Concealed != nil {
+		return nil, true, err
+	}
+	for rec, err := range r.Scan(record.Subject(n), record.Subscriptions) {
+		if err != nil || len(all) == maxAbout {
+			return all, false, err
+		}
+		s, err := decode(rec.Body)
+		if err != nil {
+			return nil, false, err
+		}
+		all = append(all, s)
+	}
+	return all, false, nil
+}

@@ -41,12 +41,15 @@ type OutboxRequest struct {
 	Since  int64  `json:"since,omitempty"`
 	// Behind is the event behind which a part of that begins; nil asks for all, as older builds do.
 	Behind *EventID `json:"behind,omitempty"`
+	// About asks for the recent events of a subject.
+	About record.Subject `json:"about,omitempty"`
 }
 
 // OutboxAnswer answers an OutboxRequest.
 type OutboxAnswer struct {
-	Letters  []DeadLetter `json:"letters,omitempty"`
-	Replayed int          `json:"replayed,omitempty"`
+	Letters  []DeadLetter  `json:"letters,omitempty"`
+	Events   []RecentEvent `json:"events,omitempty"`
+	Replayed int           `json:"replayed,omitempty"`
 	// Behind is where the next part begins; nil when there is none.
 	Behind *EventID `json:"behind,omitempty"`
 	// Leader is who leads instead, NotLeading that the node that was asked does not.
@@ -193,9 +196,12 @@ func (j *jobs) tendOutbox(ctx context.Context, q OutboxRequest) (answer OutboxAn
 	if _, err := j.ProveHere(ctx); err != nil {
 		return answer, err
 	}
-	if q.Replay != "" {
+	switch {
+	case q.Replay != "":
 		answer.Replayed, answer.Behind, err = j.replay(ctx, record.Subject(q.Replay), q.Since, q.Behind)
-	} else {
+	case q.About != "":
+		answer.Events, err = j.recentEvents(ctx, q.About)
+	default:
 		answer.Letters, err = j.deadLetters(ctx, q.Limit)
 	}
 	return answer, err

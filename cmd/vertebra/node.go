@@ -174,7 +174,7 @@ func (p *ports) open(s settings, with parts) error {
 	if s.Sandbox {
 		services = sandboxHandler(p.node, over, edge.Followed, tokens, random, s, services)
 	}
-	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.ready), with, p.node.Now))
+	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.ready), p.operator, with, p.node.Now))
 }
 
 // signatures is what is asked of prescriptions.

@@ -14,10 +14,10 @@ import (
 )
 
 // recordView puts the start page and the record view in front of a node's HTTP API.
-func (s settings) recordView(api http.Handler, with parts, now func() time.Time) http.Handler {
+func (s settings) recordView(api, operator http.Handler, with parts, now func() time.Time) http.Handler {
 	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.ready, Now: now}
 	if s.Sandbox { // other nodes do not tell their clients where the admin port is
-		c.Console = "http://" + with.admin
+		c.Console, c.Operator = "http://"+with.admin, operator
 		if _, port, _ := net.SplitHostPort(with.admin); placement.IsEveryHost(with.admin) {
 			c.Console = "http://localhost:" + port
 		}

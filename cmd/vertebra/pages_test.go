@@ -183,7 +183,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		v := find(t, "999 500 0008").sees(200, "OKAFOR, Margaret Adaeze (Mrs)", "Needs an interpreter: Igbo", "Ask first", "!Penicillin",
 			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")
 		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin; Latex", "Warfarin 3 mg tablets", "High blood pressure, 2018")
-		v.runCommands(6)
+		v.runCommands(8)
 		find(t, "okafor").open(v.url.Path).sees(404, "no longer valid", "!OKAFOR")
 		v.open("/records/sign-out", "", "").open("/records/").sees(200, "!You are")
 
@@ -200,13 +200,37 @@ func TestPagesOfASandbox(t *testing.T) {
 		find(t, "9995000008").open("", "ground", "emergency")
 		auditor := player.token(t, "app:auditor")
 		v := newVisitor(t, "http://"+node.admin+"/console/audit")
-		for deadline := time.Now().Add(time.Minute); !strings.Contains(v.text, "could not be asked") && time.Now().Before(deadline); {
+		// Each question is an access too, and the patient's page below lists no more than 200.
+		for tries, next := 0, time.Tick(400*time.Millisecond); !strings.Contains(v.text, "could not be asked") && tries < 150; tries++ {
+			<-next
 			v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
 		}
 		v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 1 999 500 0008 record view: emergency")
 		v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
 		v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
 		newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
+	})
+
+	t.Run("changes, events and subscribers", func(t *testing.T) {
+		find(t, "9995000016").sees(200, "The oldest version that is kept", "!pds-record-change", "No subscription names this person")
+		player.goOn(t, `> POST //nems/STU3/Subscription
+> Authorization: as nems:A83008
+> fromASID: 200000000115
+> toASID: 999999999999
+> InteractionID: urn:nhs:names:services:clinicals-sync:SubscriptionsApiPost
+> Content-Type: application/fhir+json
+| {"resourceType":"Subscription","status":"requested","reason":"Direct care","channel":{"type":"message","endpoint":"A83008OT001"},
+| "contact":[{"system":"url","value":"https://directory.spineservices.nhs.uk/STU3/Organization/A83008","use":"work"}],
+| "criteria":"/Bundle?type=message&serviceType=GP&Patient.identifier=http://fhir.nhs.net/Id/nhs-number|9995000016&MessageHeader.event=vaccinations-1"}
+< 201
+> PATCH /Patient/9995000016
+> If-Match: W/"1"
+> Content-Type: application/json-patch+json
+| {"patches":[{"op":"replace","path":"/gender","value":"unknown"}]}
+< 200`)
+		find(t, "9995000016").sees(200, "Gender was", "now unknown", "pds-record-change", "A83008 Is told at A83008OT001", "vaccinations-1")
+		find(t, "9995000008").sees(200, "No subscription names this person")
+		find(t, "9995000032").sees(200, "They are for operators", "!The oldest version")
 	})
 
 	t.Run("versions", func(t *testing.T) {
@@ -264,7 +288,8 @@ func TestRecordViewWithStrictAccess(t *testing.T) {
 
 	token := tokenOf("user:clinician")
 	v.open("", "token", ` {"access_token": "`+token+`", "token_type": "Bearer"}`).sees(200, "You are user 555254239107 at A83008")
-	v.open("/records/", "q", number).sees(200, "JONES", "Bearer $TOKEN", "!"+token, "Prescriptions None recorded", "Records elsewhere Not shown to you")
+	v.open("/records/", "q", number).sees(200, "JONES", "Bearer $TOKEN", "!"+token, "Prescriptions None recorded", "Records elsewhere Not shown to you",
+		"Earlier versions are for operators", "Events and subscribers Not shown to you")
 	record := v.url.Path
 
 	patient := newVisitor(t, node.base()).open("/records/sign-in", "token", tokenOf("patient-access:"+number)).sees(200, "JONES", "In the last 30 days")

@@ -19,6 +19,7 @@ import (
 type letters interface {
 	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
 	Resend(ctx context.Context, id string) error
+	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
 	Replay(ctx context.Context, to record.Subject, since time.Time) (int, error)
 	ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind cluster.EventID) (int, *cluster.EventID, error)
 }
@@ -30,6 +31,8 @@ const maxDeadLetters = 1000
 type Request struct {
 	// ID is of a dead letter, or of a webhook.
 	ID string `json:"id,omitempty"`
+	// Number is the NHS number of a person.
+	Number string `json:"nhsNumber,omitempty"`
 	// Mailbox, or Webhook, is whom to send again what happened since.
 	Mailbox string    `json:"mailbox,omitempty"`
 	Webhook string    `json:"webhook,omitempty"`
@@ -67,6 +70,9 @@ type Answer struct {
 	Note string `json:"note,omitempty"`
 	// Webhooks are those behind one, without their secrets.
 	Webhooks []Webhook `json:"webhooks,omitempty"`
+	// Events and Subscriptions are a person's.
+	Events        []Happening  `json:"events,omitempty"`
+	Subscriptions []Subscriber `json:"subscriptions,omitempty"`
 	// Paused: no webhook is called, as after a restore. The answer to resume says whether that was so.
 	Paused bool `json:"paused,omitempty"`
 }
@@ -91,11 +97,12 @@ type Webhook struct {
 //	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
 //	POST /admin/v1/events/webhook {"criteria", "url"}, or {"id"} to end one
 //	POST /admin/v1/events/resume {}
+//	POST /admin/v1/events/person {"nhsNumber"}
 //	GET  /admin/v1/events/webhooks?behind=
 func (d *Deliverer) Operate() (all []service.OperatorCall) {
 	for path, answer := range map[string]func(context.Context, Request) (Answer, error){
 		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
-		"resume": d.resume,
+		"resume": d.resume, "person": d.person,
 	} {
 		all = append(all, service.OperatorCall{Pattern: "POST /admin/v1/events/" + path, Most: 4 << 10, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var request Request

@@ -38,6 +38,7 @@ type personPage struct {
 	Vaccinations  panel[vaccination]
 	Accesses      accesses
 	Timeline      []moment
+	operatorPanels
 }
 
 // panel is a list with the calls that it came from. Without calls it was not asked for.
@@ -115,6 +116,9 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		p.Prescriptions = panelOf(answers[1], "Task", readPrescription)
 		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
+		if v.Operator != nil {
+			p.operatorPanels = v.readOperatorPanels(r, p.Number())
+		}
 		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	}
 	p.Timeline = p.timeline()

@@ -51,6 +51,8 @@ type Config struct {
 	Node, DataCentre string
 	// Console is the URL of the admin port, for a sandbox; empty where visitors are not told.
 	Console string
+	// Operator answers operators' calls, in a sandbox; nil elsewhere.
+	Operator http.Handler
 	// Ready returns why the node takes no requests, or nil.
 	Ready func() error
 	// Now is the cluster's time.

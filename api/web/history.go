@@ -1,0 +1,65 @@
+package web
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// maxVersions is how many versions a page lists.
+const maxVersions = 100
+
+// History is the versions of a person's record, for the template "history".
+type History struct {
+	Name string
+	// Restricted says that only the labels of changes are shown, because a version of the record is restricted.
+	Restricted bool
+	Versions   []Version
+	Total      int
+}
+
+// Version is one of a person's record, with how it differs from the one before.
+type Version struct {
+	Number, When string
+	Changes      []Difference
+	// First says that no earlier one is kept.
+	First bool
+}
+
+// Difference is a detail that a version has changed.
+type Difference struct{ Label, Was, Now string }
+
+// ReadHistory takes a Bundle of type history, which has the newest version first. when words an instant.
+func ReadHistory(history Answer, when func(instant string) string) (h History) {
+	entries := history.Get("entry").Array()
+	details := make([][]Fact, len(entries))
+	for i, entry := range entries {
+		written, _ := time.Parse(time.RFC3339, entry.Get("response.lastModified").Str) // the node's own
+		person := Patient{Result: entry.Get("resource"), Now: written}
+		if h.Restricted = h.Restricted || person.Restricted(); i == 0 {
+			h.Name = person.Name()
+		}
+		details[i] = append([]Fact{
+			{Label: "Name", Values: []string{person.Name()}}, {Label: "Born", Values: []string{person.Born()}},
+			{Label: "Gender", Values: []string{person.Gender()}}, {Label: "Died", Values: []string{person.Died()}},
+			{Label: "Confidentiality", Values: []string{person.Get("meta.security.0.display").Str}},
+		}, person.Facts()...)
+	}
+	if h.Total = len(entries); h.Restricted {
+		h.Name = "a restricted record"
+	}
+	for i, entry := range entries[:min(len(entries), maxVersions)] {
+		v := Version{Number: strings.Trim(entry.Get("response.etag").Str, `W/"`), When: when(entry.Get("response.lastModified").Str), First: i == len(entries)-1}
+		for k := 0; k < len(details[i]) && !v.First; k++ {
+			if now, was := details[i][k], details[i+1][k]; !slices.Equal(now.Values, was.Values) {
+				d := Difference{Label: now.Label}
+				if !h.Restricted {
+					d.Was, d.Now = Join("; ", was.Values...), Join("; ", now.Values...)
+				}
+				v.Changes = append(v.Changes, d)
+			}
+		}
+		h.Versions = append(h.Versions, v)
+	}
+	return h
+}

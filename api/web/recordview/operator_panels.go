@@ -1,0 +1,40 @@
+package recordview
+
+import (
+	"net/http"
+	"strings"
+
+	"vertebra/api/web"
+)
+
+// operatorPanels are made of operators' calls, for which a user's token gives no right. Only a sandbox has them: its admin port is
+// open to the same visitor.
+type operatorPanels struct {
+	// HistoryCall and EventsCall are empty where they were not made.
+	HistoryCall, EventsCall panel[struct{}]
+	History                 web.History
+	Events                  []moment
+	Subscribers             []subscriber
+}
+
+// subscriber is a subscription that names the person.
+type subscriber struct{ Owner, Endpoint, Criteria, Since string }
+
+func (v *view) readOperatorPanels(r *http.Request, number string) (p operatorPanels) {
+	body := `{"nhsNumber":"` + number + `"}`
+	answers := web.Client{Handler: v.Operator, Browser: r}.DoAll(
+		web.Request{Method: http.MethodPost, Target: "/admin/v1/history", Body: body},
+		web.Request{Method: http.MethodPost, Target: "/admin/v1/events/person", Body: body})
+	for i := range answers {
+		answers[i].Curl = strings.Replace(answers[i].Curl, web.Origin(r), v.Console, 1)
+	}
+	p.HistoryCall.Calls, p.EventsCall.Calls = answers[:1], answers[1:]
+	p.History = web.ReadHistory(answers[0], web.Date)
+	for _, e := range answers[1].Get("events").Array() {
+		p.Events = append(p.Events, moment{At: e.Get("time").Str, What: e.Get("type").Str})
+	}
+	for _, s := range answers[1].Get("subscriptions").Array() {
+		p.Subscribers = append(p.Subscribers, subscriber{s.Get("owner").Str, s.Get("endpoint").Str, s.Get("criteria").Str, s.Get("created").Str})
+	}
+	return p
+}
