@@ -17,10 +17,13 @@ import (
 func (s settings) recordView(api, operator http.Handler, with parts, now func() time.Time) http.Handler {
 	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.ready, Now: now}
 	if s.Sandbox { // other nodes do not tell their clients where the admin port is
-		c.Console, c.Operator = "http://"+with.admin, operator
+		c.Console = "http://" + with.admin
 		if _, port, _ := net.SplitHostPort(with.admin); placement.IsEveryHost(with.admin) {
 			c.Console = "http://localhost:" + port
 		}
+	}
+	if s.Sandbox && s.Access == accessSandbox { // a user's token gives no right to operators' calls
+		c.Operator = operator
 	}
 	return recordview.Handler(c)
 }
