@@ -53,13 +53,21 @@ func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
 		f.failure = ErrClosed // for good: an entry behind one that was not applied must not be either
 	}
 	if f.failure == nil && f.firstState != nil && f.applied.load() == 0 {
-		if f.failure = f.restoreFirst(); errors.Is(f.failure, ErrFailed) {
+		if f.failure = f.restoreUntilDone(1, f.firstState); errors.Is(f.failure, ErrFailed) {
 			f.fail(f.failure)
 		}
 	}
-	if f.failure == nil {
-		if err := f.apply(logs, responses); err != nil {
+	for f.failure == nil {
+		err := f.apply(logs, responses)
+		if err == nil {
+			break
+		}
+		if needs, ok := errors.AsType[*NeedsStateError](err); ok {
+			f.failure = f.restoreUntilDone(needs.Index, needs.Meta)
+		} else {
 			f.failure = fmt.Errorf("%w: applying: %w", ErrFailed, err)
+		}
+		if errors.Is(f.failure, ErrFailed) {
 			f.fail(f.failure)
 		}
 	}
@@ -101,7 +109,9 @@ func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
 	if f.observe != nil {
 		f.observe(ended.Sub(began), len(f.entries), len(f.payloads))
 	}
-	if err != nil {
+	if _, needs := errors.AsType[*NeedsStateError](err); needs && len(results) < len(f.entries) {
+		f.entries = f.entries[:len(results)]
+	} else if err != nil {
 		return err
 	}
 	if len(results) != len(f.entries) {
@@ -113,9 +123,10 @@ func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
 		}
 		responses[f.places[i]] = &appliedEntry{e.Index, e.Term, results[i], began, ended}
 	}
-	last := f.entries[len(f.entries)-1]
-	f.applied.raise(last.Index, last.Term)
-	return nil
+	if n := len(f.entries); n > 0 {
+		f.applied.raise(f.entries[n-1].Index, f.entries[n-1].Term)
+	}
+	return err
 }
 
 // Snapshot implements raft.FSM.

@@ -78,6 +78,17 @@ func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []Answe
 	return answers
 }
 
+// Repeat has a payload committed and applied in so many entries of its own, all under way at once: it raises the log index far
+// faster than proposals do, which share entries. After an error some of them may be in the log.
+func (p *proposer) Repeat(proposal Proposal, times int) error {
+	data := appendEntry(nil, []Proposal{proposal})
+	for range times - 1 {
+		p.raft.Apply(data, 0) // the last one is applied behind it
+	}
+	_, err := p.agree(data)
+	return err
+}
+
 // await returns what becomes of a proposal that waits or is under way. One that is given up after it was taken along may
 // still be committed, and its waiter cannot be used again: an answer may yet come.
 func (p *proposer) await(ctx context.Context, waiter *pending) (Applied, error) {

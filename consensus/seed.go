@@ -41,14 +41,27 @@ func firstSnapshot(index, term uint64, servers []raft.Server, data []byte) ([]by
 	}})
 }
 
-// restoreAgain is the rest between two tries to get the state that Config.FirstState names.
+// restoreAgain is the rest between two tries to get a state that no snapshot of raft's brings.
 const restoreAgain = time.Second
 
-// restoreFirst gives an empty state machine the state that it needs in place of the log's beginning. Raft sends a snapshot only
-// where its log no longer has the first entry. The entries that the state has are skipped afterwards.
-func (f *machineFeed) restoreFirst() error {
+// NeedsStateError is what StateMachine.Apply returns, with the results of the entries before it, for an entry that this replica
+// cannot apply although others can. The group has the state machine restore a state that includes the entry, and goes on.
+type NeedsStateError struct {
+	Index uint64
+	// Meta is given to StateMachine.Restore.
+	Meta []byte
+}
+
+// Error implements error.
+func (e *NeedsStateError) Error() string {
+	return fmt.Sprintf("consensus: entry %d needs another replica's state", e.Index)
+}
+
+// restoreUntilDone gives the state machine a state in place of the log up to an index. Raft sends a snapshot only where its log
+// no longer has the entries. Those that the state has are skipped afterwards.
+func (f *machineFeed) restoreUntilDone(index uint64, meta []byte) error {
 	for {
-		err := f.restore(encodeSnapshotData(1, f.firstState))
+		err := f.restore(encodeSnapshotData(index, meta))
 		if err == nil || errors.Is(err, ErrFailed) {
 			return err
 		}

@@ -35,7 +35,7 @@ func (s *Shard) Apply(index, term uint64, commands []record.Command) ([]record.R
 // portions they come.
 //
 // One goroutine calls it. Entries must be above AppliedIndex, or ErrOutOfOrder is
-// returned and nothing is changed. After any other error the shard applies nothing
+// returned and nothing is changed. With ErrNoNeighbour the entries before the merge are applied, and have results. After any other error the shard applies nothing
 // more: every later call returns that error.
 func (s *Shard) ApplyBatch(entries []Entry) ([][]record.Result, error) {
 	if s.failed != nil {
@@ -54,6 +54,9 @@ func (s *Shard) ApplyBatch(entries []Entry) ([][]record.Result, error) {
 	results := make([][]record.Result, 0, len(entries))
 	for len(entries) > 0 {
 		done, err := s.applySome(entries)
+		if errors.Is(err, ErrNoNeighbour) {
+			return results, err
+		}
 		if err != nil {
 			s.failed = err
 			return nil, err
@@ -66,6 +69,13 @@ func (s *Shard) ApplyBatch(entries []Entry) ([][]record.Result, error) {
 
 // applySome applies the first entry, and those behind it that fit the same batch.
 func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error) {
+	if _, absorbs := entries[0].Absorption(); absorbs {
+		s.store.merging.Lock()
+		defer s.store.merging.Unlock()
+	} else if s.Bounds().Into != 0 {
+		s.store.merging.RLock()
+		defer s.store.merging.RUnlock()
+	}
 	a := &applier{
 		shard: s, indexed: isUpkeep(entries[0].Commands),
 		heads: make(map[string]*head), outcomes: make(map[string]outcomeAt),
@@ -98,12 +108,13 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	return results, a.commit()
 }
 
-// isUpkeep reports whether an entry collects, wipes or splits. Such an entry reads what is
+// isUpkeep reports whether an entry collects, wipes, splits or merges. Such an entry reads what is
 // written before it in the same batch, so it gets an indexed batch to itself; for
 // the others that would be a second skiplist insertion for each of their many keys.
 func isUpkeep(commands []record.Command) bool {
 	for i := range commands {
-		if k := commands[i].Kind; k == record.KindCollect || k == record.KindWipe || k == record.KindSort || k == record.KindSplit {
+		switch commands[i].Kind {
+		case record.KindCollect, record.KindWipe, record.KindSort, record.KindSplit, record.KindFreeze, record.KindAbsorb:
 			return true
 		}
 	}
@@ -122,6 +133,7 @@ type applier struct {
 
 	next     bookkeeping
 	born     *bookkeeping     // of the shard that a split of this batch makes
+	absorbed *Shard           // by a merge of this batch
 	heads    map[string]*head // by record key without version
 	written  []newVersion     // what the store's readCache is told
 	outcomes map[string]outcomeAt
@@ -165,9 +177,13 @@ func (a *applier) commit() error {
 	// The floor first: a view that sees what was collected must see the floor too.
 	a.shard.floor.Store(a.next.floor)
 	var err error
-	if a.born != nil {
+	switch {
+	case a.born != nil:
 		err = a.commitSplit()
-	} else {
+	case a.absorbed != nil:
+		err = a.commitAbsorb()
+	case a.shard.absorbed.Load(): // its group outlives it for a moment, and its bookkeeping must not come back
+	default:
 		err = a.batch.Commit(pebble.NoSync)
 	}
 	if err != nil {
@@ -189,6 +205,10 @@ func (a *applier) entry(e *Entry) ([]record.Result, error) {
 	results := make([]record.Result, len(e.Commands))
 	for i := range e.Commands {
 		results[i] = record.Result{Index: e.Index, Ordinal: i}
+		if a.next.Into != 0 && e.Commands[i].Kind != record.KindMarker {
+			results[i].Conflict = &record.Conflict{}
+			continue
+		}
 		var err error
 		switch c := &e.Commands[i]; c.Kind {
 		case record.KindMarker:
@@ -206,6 +226,10 @@ func (a *applier) entry(e *Entry) ([]record.Result, error) {
 			err = a.sort()
 		case record.KindSplit:
 			err = a.split(c, &results[i])
+		case record.KindFreeze:
+			err = a.freeze(c, &results[i])
+		case record.KindAbsorb:
+			err = a.absorb(c, &results[i])
 		default:
 			err = fmt.Errorf("%w: command of kind %d", ErrCorrupt, c.Kind)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -356,14 +357,15 @@ func (c *checker) owe(k record.Key, postings []record.Posting) error {
 // last one ended.
 func (c *checker) lookUp() error {
 	slices.SortFunc(c.carried, func(a, b carriedPosting) int { return bytes.Compare(a.key, b.key) })
-	it, err := c.db.NewIter(spaceSpan(spacePosting, c.shard).options())
+	it, err := c.db.NewIter(within([]byte{spacePosting}).options())
 	if err != nil {
 		return err
 	}
 	defer it.Close()
+	has := func(key []byte) bool { return it.SeekGE(key) && bytes.Equal(it.Key(), key) }
 	for _, carried := range c.carried {
 		problem := ProblemPostingMissing
-		if it.SeekGE(carried.key) && bytes.Equal(it.Key(), carried.key) {
+		if has(carried.key) || c.kept.Folding() && has(renumbered(carried.key, c.kept.Took)) {
 			if cover := it.Value(); len(cover) == 0 || bytes.Equal(cover, carried.cover) {
 				continue
 			}
@@ -376,12 +378,27 @@ func (c *checker) lookUp() error {
 	return it.Error()
 }
 
+// space yields the shard's keys of one space, those that are not folded in yet too.
+func (c *checker) space(space byte) iter.Seq2[pair, error] {
+	return func(yield func(pair, error) bool) {
+		for _, s := range append([]span{spaceSpan(space, c.shard)}, c.kept.otherSpans()...) {
+			if s.low[0] != space || shardOfState(s.low) != c.shard && !c.kept.Folding() {
+				continue
+			}
+			for kv, err := range scan(c.db, s) {
+				if !yield(kv, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // postings counts the postings that are there. When all that are owed were found and
 // there are no more than that, none is dead; only otherwise is each asked for its record.
 func (c *checker) postings() error {
 	var there uint64
-	all := spaceSpan(spacePosting, c.shard)
-	for kv, err := range scan(c.db, all) {
+	for kv, err := range c.space(spacePosting) {
 		if err != nil {
 			return err
 		}
@@ -394,7 +411,7 @@ func (c *checker) postings() error {
 	if there == c.owed {
 		return nil
 	}
-	for kv, err := range scan(c.db, all) {
+	for kv, err := range c.space(spacePosting) {
 		if err != nil {
 			return err
 		}

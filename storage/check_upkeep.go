@@ -43,7 +43,7 @@ func (c *checker) upkeep() error {
 }
 
 func (c *checker) ordered(space byte, value func(pair, uint64) error) error {
-	for kv, err := range scan(c.db, spaceSpan(space, c.shard)) {
+	for kv, err := range c.space(space) {
 		if err != nil {
 			return err
 		}

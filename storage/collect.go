@@ -24,6 +24,10 @@ const (
 // collecting costs what there is to collect. A cursor over all records was the other
 // way: it reads a million records to find the hundred that changed.
 func (a *applier) collect(floor uint64) error {
+	if a.next.Folding() {
+		return nil
+	}
+	a.shard.releaseTaken()
 	if err := a.closeIterator(); err != nil { // it would go on seeing what is dropped
 		return err
 	}
@@ -228,6 +232,9 @@ func (a *applier) collectOutcomes(left *int) error {
 // Collectable reports whether versions wait below the floor that a collect command
 // left for the next one: it is bounded.
 func (s *Shard) Collectable() (bool, error) {
+	if b := s.Bounds(); b.Folding() || b.Into != 0 {
+		return false, nil // no command would collect them now
+	}
 	for _, err := range scan(s.db, s.notes(s.Floor())) {
 		return err == nil, err
 	}

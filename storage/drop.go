@@ -17,13 +17,19 @@ import (
 //
 // Nothing may be applied to the shard or appended to its log any more. Views and
 // snapshots made before go on; new ones get ErrDropped.
+//
+// Of a shard that was absorbed only the log and the node's own keys are left. The caller has flushed the merge: a crash must not
+// find the frozen state with word that it is to be removed.
 func (s *Store) DropShard(id ShardID) error {
+	s.merging.RLock()
+	defer s.merging.RUnlock()
 	s.mu.Lock()
 	shard, log := s.shards[id], s.byGroup[uint32(id)]
 	delete(s.shards, id)
 	s.mu.Unlock()
 	if shard != nil {
 		shard.dropped.Store(true)
+		shard.releaseTaken()
 	}
 	if log == nil {
 		log = &Log{db: s.logs, group: uint32(id), sync: s.logSync}

@@ -26,9 +26,11 @@ type Shard struct {
 	queued                        atomic.Uint64 // where the queue begins, as far as known since the store was opened
 	collected, expired            atomic.Uint64 // up to where collections left no notes and no expiries, as far as known since the store was opened
 	dropped                       atomic.Bool   // DropShard was called
-	failed                        error         // of Apply, which goes no further
-	heads                         headCache     // Apply's
-	writes                        stripeWrites  // of the store's readCache
+	absorbed, released            atomic.Bool   // by its neighbour; see Taken
+	taken                         atomic.Pointer[Shard]
+	failed                        error        // of Apply, which goes no further
+	heads                         headCache    // Apply's
+	writes                        stripeWrites // of the store's readCache
 }
 
 // shardOfState cuts the key under which a shard's own value is.

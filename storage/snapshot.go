@@ -62,8 +62,8 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, errors.Join(err, out.db.Close())
 	}
-	if kept.Generation != bounds.Generation || kept.Next != bounds.Next { // a step of a split came between: the spans are others
-		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split", ErrNotApplied, s.id), out.db.Close())
+	if kept.Generation != bounds.Generation || kept.Next != bounds.Next || kept.Folding() != bounds.Folding() { // the spans are others by now
+		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split or merged", ErrNotApplied, s.id), out.db.Close())
 	}
 	out.manifest = Manifest{
 		Shard: s.id, Bounds: kept.Bounds,
@@ -190,12 +190,8 @@ func sharedSpans(id ShardID, b *Bounds) []span {
 	for _, space := range []byte{spaceEvent, spaceGarbage, spacePosting, spaceState, spaceExpiry} {
 		spans = append(spans, spaceSpan(space, id))
 	}
-	if b.Next != 0 {
-		for _, space := range dividedSpaces() {
-			spans = append(spans, spaceSpan(space, b.Next))
-		}
-		slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.low, b.low) })
-	}
+	spans = append(spans, b.otherSpans()...)
+	slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.low, b.low) })
 	return spans
 }
 

@@ -31,7 +31,7 @@ type Importer struct {
 // manifest it keeps the parts that both have alike. Nothing of the shard changes until Commit.
 //
 // ErrOutOfOrder when the shard has applied more than the snapshot, ErrShardRange when
-// it has other slots, but for those that later splits took, or one of its slots is another open shard's.
+// it has other slots, but for what later splits and merges changed, or one of its slots is another open shard's.
 func (s *Store) Import(m Manifest) (*Importer, error) {
 	if err := errors.Join(m.check(), s.admits(&m)); err != nil {
 		return nil, err
@@ -61,6 +61,9 @@ func (s *Store) admits(m *Manifest) error {
 		return ErrBeforeSplit
 	} else if open != nil && !m.follows(open.Bounds()) {
 		return fmt.Errorf("%w: shard %d is open with %d to %d", ErrShardRange, m.Shard, open.Bounds().Low, open.Bounds().High)
+	}
+	if m.Folding() && s.shards[m.Took] != nil {
+		return fmt.Errorf("%w: shard %d has absorbed shard %d, which is still here", ErrShardRange, m.Shard, m.Took)
 	}
 	return s.unclaimed(m.Shard, m.Low, m.High)
 }
@@ -199,6 +202,8 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 			return nil, fmt.Errorf("%w: %d is missing", ErrPart, n)
 		}
 	}
+	i.store.merging.RLock()
+	defer i.store.merging.RUnlock()
 	if err := i.store.admits(&i.manifest); err != nil {
 		return nil, err
 	}
@@ -229,7 +234,7 @@ func (m *Manifest) bookkeeping() bookkeeping {
 }
 
 // tables are links to the parts, since ingestion removes what it was given before it
-// is durable, and the tables that replace what is the node's own, or remove what a split has taken from the shard.
+// is durable, and the tables that replace what is the node's own, or remove what the shard has given up.
 func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 	fs := i.store.fs
 	for n := range i.have {
@@ -278,6 +283,7 @@ func (i *Importer) ingest(tables []string) error {
 	}
 	// As apply does: a view that sees the new state must see its floor too.
 	floor := open.Floor()
+	open.releaseTaken()
 	open.floor.Store(max(floor, i.manifest.Floor))
 	if i.manifest.Generation != open.Bounds().Generation {
 		open.floor.Store(i.manifest.Index) // and none may look for the upper half, until the new bounds are published

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -17,8 +18,7 @@ import (
 //  1. KindDivide: from here on these keys of the upper half are written and deleted under both numbers
 //  2. KindSort, repeated: those that were there before are copied
 //  3. KindSplit: one batch narrows the shard and writes the new one's bookkeeping, at the same log index
-//  4. KindSort, repeated: the shard removes the postings that it gave away. Views leave them out until then, and collection
-//     drops the notes when it comes to them
+//  4. KindSort, repeated: the shard removes those that it gave away. Views and collection leave them out until then
 //
 // Until step 3 nothing reads the copies, and the shard answers as if there were none. Events stay with the shard that wrote them.
 
@@ -45,17 +45,37 @@ func (a *applier) divide(split *record.Split, result *record.Result) {
 	b.Next, b.divided, b.sorted = ShardID(split.New), a.next.index, string(appendSpace(nil, spaceGarbage, a.shard.id))
 }
 
-// sort goes on through the shard's keys: before a split it copies those of the upper half, after one it removes their postings.
+// sort goes on through the shard's keys: before a split it copies those of the upper half, after one it removes them.
 func (a *applier) sort() error {
 	b := &a.next.Bounds
 	if !b.Sorting() {
 		return nil
 	}
-	spans := []span{spaceSpan(spacePosting, a.shard.id)}
-	if b.Next != 0 { // later notes were written under both numbers
-		spans = []span{indexSpan(spaceGarbage, a.shard.id, 0, b.divided), spans[0], indexSpan(spaceExpiry, a.shard.id, 0, b.divided)}
+	if b.Folding() {
+		return a.fold()
 	}
-	left := sortSteps
+	upTo := b.Since
+	if b.Next != 0 {
+		upTo = b.divided // later notes were written under both numbers
+	}
+	id := a.shard.id
+	spans := []span{indexSpan(spaceGarbage, id, 0, upTo), spaceSpan(spacePosting, id), indexSpan(spaceExpiry, id, 0, upTo)}
+	return a.sortOn(spans, func(kv pair) error {
+		subject, err := subjectOf(kv)
+		switch {
+		case err != nil:
+		case b.gives(subject):
+			err = a.batch.Set(renumbered(kv.key, b.Next), kv.value, nil)
+		case b.Next == 0 && b.gave(subject):
+			err = a.batch.Delete(kv.key, nil)
+		}
+		return err
+	})
+}
+
+// sortOn gives the next keys of some spans to a function, from where the last sort command ended.
+func (a *applier) sortOn(spans []span, each func(pair) error) error {
+	b, left := &a.next.Bounds, sortSteps
 	for _, s := range spans {
 		if from := []byte(b.sorted); bytes.Compare(from, s.high) >= 0 {
 			continue
@@ -70,15 +90,7 @@ func (a *applier) sort() error {
 				b.sorted = string(kv.key)
 				return nil
 			}
-			subject, err := subjectOf(kv)
-			switch {
-			case err != nil:
-			case b.gives(subject):
-				err = a.batch.Set(renumbered(kv.key, b.Next), kv.value, nil)
-			case b.Next == 0 && b.gave(subject):
-				err = a.batch.Delete(kv.key, nil)
-			}
-			if err != nil {
+			if err := each(kv); err != nil {
 				return err
 			}
 		}
@@ -115,10 +127,15 @@ func (a *applier) set(subject record.Subject, key, value []byte) error {
 			return err
 		}
 	}
+	if key[0] == spacePosting && a.next.unfolded(subject) { // it would be folded in over this one
+		if err := a.batch.Delete(renumbered(key, a.next.Took), nil); err != nil {
+			return err
+		}
+	}
 	return a.batch.Set(key, value, nil)
 }
 
-// delete removes what set wrote.
+// delete removes what set wrote. Nothing is deleted while the shard is folding.
 func (a *applier) delete(subject record.Subject, key []byte) error {
 	if a.next.gives(subject) {
 		if err := a.batch.Delete(renumbered(key, a.next.Next), nil); err != nil {
@@ -132,17 +149,10 @@ func (a *applier) delete(subject record.Subject, key []byte) error {
 // conditions of its mutation hold; that mutation is the last that may have keys of both halves.
 func (a *applier) split(c *record.Command, result *record.Result) error {
 	b := &a.next.Bounds
-	refused := c.Split.Generation != b.Generation || b.Next == 0 || ShardID(c.Split.New) != b.Next || b.Sorting()
-	for _, err := range scan(a.reader, indexSpan(spaceEvent, a.shard.id, c.Floor, a.next.index)) {
-		if err != nil {
-			return err
-		}
-		refused = true
-		break
-	}
-	if refused {
+	late, err := a.hasEventAbove(c.Floor)
+	if late || c.Split.Generation != b.Generation || b.Next == 0 || ShardID(c.Split.New) != b.Next || b.Sorting() {
 		result.Conflict = &record.Conflict{}
-		return nil
+		return err
 	}
 	if !c.Mutation.IsZero() {
 		if err := a.mutation(&c.Mutation, result); err != nil || result.Conflict != nil {
@@ -154,13 +164,22 @@ func (a *applier) split(c *record.Command, result *record.Result) error {
 	born.term = 1 // the new shard's log begins with this index, in its first term
 	*b = Bounds{
 		Low: b.Low, High: born.Low - 1, Generation: born.Generation, Since: born.Since,
-		Gave: b.Next, GaveHigh: b.High, sorted: string(appendSpace(nil, spacePosting, a.shard.id)),
+		Gave: b.Next, GaveHigh: b.High, sorted: string(appendSpace(nil, spaceGarbage, a.shard.id)),
 	}
 	a.born = &born
+	a.shard.releaseTaken()
 	return errors.Join(
 		a.batch.Set(appendSpace(nil, spaceState, b.Gave), born.append(nil), nil),
 		a.batch.Set(append(appendSpace(nil, spaceLocal, b.Gave), bornNote...), c.Split.Servers, nil),
 	)
+}
+
+// hasEventAbove reports whether the shard has an event above a log index; true with an error.
+func (a *applier) hasEventAbove(floor uint64) (bool, error) {
+	for _, err := range scan(a.reader, indexSpan(spaceEvent, a.shard.id, floor, a.next.index)) {
+		return true, err
+	}
+	return false, nil
 }
 
 // commitSplit commits the batch of a split and opens the new shard. The store's lock is held meanwhile, so that a caller that
@@ -188,24 +207,39 @@ func (a *applier) commitSplit() error {
 // givenUp are the keys that a replica has under its bounds and that are none of the same shard's under later ones.
 func (b *Bounds) givenUp(later *Bounds) (spans []span) {
 	if later.High < b.High {
-		spans = append(spans, slotSpan(later.High+1, b.High))
+		spans = append(spans, slotSpan(max(later.High+1, b.Low), b.High))
 	}
-	if b.Next != 0 && b.Next != later.Next {
+	for _, s := range b.otherSpans() {
+		if !slices.ContainsFunc(later.otherSpans(), func(kept span) bool { return bytes.Equal(kept.low, s.low) }) {
+			spans = append(spans, s)
+		}
+	}
+	return spans
+}
+
+// otherSpans are the keys that a shard has under another one's number, before a split or after a merge.
+func (b *Bounds) otherSpans() (spans []span) {
+	if b.Next != 0 {
 		for _, space := range dividedSpaces() {
 			spans = append(spans, spaceSpan(space, b.Next))
+		}
+	} else if b.Folding() {
+		for _, space := range foldedSpaces() {
+			spans = append(spans, spaceSpan(space, b.Took))
 		}
 	}
 	return spans
 }
 
 // openBorn opens the shards that splits have made, as the splits themselves did: no other may be opened over their slots.
+// It opens frozen ones too, which their neighbours look for.
 func (s *Store) openBorn() error {
 	for kv, err := range scan(s.state, within([]byte{spaceState})) {
 		if err != nil {
 			return err
 		}
 		// What cannot be read is reported to the caller that opens the shard, or checks the store.
-		if kept, err := cutBookkeeping(kv.value); err == nil && kept.Generation > 0 {
+		if kept, err := cutBookkeeping(kv.value); err == nil && (kept.Generation > 0 || kept.Into != 0) {
 			s.add(shardOfState(kv.key), kept)
 		}
 	}

@@ -172,6 +172,7 @@ func TestHalvesEqualTheWhole(t *testing.T) {
 			r.check(r.split.store)
 		}
 		for generation := range uint32(2) {
+			r.work(int(generation) * 300)
 			r.apply(splitCommand(record.KindDivide, generation, uint16(2+generation)))
 			if commands := r.sort(between); commands < 2 {
 				t.Fatalf("seed %d: %d sort commands leave no change between two", seed, commands)

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -110,6 +112,10 @@ type Store struct {
 	readers     *readers
 	reads       *readCache
 	gaps        gaps
+
+	// merging is held to absorb a shard, and shared by all that may write a frozen one: its apply, an import, a drop.
+	// It is taken before mu.
+	merging sync.RWMutex
 
 	mu      sync.Mutex
 	shards  map[ShardID]*Shard
@@ -307,12 +313,12 @@ func (s *Store) RollLogs() error {
 func (s *Store) Shard(id ShardID, low, high record.Slot) (*Shard, error) {
 	shard, err := s.Replica(id, Bounds{Low: low, High: high})
 	if err == nil && (shard.Bounds().Low != low || shard.Bounds().High != high) {
-		return nil, fmt.Errorf("%w: shard %d was split", ErrShardRange, id)
+		return nil, fmt.Errorf("%w: shard %d was split or merged", ErrShardRange, id)
 	}
 	return shard, err
 }
 
-// Replica is Shard for one that splits may have changed: the state on disk may be before or behind the splits that the caller
+// Replica is Shard for one that splits and merges may have changed: the state on disk may be before or behind those that the caller
 // knows of, and keeps its own bounds. A shard that is new has the slots and the generation that are given.
 func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 	s.mu.Lock()
@@ -343,14 +349,24 @@ func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 }
 
 // Has reports whether a shard is open. One that a split makes is, and stays so until it is dropped.
-func (s *Store) Has(id ShardID) bool {
+func (s *Store) Has(id ShardID) bool { return s.Opened(id) != nil }
+
+// Opened returns a shard that is open; nil for any other.
+func (s *Store) Opened(id ShardID) *Shard {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.shards[id] != nil
+	return s.shards[id]
 }
 
-// Unclaimed returns ErrShardRange when an open shard other than the given one has any of the slots. Shards only get narrower, so
-// nil holds until another one is opened.
+// OpenedIDs lists the shards that are open, in no order.
+func (s *Store) OpenedIDs() []ShardID {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.shards))
+}
+
+// Unclaimed returns ErrShardRange when an open shard other than the given one has any of the slots. A shard gets wider only by slots of
+// another open one, so nil holds until a shard is opened or imported.
 func (s *Store) Unclaimed(id ShardID, low, high record.Slot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,6 +22,8 @@ type View struct {
 	it     *pebble.Iterator // nil until it is needed, see PointView
 	spare  *pebble.Iterator // over postings; nil until the first walk, and while one has it
 	key    []byte           // scratch
+	// outgrown: a merge came between bounds and the iterator. The records are there, but postings may have moved.
+	outgrown bool
 }
 
 // View returns the shard as it was at a log index. ErrNotApplied when this replica
@@ -40,6 +42,10 @@ func (s *Shard) View(at uint64) (*View, error) {
 	if err := v.open(); err != nil {
 		v.Close()
 		return nil, err
+	}
+	if v.outgrown {
+		v.Close()
+		return s.View(at)
 	}
 	return v, nil
 }
@@ -70,7 +76,7 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 	if err == nil {
 		return v, nil
 	}
-	if v.Close(); errors.Is(err, errSplit) {
+	if v.Close(); errors.Is(err, errReshaped) {
 		return s.PointView(at)
 	}
 	return nil, err
@@ -78,7 +84,7 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 
 // shows returns why the shard has nothing to show at a log index.
 func (s *Shard) shows(at uint64) error {
-	if s.dropped.Load() {
+	if s.dropped.Load() || s.released.Load() {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
 	if floor := s.floor.Load(); at < floor {
@@ -87,8 +93,8 @@ func (s *Shard) shows(at uint64) error {
 	return nil
 }
 
-// errSplit: the shard was split before the view made its iterator, and what the view would show of the upper half may be gone.
-var errSplit = fmt.Errorf("%w: it was split", ErrDropped)
+// errReshaped: the shard was split or merged before the view made its iterator, and what the view would show may be gone.
+var errReshaped = fmt.Errorf("%w: it was split or merged", ErrDropped)
 
 // open makes the view's iterator.
 func (v *View) open() error {
@@ -100,9 +106,11 @@ func (v *View) open() error {
 		return fmt.Errorf("storage: view: %w", err)
 	}
 	// After the iterator: apply raises the floor before it commits what collects.
-	if err = v.shard.shows(v.at); err == nil && v.shard.Bounds().Generation != v.bounds.Generation {
-		err = errSplit
+	now := v.shard.Bounds()
+	if err = v.shard.shows(v.at); err == nil && now.High < v.bounds.High {
+		err = errReshaped
 	}
+	v.outgrown = now.Generation != v.bounds.Generation || now.Into != v.bounds.Into
 	if err != nil {
 		it.Close() // nothing was read through it
 		return err

@@ -2,7 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"iter"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"vertebra/storage/record"
 )
@@ -43,6 +46,14 @@ func (v *View) PostingsFrom(field uint16, from Posting, high []byte) iter.Seq2[P
 // one iterator serves them all: to open one for each was a quarter of a fuzzy search. A walk
 // within another gets an iterator of its own.
 func (v *View) postings(s span, yield func(Posting, error) bool) {
+	if err := v.open(); err != nil || v.outgrown {
+		yield(Posting{}, cmp.Or(err, errReshaped))
+		return
+	}
+	if v.bounds.Folding() {
+		v.bothPostings(s, yield)
+		return
+	}
 	it := v.spare
 	v.spare = nil
 	if it == nil {
@@ -60,22 +71,27 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 		}
 	}()
 	for ok := it.SeekGE(s.low); ok && bytes.Compare(it.Key(), s.high) < 0; ok = it.Next() {
-		_, p, err := cutPosting(it.Key())
-		if err == nil && v.bounds.Sorting() && v.bounds.gave(p.Key.Subject) {
-			continue
-		}
-		if err == nil {
-			var cover []byte
-			cover, err = it.ValueAndErr()
-			p.Document = cutCover(cover, v.at)
-		}
-		if !yield(p, err) || err != nil {
+		if !v.yieldPosting(it, yield) {
 			return
 		}
 	}
 	if err := it.Error(); err != nil {
 		yield(Posting{}, err)
 	}
+}
+
+// yieldPosting yields the posting at an iterator unless a split gave it away, and reports whether the walk goes on.
+func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool) bool {
+	_, p, err := cutPosting(it.Key())
+	if err == nil && v.bounds.Sorting() && v.bounds.gave(p.Key.Subject) {
+		return true
+	}
+	if err == nil {
+		var cover []byte
+		cover, err = it.ValueAndErr()
+		p.Document = cutCover(cover, v.at)
+	}
+	return yield(p, err) && err == nil
 }
 
 // Carries reports whether the record has the posting in this view, and in which version.
@@ -98,13 +114,13 @@ func (v *View) Carries(key record.Key, p record.Posting) (version uint64, carrie
 // Event is a fact as it was written.
 type Event struct {
 	Index   uint64 // log index of the mutation that made it
-	Ordinal int    // place among the events of that entry
+	Ordinal int    // place among the events of that entry; see EventOrigin
 	Time    int64  // cluster time in microseconds since 1970
 	record.Event
 }
 
 // Events yields the events of the entries above an index, in log order. They are
-// the caller's to keep.
+// the caller's to keep. Those of a shard that was absorbed are among them once they are folded in.
 func (v *View) Events(after uint64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for kv, err := range v.scan(indexSpan(spaceEvent, v.shard.id, after, v.at)) {

@@ -15,6 +15,12 @@ func (a *applier) wipe(keep []record.Table) error {
 	if err := a.closeIterator(); err != nil { // it would go on seeing what is dropped
 		return err
 	}
+	for a.next.Folding() {
+		if err := a.fold(); err != nil {
+			return err
+		}
+	}
+	a.shard.releaseTaken()
 	keep = slices.Sorted(slices.Values(keep))
 	// Search records stay with what they describe, whoever asks for them.
 	keep = slices.DeleteFunc(keep, func(t record.Table) bool { return t == record.Documents })

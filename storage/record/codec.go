@@ -31,6 +31,14 @@ func (c *Command) AppendBinary(b []byte) ([]byte, error) {
 			return b, err
 		}
 		out = c.Mutation.append(out)
+	case KindFreeze, KindAbsorb:
+		if err := c.Mutation.check(); err != nil {
+			return b, err
+		}
+		for _, v := range []uint64{uint64(c.Merge.Generation), uint64(c.Merge.With), c.Merge.Frozen, c.Floor} {
+			out = binary.AppendUvarint(out, v)
+		}
+		out = c.Mutation.append(out)
 	case KindCollect, KindTrim:
 		out = binary.AppendUvarint(out, c.Floor)
 	case KindWipe:
@@ -201,6 +209,9 @@ func DecodeCommand(b []byte) (Command, error) {
 		fallthrough
 	case KindMutation:
 		c.Mutation = r.mutation()
+	case KindFreeze, KindAbsorb:
+		c.Merge = Merge{Generation: uint32(r.uint16()), With: r.uint16(), Frozen: r.Uvarint()}
+		c.Floor, c.Mutation = r.Uvarint(), r.mutation()
 	case KindCollect, KindTrim:
 		c.Floor = r.Uvarint()
 	case KindWipe:

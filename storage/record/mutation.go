@@ -182,20 +182,36 @@ const (
 	KindTrim Kind = 5
 	// KindDivide begins the split that Command.Split names.
 	KindDivide Kind = 6
-	// KindSort does a bounded piece of the work on keys that comes before and after a split.
+	// KindSort does a bounded piece of the work on keys that comes before and after a split, and after a merge.
 	KindSort Kind = 7
 	// KindSplit gives the upper half of the shard's slots to the shard that Command.Split names, right after
 	// Command.Mutation. It is refused where the shard has an event above Command.Floor.
 	KindSplit Kind = 8
+	// KindFreeze ends the shard's changes, so that the shard that Command.Merge names can absorb it. It is refused where the
+	// shard has an event above Command.Floor.
+	KindFreeze Kind = 9
+	// KindAbsorb gives the shard the slots of the frozen neighbour that Command.Merge names, together with Command.Mutation.
+	KindAbsorb Kind = 10
 )
 
 // Command is what one slice of a raft entry says: one of a few kinds.
 type Command struct {
 	Kind     Kind
-	Mutation Mutation // KindMutation, KindSplit
-	Floor    uint64   // KindCollect, KindTrim, KindSplit
+	Mutation Mutation // KindMutation, KindSplit, KindAbsorb
+	Floor    uint64   // KindCollect, KindTrim, KindSplit, KindFreeze
 	Keep     []Table  // KindWipe
 	Split    Split    // KindDivide, KindSplit
+	Merge    Merge    // KindFreeze, KindAbsorb
+}
+
+// Merge names a merge of two shards.
+type Merge struct {
+	// Generation is that of the shard whose log has the command, so that a command that is repeated changes nothing.
+	Generation uint32
+	// With is the number of the other shard.
+	With uint16
+	// Frozen is the log index at which the other shard was frozen; 0 in KindFreeze.
+	Frozen uint64
 }
 
 // Split names a split of a shard.

@@ -1,0 +1,332 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"testing"
+
+	"vertebra/storage/record"
+)
+
+// on gives a command to one shard of the store that is split and merged.
+func (r *splitRun) on(id ShardID, c record.Command) record.Result {
+	r.t.Helper()
+	encoded, err := c.AppendBinary(nil)
+	c, failed := record.DecodeCommand(encoded)
+	r.index++
+	results, refused := r.split.store.Opened(id).Apply(r.index, 1, []record.Command{c})
+	if err := errors.Join(err, failed, refused); err != nil {
+		r.t.Fatal(err)
+	}
+	return results[0]
+}
+
+func (r *splitRun) must(id ShardID, c record.Command) {
+	r.t.Helper()
+	if r.on(id, c).Conflict != nil {
+		r.t.Fatalf("shard %d refuses a command of kind %d", id, c.Kind)
+	}
+}
+
+func (r *splitRun) sortOn(id ShardID, between func()) (commands int) {
+	for ; r.split.store.Opened(id).Bounds().Sorting(); commands++ {
+		r.on(id, record.Command{Kind: record.KindSort})
+		between()
+	}
+	return commands
+}
+
+// halve splits a shard from beginning to end.
+func (r *splitRun) halve(id, makes ShardID) {
+	generation := r.split.store.Opened(id).Bounds().Generation
+	for _, kind := range []record.Kind{record.KindDivide, record.KindSplit} {
+		r.must(id, splitCommand(kind, generation, uint16(makes)))
+		r.sortOn(id, func() {})
+	}
+}
+
+func (r *splitRun) freeze(id, into ShardID) record.Command {
+	merge := record.Merge{Generation: r.split.store.Opened(id).Bounds().Generation, With: uint16(into)}
+	return record.Command{Kind: record.KindFreeze, Floor: math.MaxUint64, Merge: merge}
+}
+
+func (r *splitRun) absorb(id, into ShardID) record.Command {
+	store := r.split.store
+	merge := record.Merge{Generation: store.Opened(into).Bounds().Generation, With: uint16(id), Frozen: store.Opened(id).Bounds().Frozen}
+	return record.Command{Kind: record.KindAbsorb, Merge: merge}
+}
+
+func (r *splitRun) merge(id, into ShardID) {
+	r.must(id, r.freeze(id, into))
+	r.must(into, r.absorb(id, into))
+}
+
+// Through merges in both directions and splits between them, with changes and collections at every step, the shards together are
+// the one that is never split.
+func TestMergedShardsEqualTheWhole(t *testing.T) {
+	for seed := range uint64(2) {
+		r := newSplitRun(t, seed)
+		between := func() {
+			r.work(60)
+			if got, want := r.postings(r.split), r.postings(r.whole); !slices.Equal(got, want) {
+				t.Fatalf("seed %d at %d: the shards show %d postings, the whole %d", seed, r.index, len(got), len(want))
+			}
+			r.check(r.split.store)
+		}
+		merge := func(id, into ShardID) (commands int) {
+			r.work(200)
+			r.merge(id, into)
+			between()
+			return r.sortOn(into, between)
+		}
+		r.work(900)
+		r.halve(1, 2)
+		r.halve(1, 3)
+		merge(3, 2)
+		r.halve(2, 4) // with what it has folded in
+		merge(2, 4)
+		if commands := merge(4, 1); commands < 2 {
+			t.Fatalf("seed %d: %d sort commands leave no change between two", seed, commands)
+		}
+		r.agree()
+		if b := r.split.shard.Bounds(); b.Low != 0 || b.High != record.Slots-1 || b.Home().High != record.Slots/4-1 || len(r.split.store.OpenedIDs()) != 1 {
+			t.Errorf("in the end the shard is %+v, among %v", b, r.split.store.OpenedIDs())
+		}
+	}
+}
+
+// versionWrite is a command that writes a version of a record of a subject, with a posting and an event.
+func versionWrite(subject record.Subject, version uint64) record.Command {
+	key := record.Key{Subject: subject, Table: record.RelatedPersons}
+	return record.Command{Kind: record.KindMutation, Mutation: record.Mutation{
+		Subject: subject, Reads: []record.Read{{Key: key, Version: version - 1}}, Events: []record.Event{{Type: "written", Subject: subject}},
+		Writes: []record.Write{{Key: key, Version: version, Postings: []record.Posting{{Field: math.MaxUint16, Value: []byte{byte(version)}}}}},
+	}}
+}
+
+func TestWhatAMergeRefuses(t *testing.T) {
+	r := newSplitRun(t, 1)
+	r.halve(1, 2)
+	r.halve(1, 3) // so they are 1, 3, 2
+	refused := func(what string, id ShardID, c record.Command) {
+		if r.on(id, c).Conflict == nil {
+			t.Fatalf("%s is not refused", what)
+		}
+	}
+	r.must(2, versionWrite(upper(), 1))
+	behindEvent, stale := r.freeze(2, 3), r.freeze(2, 3)
+	behindEvent.Floor, stale.Merge.Generation = r.index-1, 0
+	refused("a freeze that does not know of an event", 2, behindEvent)
+	refused("a freeze of another generation", 2, stale)
+	r.must(2, r.freeze(2, 3))
+	refused("a second freeze", 2, r.freeze(2, 1))
+	refused("a write to a frozen shard", 2, versionWrite(upper(), 2))
+	refused("a collection in a frozen shard", 2, record.Command{Kind: record.KindCollect, Floor: r.index})
+	refused("a division of a frozen shard", 2, splitCommand(record.KindDivide, 1, 4))
+
+	absorb, conflicting := r.absorb(2, 3), r.absorb(2, 3)
+	conflicting.Mutation = versionWrite(upper(), 7).Mutation
+	results, err := r.split.store.Opened(3).Apply(absorb.Merge.Frozen, 1, []record.Command{absorb})
+	if err != nil || results[0].Conflict == nil {
+		t.Fatalf("a merge that is not above the freeze: %+v, %v", results, err)
+	}
+	refused("a merge whose mutation conflicts", 3, conflicting)
+	other := absorb
+	other.Merge.Frozen--
+	marker := []record.Command{{Kind: record.KindMarker}}
+	done, err := r.split.store.Opened(3).ApplyBatch([]Entry{{r.index + 1, 1, marker}, {r.index + 2, 1, []record.Command{other}}})
+	if r.index++; len(done) != 1 || !errors.Is(err, ErrNoNeighbour) {
+		t.Fatalf("a merge with a state that is not here: %v, %v", done, err)
+	}
+	r.must(3, absorb)
+	refused("the merge again", 3, absorb)
+	refused("a freeze before the keys are folded in", 3, r.freeze(3, 1))
+	refused("a division before the keys are folded in", 3, splitCommand(record.KindDivide, 3, 4))
+	r.must(3, versionWrite(upper(), 2))
+}
+
+// Both logs have the same indexes. Their events and notes stay apart, postings stay in order, and what the shard remembers of a
+// record from before the split does not count.
+func TestAMergeKeepsBothShardsApart(t *testing.T) {
+	r := newSplitRun(t, 1)
+	lower := record.Subject("s")
+	for lower.Slot() >= record.Slots/2 {
+		lower += "s"
+	}
+	r.must(1, versionWrite(upper(), 1))
+	r.must(1, versionWrite(lower, 1))
+	r.halve(1, 2)
+	r.must(2, versionWrite(upper(), 2))
+	r.index--
+	r.must(1, versionWrite(lower, 2))
+	at := r.index
+	r.merge(2, 1)
+	r.must(1, versionWrite(upper(), 3))
+	show := func() (postings []byte, events []string) {
+		v, err := r.split.shard.View(r.index)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		for p := range v.Postings(math.MaxUint16, nil, nil) {
+			postings = append(postings, p.Value...)
+		}
+		for e := range v.Events(at - 1) {
+			from, ordinal := EventOrigin(e.Ordinal)
+			events = append(events, fmt.Sprint(e.Index-at, from, ordinal))
+		}
+		return postings, events
+	}
+	if postings, _ := show(); !bytes.Equal(postings, []byte{1, 1, 2, 2, 3}) {
+		t.Errorf("before the keys are folded in the postings are %v", postings)
+	}
+	r.sortOn(1, func() {})
+	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index})
+	if postings, events := show(); !bytes.Equal(postings, []byte{2, 3}) || fmt.Sprint(events) != "[0 0 0 0 2 0 3 0 0]" {
+		t.Errorf("the postings are %v, and the events %q", postings, events)
+	}
+}
+
+// Views from before a merge go on showing what they did, until the merged shard collects. They do not have the cache keep what it
+// has replaced.
+func TestViewsOutlastAMerge(t *testing.T) {
+	r := newSplitRun(t, 1)
+	r.halve(1, 2)
+	r.must(2, versionWrite(upper(), 1))
+	ends, at := r.split.store.Opened(2), r.index
+	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index + 1})
+	version := func(v *View, err error) uint64 {
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		found, _, err := v.Get(record.Key{Subject: upper(), Table: record.RelatedPersons})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return found.Version
+	}
+	old, err := ends.PointView(at)
+	r.merge(2, 1)
+	r.must(1, versionWrite(upper(), 2))
+	if _, err := ends.Apply(r.index, 1, []record.Command{{Kind: record.KindMarker}}); err != nil {
+		t.Fatal(err)
+	}
+	r.sortOn(1, func() {})
+	if got := []uint64{version(old, err), version(r.split.shard.Taken().View(at)), version(r.split.shard.PointView(r.index))}; !slices.Equal(got, []uint64{1, 1, 2}) {
+		t.Errorf("the views show the versions %v", got)
+	}
+	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index})
+	stored, err := r.split.store.Stored()
+	if _, gone := ends.View(at); err != nil || len(stored) != 1 || !errors.Is(gone, ErrDropped) {
+		t.Errorf("%d shards are stored (%v), and a view of the one that ended is %v", len(stored), err, gone)
+	}
+}
+
+// After a loss of power at any step the store has two whole shards or one, and comes to the same end.
+func TestAMergeSurvivesALossOfPower(t *testing.T) {
+	disk := NewCrashableMemFS()
+	r := newSplitRun(t, 3)
+	r.split.close(t)
+	r.split = openReplica(t, disk)
+	r.work(900)
+	r.halve(1, 2)
+	r.work(100)
+	flush := func() {
+		if err := r.split.store.Flush(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush()
+	type step struct {
+		shard ShardID
+		entry Entry
+	}
+	var steps []step
+	var crashes []*CrashableFS
+	take := func(id ShardID, c record.Command) {
+		r.must(id, c)
+		steps, crashes = append(steps, step{id, Entry{r.index, 1, []record.Command{c}}}), append(crashes, CrashClone(disk, 50, r.index))
+		flush()
+	}
+	take(2, r.freeze(2, 1))
+	take(1, r.absorb(2, 1))
+	if err := r.split.store.DropShard(2); err != nil {
+		t.Fatal(err)
+	}
+	for r.split.shard.Bounds().Sorting() {
+		take(1, record.Command{Kind: record.KindSort})
+	}
+	for _, crashed := range crashes {
+		store, err := Open(r.split.store.dir, Options{FS: crashed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.check(store)
+		for _, s := range steps {
+			if of := store.Opened(s.shard); of != nil && of.AppliedIndex() < s.entry.Index {
+				if _, err := of.ApplyBatch([]Entry{s.entry}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		sameContents(t, sharedContents(t, &replica{store: store, shard: store.Opened(1)}), sharedContents(t, r.split))
+		if err := store.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A replica from before a split, or from the middle of one, takes a copy from any step of the merge that follows. One that has the
+// absorbed shard beside it takes none until that is dropped.
+func TestCopiesAcrossAMerge(t *testing.T) {
+	r := newSplitRun(t, 2)
+	var copies []*Snapshot
+	var want []map[string]string
+	step := func() {
+		contents := sharedContents(t, r.split)
+		maps.DeleteFunc(contents, func(key, _ string) bool { return !holds(r.split.shard, []byte(key)) })
+		copies, want = append(copies, snapshotOf(t, r.split.shard)), append(want, contents)
+	}
+	r.work(100)
+	step()
+	r.must(1, splitCommand(record.KindDivide, 0, 2))
+	r.sortOn(1, func() {})
+	step()
+	r.must(1, splitCommand(record.KindSplit, 0, 2))
+	r.sortOn(1, func() {})
+	halves := []*Snapshot{snapshotOf(t, r.split.shard), snapshotOf(t, r.split.store.Opened(2))}
+	r.merge(2, 1)
+	step()
+	r.sortOn(1, step)
+	for from := range 3 {
+		for to := max(from+1, 2); to < len(copies); to++ {
+			behind := openReplica(t, NewCrashableMemFS())
+			transfer(t, copies[from], behind.store)
+			transfer(t, copies[to], behind.store)
+			sameContents(t, sharedContents(t, behind), want[to])
+			r.check(behind.store)
+			behind.close(t)
+		}
+	}
+	both := openReplica(t, NewCrashableMemFS())
+	defer both.close(t)
+	transfer(t, halves[0], both.store)
+	transfer(t, halves[1], both.store)
+	merged, err := copies[2].Manifest()
+	if _, failed := both.store.Import(merged); err != nil || !errors.Is(failed, ErrShardRange) {
+		t.Errorf("a copy over the shard that was absorbed: %v, %v", err, failed)
+	}
+	if err := both.store.DropShard(2); err != nil {
+		t.Fatal(err)
+	}
+	transfer(t, copies[2], both.store)
+	sameContents(t, sharedContents(t, both), want[2])
+	for _, c := range append(copies, halves...) {
+		c.Close()
+	}
+}
