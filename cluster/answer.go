@@ -54,7 +54,7 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 		return n.answerVisible(string(from.ServerID()), body), nil
 	case shard.CallSearch:
 		return shard.SayVerdict(n.AnswerSearch(ctx, body))
-	case shard.CallTold, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit:
+	case shard.CallTold, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit, shard.CallMerge:
 		return shard.SayVerdict(n.Control.Answer(ctx, kind, body))
 	case shard.CallOutbox:
 		return shard.SayVerdict(shard.AnswerJSON(body, func(q jobs.OutboxRequest) (jobs.OutboxAnswer, error) { return n.AnswerOutbox(ctx, q) }))
@@ -70,6 +70,9 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 	s, body := n.Numbered(ShardID(id)), body[size:]
 	if s == nil { // a split has made it, of which this node has not heard: it has no replica
 		s = &shard.Shard{ID: ShardID(id), Host: &n.Host}
+	}
+	if s.IsRetired() {
+		return shard.SayVerdict(nil, shard.ErrMoved)
 	}
 	switch kind {
 	case shard.CallSettle:

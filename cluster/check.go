@@ -149,11 +149,11 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 	return err
 }
 
-// isGivenAway reports whether a split has taken a document's record from the shard under which bleve has it.
+// isGivenAway reports whether a split or a merge has taken a document's record from the shard under which bleve has it.
 func (n *Node) isGivenAway(at indexedID) bool {
 	r := n.replica(uint32(at.shard))
 	key, ok := shard.DocumentKey(at.id)
-	return r != nil && ok && r.State.Bounds().Generation > 0 && !r.State.Bounds().Owns(key.Slot())
+	return r != nil && ok && (r.Shard.IsRetired() || r.State.Bounds().Generation > 0 && !r.State.Bounds().Owns(key.Slot()))
 }
 
 // expect notes what bleve should have of the replica.

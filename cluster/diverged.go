@@ -43,7 +43,7 @@ func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError)
 		if err == nil {
 			err = h.replace(r)
 		}
-		if err == nil || h.Ctx.Err() != nil {
+		if err == nil || h.Ctx.Err() != nil || r.Shard.IsRetired() {
 			return
 		}
 		h.Log.Error("a diverged replica is not replaced yet", "shard", r.ID, "error", err)

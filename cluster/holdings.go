@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -126,8 +125,12 @@ func (h *holder) openReplicas() error {
 		}
 	}
 	h.Learn(claims...)
-	opened := make([]*shard.Replica, 0, len(has))
-	for _, id := range slices.Sorted(maps.Keys(has)) {
+	open, err := h.settleMerges(has)
+	if err != nil {
+		return err
+	}
+	opened := make([]*shard.Replica, 0, len(open))
+	for _, id := range open {
 		if h.Numbered(id) == nil { // it was recovered before the node had opened it
 			stored, err := h.Store.Stored()
 			if h.Learn(shard.ClaimsOf(stored)...); err != nil {
@@ -276,7 +279,7 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 // beginAnew erases what the node has of a shard and opens an empty replica. The caller has h.mu.
 func (h *holder) beginAnew(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
 	// A replica here that is behind a split still has the slots, and may yet make this shard of them.
-	if claim := s.Claim(); h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+	if claim := s.Claim(); s.IsRetired() || h.isAwaited(s.ID) || h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 		return nil, shard.Retry(ErrUnavailable, time.Second)
 	}
 	if err := h.erase(ctx, s.ID, as); err != nil {
@@ -319,9 +322,11 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := h.noteHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
-	if r := h.Numbered(id).Held.Swap(nil); r != nil {
-		if err := r.Close(); err != nil {
-			return err
+	if s := h.Numbered(id); s != nil { // nil: it was absorbed before the node began
+		if r := s.Held.Swap(nil); r != nil {
+			if err := r.Close(); err != nil {
+				return err
+			}
 		}
 	}
 	var leader consensus.LogEnd
@@ -410,6 +415,9 @@ func (h *holder) surplus() (ids []ShardID) {
 	for _, s := range h.Shards()[1:] {
 		if of, known := e.Placement.Shard(placement.ShardID(s.ID)); !known || of.Unobserved() {
 			continue // a split has just made it
+		}
+		if r := s.Held.Load(); h.isAwaited(s.ID) || r != nil && !h.Store.Has(r.State.ID()) {
+			continue // a merge ends it
 		}
 		half := has[s.ID].How == erasing // an erasure that did not come to its end
 		if (s.Held.Load() != nil || half) && !wants(e.Placement, placement.ShardID(s.ID), self) {

@@ -54,7 +54,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	n.metrics = newNodeMetrics(n)
 	n.watch.begin(n)
 	follow, formats := n.Directory.Watch(), n.Directory.Watch()
-	planned, placed, split := n.Directory.Watch(), n.Directory.Watch(), n.WatchSplits()
+	planned, placed, split, merged := n.Directory.Watch(), n.Directory.Watch(), n.WatchSplits(), n.WatchSplits()
 	defer func() {
 		if err != nil {
 			err = errors.Join(n.folder.OrDamaged(err), n.Close())
@@ -77,7 +77,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	}
 	n.Run(func() { n.CollectLoop(n.Ctx) })
 	n.Run(func() { n.ReindexLoop(n.Ctx) })
-	n.Run(func() { n.SplitLoop(n.Ctx, planned) })
+	n.Run(func() { n.SplitLoop(n.Ctx, planned, merged) })
 	n.Run(func() { n.holdLoop(n.Ctx, split, placed) })
 	n.Run(func() { n.watch.run(n.Ctx) })
 	n.folder.Tend(formats, n.Places.Version)
@@ -208,6 +208,9 @@ func (n *Node) Ready(ctx context.Context) error {
 			if err == nil {
 				break
 			}
+			if s.IsRetired() { // the shard that has its slots may have been asked before it did
+				return n.Ready(ctx)
+			}
 			if errors.Is(err, shard.ErrNotHeld) && ctx.Err() == nil {
 				continue // the replica is replaced by another
 			}
@@ -237,7 +240,7 @@ func (n *Node) Close() error {
 			}
 			n.Work.Wait()
 			var errs []error
-			for _, s := range n.Shards() {
+			for _, s := range append(n.Retired(), n.Shards()...) {
 				if r := s.Held.Load(); r != nil {
 					errs = append(errs, r.Close())
 				}

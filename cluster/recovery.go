@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/cluster/backup"
 	"vertebra/cluster/control"
 	"vertebra/cluster/folder"
 	"vertebra/cluster/placement"
@@ -51,7 +50,7 @@ type ShardRemains struct {
 	Shard ShardID
 	// Missing: the node has no copy, or had begun to get one and has not all of it.
 	Missing bool
-	// BeforeSplit: the folder knows of a split of the shard that its copy lacks.
+	// BeforeSplit: the folder knows of a split or a merge of the shard that its copy lacks.
 	BeforeSplit bool
 	// Term and Last are of the last entry in the log. Of several copies the one with the later term has more, and of one term
 	// the one with the later entry.
@@ -91,9 +90,16 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	if err != nil {
 		return r, err
 	}
+	unfit, err := lackingMerges(store, stored)
+	if err != nil {
+		return r, err
+	}
+	whole := shard.Covers(shard.ClaimsOf(stored))
 	states := map[ShardID]*storage.Shard{}
 	for id := range ShardID(shards + 1) {
-		states[id] = nil
+		if !whole { // otherwise one that is not there was absorbed
+			states[id] = nil
+		}
 	}
 	for _, s := range stored { // with the shards that splits have made
 		states[ShardID(s.ID())] = s
@@ -105,7 +111,7 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 			if err != nil {
 				return r, fmt.Errorf("cluster: shard %d: %w", id, err)
 			}
-			remains = ShardRemains{Shard: id, Missing: !end.Whole, Term: end.Term, Last: end.Last, CompleteTo: end.At}
+			remains = ShardRemains{Shard: id, Missing: !end.Whole || unfit[id], Term: end.Term, Last: end.Last, CompleteTo: end.At}
 			if applied := time.UnixMicro(state.Time()); applied.After(end.At) {
 				remains.CompleteTo = applied
 			}
@@ -123,7 +129,10 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 			r.Others = append(r.Others, of)
 		}
 	}
-	whole := shard.Covers(shard.ClaimsOf(stored))
+	r.Shards = slices.DeleteFunc(r.Shards, func(s ShardRemains) bool {
+		_, placed := known.Placement.Shard(placement.ShardID(s.Shard))
+		return states[s.Shard] == nil && !placed && known.Placement.Retired > 0
+	})
 	for _, of := range known.Placement.Shards {
 		if _, listed := states[ShardID(of.ID)]; !listed && !whole {
 			r.Shards = append(r.Shards, ShardRemains{Shard: ShardID(of.ID), Missing: true})
@@ -179,6 +188,53 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 	return states, nil
 }
 
+// lackingMerges finds the shards whose logs go on behind a merge that the store cannot make: the node has missed the freeze, and
+// had not got its copy of the merged shard yet.
+func lackingMerges(store *storage.Store, states []*storage.Shard) (map[ShardID]bool, error) {
+	frozen, absorbs := map[record.Merge]bool{}, map[record.Merge]ShardID{}
+	for _, s := range states {
+		frozen[record.Merge{With: uint16(s.ID()), Frozen: s.Bounds().Frozen}] = true
+		log := store.Log(uint32(s.ID()))
+		first, last, err := log.Bounds()
+		for index := max(first, s.AppliedIndex()+1); index <= last && s.ID() > 0 && err == nil; index++ {
+			var commands []record.Command
+			commands, err = loggedCommands(log, index)
+			for _, c := range commands {
+				if c.Kind == record.KindFreeze {
+					frozen[record.Merge{With: uint16(s.ID()), Frozen: index}] = true
+				} else if c.Kind == record.KindAbsorb && c.Merge.Generation >= s.Bounds().Generation {
+					absorbs[record.Merge{With: c.Merge.With, Frozen: c.Merge.Frozen}] = ShardID(s.ID())
+				}
+			}
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cluster: shard %d: %w", s.ID(), err)
+		}
+	}
+	lacking := map[ShardID]bool{}
+	for merge, id := range absorbs {
+		lacking[id] = lacking[id] || !frozen[merge]
+	}
+	return lacking, nil
+}
+
+// loggedCommands returns the commands of an entry of a log; none for an entry of raft's own.
+func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
+	logged, _, err := consensus.ReadLogged(log, index)
+	if err != nil || len(logged.Data) == 0 {
+		return nil, err
+	}
+	payloads, err := consensus.EntryPayloads(nil, logged.Data)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := shard.DecodeEntries([]consensus.Entry{{Index: index, Payloads: payloads}})
+	if err != nil {
+		return nil, err
+	}
+	return entries[0].Commands, nil
+}
+
 // controlIn is what a stopped node knows of nodes and placement: the control group's state, and what its log has behind that.
 func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) {
 	_, last, err := log.Bounds()
@@ -187,18 +243,12 @@ func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) 
 	}
 	var later []record.Write
 	for index := state.AppliedIndex() + 1; index <= last; index++ {
-		logged, _, err := consensus.ReadLogged(log, index)
+		commands, err := loggedCommands(log, index)
 		if err != nil {
 			return control.Entries{}, err
 		}
-		entries, err := backup.Decode([]consensus.Logged{logged})
-		if err != nil {
-			return control.Entries{}, err
-		}
-		for _, entry := range entries {
-			for _, command := range entry.Commands {
-				later = append(later, slices.DeleteFunc(command.Mutation.Writes, func(w record.Write) bool { return w.Key.Table != record.Settings })...)
-			}
+		for _, command := range commands {
+			later = append(later, slices.DeleteFunc(command.Mutation.Writes, func(w record.Write) bool { return w.Key.Table != record.Settings })...)
 		}
 	}
 	view, err := state.View(state.AppliedIndex())
@@ -238,17 +288,21 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 	if err != nil {
 		return err
 	}
+	if states, err = refoundAll(store, goal, nil); err != nil {
+		return err
+	}
+	if err := thaw(states); err != nil {
+		return err
+	}
 	has := holdings{}
-	for len(has) < len(states) { // a split at the end of a log makes one more
-		for _, state := range states {
-			if err := refound(store, ShardID(state.ID()), goal); err != nil {
-				return fmt.Errorf("cluster: shard %d: %w", state.ID(), err)
-			}
-			has[ShardID(state.ID())] = holding{How: added}
-		}
-		if states, err = statesIn(store); err != nil {
-			return err
-		}
+	if raw, err := store.Log(0).Stable(holdingsNote); err != nil || len(raw) > 0 && json.Unmarshal(raw, &has) != nil {
+		return errors.Join(err, fmt.Errorf("%w: the note of its replicas", folder.ErrDamaged))
+	}
+	for id := range has { // what has no state was absorbed, and the node erases the rest of it when it starts
+		has[id] = holding{How: erasing}
+	}
+	for _, state := range states {
+		has[ShardID(state.ID())] = holding{How: added}
 	}
 	var notes map[string][]byte
 	err = changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) {
@@ -265,6 +319,46 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 		return err
 	}
 	return goal.End(store, dir, notes, beside...)
+}
+
+// refoundAll refounds some shards of a store, nil being all, and returns those that the store has then. A split at the end of a log
+// makes one more, and a merge there ends one, whose own log has to be applied first.
+func refoundAll(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*storage.Shard, error) {
+	done := map[storage.ShardID]bool{}
+	for {
+		states, err := statesIn(store)
+		if err != nil {
+			return nil, err
+		}
+		before := len(done)
+		var waits error
+		for _, state := range states {
+			if done[state.ID()] || !store.Has(state.ID()) || only != nil && !slices.Contains(only, ShardID(state.ID())) {
+				continue
+			}
+			if err := refound(store, ShardID(state.ID()), goal); errors.Is(err, storage.ErrNoNeighbour) {
+				waits = fmt.Errorf("%w: shard %d: %w", errIncomplete, state.ID(), err)
+			} else if err != nil {
+				return nil, fmt.Errorf("cluster: shard %d: %w", state.ID(), err)
+			} else {
+				done[state.ID()] = true
+			}
+		}
+		if len(done) == before {
+			return states, waits
+		}
+	}
+}
+
+// thaw gives up the merges that were not made in the states from which a cluster goes on. The two shards of one need not be
+// neighbours here: a folder's copies are each as far as its logs.
+func thaw(states []*storage.Shard) error {
+	for _, state := range states {
+		if err := state.Thaw(); err != nil {
+			return fmt.Errorf("cluster: shard %d: %w", state.ID(), err)
+		}
+	}
+	return nil
 }
 
 // nextEra is the first era that no shard has begun.

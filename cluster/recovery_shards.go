@@ -52,10 +52,10 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 	if err := store.Copy(folder.BeforeRecovery(dir, goal.Era)); err != nil {
 		return err
 	}
+	if _, err := refoundAll(store, goal, append([]ShardID{}, ids...)); err != nil {
+		return err
+	}
 	for _, id := range ids {
-		if err := refound(store, id, goal); err != nil {
-			return fmt.Errorf("cluster: shard %d: %w", id, err)
-		}
 		has[id] = holding{How: added, Move: has[id].Move}
 	}
 	if slices.Contains(ids, 0) {
@@ -90,7 +90,7 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 			return fmt.Errorf("%w: shard %d is not there, or not whole", errIncomplete, id)
 		}
 		if s.BeforeSplit {
-			return fmt.Errorf("this copy of shard %d is from before a split, and has slots that another shard has now: take another node's", id)
+			return fmt.Errorf("this copy of shard %d is from before a split or a merge, and has other slots than the shard has now: take another node's", id)
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Voters), func(node string) bool { return slices.Contains(lost, node) })
 		if 2*len(left) > s.Seats {

@@ -87,6 +87,9 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	if err := loading.Wait(); err != nil {
 		return err
 	}
+	if err := thaw(states); err != nil {
+		return err
+	}
 	notes, err := r.adopt(store, states, goal)
 	if err != nil {
 		return fmt.Errorf("the control group: %w", err)

@@ -70,7 +70,11 @@ func swept(t testing.TB, nodes ...*Node) {
 		until(t, n.identity.Node+" has removed what its shards gave away", func() bool {
 			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
 				r := s.Held.Load()
-				return r != nil && (r.State.Bounds().Sorting() || !shard.Feeder{Replica: r}.IsSettled(r.State.Bounds()))
+				if r == nil {
+					return false
+				}
+				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a copy may be ahead of the log for a moment
+				return copied || r.State.Bounds().Sorting() || !shard.Feeder{Replica: r}.IsSettled(r.State.Bounds())
 			})
 		})
 		ready(t, n)
@@ -479,9 +483,11 @@ func TestWhatOperatorsAreRefused(t *testing.T) {
 	settle(t, n)
 	until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
 	_, split := n.SplitShard(t.Context(), 1)
+	_, merge := n.MergeShards(t.Context(), 1, 1)
 	_, unknown := n.SplitShard(t.Context(), 9)
 	for err, want := range map[error]string{
 		split:                                "upgrade n2 first",
+		merge:                                "upgrade n2 first",
 		unknown:                              "no such shard",
 		n.SetAutoSplit(t.Context(), true):    "upgrade n2 first",
 		n.SetReplicas(t.Context(), 3, false): "there are 2",

@@ -16,11 +16,14 @@ import (
 // the split, and the new one's state is in the store. Otherwise that replica got a copy from behind the split, or left the node:
 // then the node opens an empty replica, which has voted for nobody, and the shard's leader fills it.
 
-// holdLoop opens the shards that splits give to this node, until the node closes.
+// holdLoop opens the shards that splits give to this node and erases those that merges end, until the node closes.
 func (h *holder) holdLoop(ctx context.Context, split, placed <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		if h.Claims() != nil {
+			if err := h.eraseAbsorbed(ctx); err != nil && ctx.Err() == nil {
+				h.Log.Warn("a shard that was absorbed is not erased yet", "error", err)
+			}
 			if err := h.holdNewShards(ctx); err != nil && ctx.Err() == nil {
 				h.Log.Warn("a shard that a split has made is not opened yet", "error", err)
 			}

@@ -161,7 +161,10 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 			continue
 		}
 		of := archive.ShardCut{Shard: id, Mark: consensus.Mark{Index: visible, Term: term}}
-		of.Low, of.High = r.State.Slots()
+		b := r.State.Bounds()
+		if of.Low, of.High = b.Low, b.High; visible < b.Since {
+			continue // it had other slots at V
+		}
 		if entry, found, _ := consensus.ReadLogged(s.node.Store.Log(uint32(id)), visible); found { // else the sum is not known
 			of.Sum = entry.Mark().Sum
 		}

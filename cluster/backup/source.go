@@ -131,7 +131,8 @@ func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
 	for _, entry := range batch {
 		for i := range entry.Commands {
 			switch entry.Commands[i].Kind {
-			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim, record.KindDivide, record.KindSort:
+			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim, record.KindDivide, record.KindSort,
+				record.KindFreeze:
 			default:
 				return nil, fmt.Errorf("entry %d: %w", entry.Index, errNotReplayed)
 			}

@@ -30,6 +30,8 @@ func (g *Control) Answer(ctx context.Context, kind byte, body []byte) ([]byte, e
 		return shard.AnswerJSON(body, func(q stepRequest) (stepAnswer, error) { return g.step(ctx, q) })
 	case shard.CallSplit:
 		return shard.AnswerJSON(body, g.AnswerSplit)
+	case shard.CallMerge:
+		return shard.AnswerJSON(body, func(q shard.MergeRequest) (bool, error) { return g.AnswerMerge(ctx, q) })
 	case shard.CallChecksum:
 		return shard.AnswerJSON(body, func(q checksumRequest) (checksumAnswer, error) { return g.checksums(ctx, q) })
 	}

@@ -60,19 +60,28 @@ type (
 // log index, while everything goes on. It reports each shard as it goes on, one call of
 // report at a time.
 func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) error {
-	for i := 0; i < len(g.Shards()); i++ { // a split may add one meanwhile
-		s := g.Shards()[i]
-		for try := 1; ; try++ {
+	var done [record.ControlSlot + 1]bool // by slot: splits and merges may come meanwhile
+	for {
+		shards := g.Shards()
+		next := slices.IndexFunc(shards, func(s *shard.Shard) bool { c := s.Claim(); return slices.Contains(done[c.Low:c.High+1], false) })
+		if next < 0 {
+			return nil
+		}
+		s := shards[next]
+		for try := 1; !s.IsRetired(); try++ {
+			slots := s.Claim()
 			again := g.compareShard(ctx, s, try == compareTries, report)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			if !again {
+				for slot := slots.Low; slot <= slots.High; slot++ {
+					done[slot] = true
+				}
 				break
 			}
 		}
 	}
-	return nil
 }
 
 // compareShard compares one shard. again says that it must be begun anew, at a later
@@ -91,15 +100,18 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 	if c.At, c.Err = s.VisibleNow(ctx); c.Err == nil && len(c.Replicas) == 0 {
 		c.Err = errors.New("no replica answers")
 	}
+	slots := s.Claim()
+	if s.IsRetired() || errors.Is(c.Err, shard.ErrMoved) && !last {
+		return true
+	}
 	if c.Err != nil {
 		report(c)
 		return false
 	}
-	slots := s.Claim()
 	for low := slots.Low; low <= slots.High; low += compareSlots {
 		high := min(low+compareSlots-1, slots.High)
 		collected := g.compareRange(ctx, s, &c, low, high)
-		if collected && !last {
+		if collected && !last || s.IsRetired() {
 			return true
 		}
 		if collected {
@@ -210,8 +222,8 @@ func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumAns
 		return checksumAnswer{}, shard.HeldNoMore(err)
 	}
 	defer view.Close()
-	if b := view.Bounds(); b.Generation > 0 && q.High > b.High {
-		return checksumAnswer{Collected: true}, nil // the slots went to another shard: it is begun anew
+	if b := view.Bounds(); q.Low < b.Low || q.High > b.High || b.Took != 0 && q.At < b.Since {
+		return checksumAnswer{Collected: true}, nil // the shard has other slots than at that index: it is begun anew
 	}
 	sum, err := view.Checksum(q.Low, q.High)
 	return checksumAnswer{Sum: sum}, err

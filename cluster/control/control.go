@@ -135,8 +135,11 @@ func changeRecord(m *record.Mutation, v record.Reader, key record.Key, change fu
 func (g *Control) Wipe(ctx context.Context, keep ...record.Table) error {
 	keep = append(keep, record.Settings, record.ShardComposites)
 	for _, s := range g.Shards() {
-		if _, err := s.Propose(ctx, record.Command{Kind: record.KindWipe, Keep: keep}, shard.Turn{}); err != nil {
+		result, err := s.Propose(ctx, record.Command{Kind: record.KindWipe, Keep: keep}, shard.Turn{})
+		if err != nil {
 			return err
+		} else if result.Conflict != nil { // it was frozen
+			return shard.ErrMoved
 		}
 	}
 	return nil

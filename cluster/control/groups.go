@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -24,7 +25,7 @@ type groupsAnswer struct {
 	Origins map[shard.ShardID]map[string]float64 `json:"origins,omitempty"`
 	// Notices are what is wrong with the node, since VersionNotices.
 	Notices []placement.Problem `json:"notices,omitempty"`
-	// Claims are the slots of all shards, once one was split.
+	// Claims are the slots of all shards, once one was split or merged.
 	Claims []shard.Claim `json:"claims,omitempty"`
 }
 
@@ -49,6 +50,7 @@ func (g *Control) groups() (says groupsAnswer) {
 		}
 		led := placement.Group{Shard: placement.ShardID(s.ID), Index: members.Index, Leader: self}
 		led.Bytes, led.Generation = jobs.Of(r).Size()
+		led.Changed = cmp.Or(r.State.Bounds().Frozen, r.State.AppliedIndex())
 		if err := jobs.Of(r).SplitWaits(); err != nil {
 			led.SplitWaits = err.Error()
 		}

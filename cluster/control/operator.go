@@ -232,6 +232,9 @@ func drawMove(now placement.Placement, shard placement.ShardID, remove, add plac
 	if under, moving := now.MoveOf(shard); moving {
 		return placement.Move{}, refuse("move %d of shard %d is under way", under.ID, shard)
 	}
+	if _, merging := now.MergeOf(shard); merging {
+		return placement.Move{}, refuse("a merge of shard %d is under way", shard)
+	}
 	role, voters := map[placement.Server]placement.Role{}, 0
 	for _, r := range now.ReplicasOf(shard) {
 		role[r.Server] = r.Role

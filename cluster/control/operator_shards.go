@@ -64,7 +64,7 @@ func (s sizing) setSettings(ctx context.Context, change func(*placement.Settings
 	})
 }
 
-// refuseSplits names the nodes whose builds cannot read what a split writes; nil if there are none.
+// refuseSplits names the nodes whose builds cannot read what a split or a merge writes; nil if there are none.
 func (s sizing) refuseSplits() error {
 	e := s.control.Directory.Load()
 	if e.Version >= shard.VersionSplits {
@@ -76,7 +76,7 @@ func (s sizing) refuseSplits() error {
 			older = append(older, of.ID)
 		}
 	}
-	return refuse("shards are split only when all nodes run a build that can: upgrade %s first", strings.Join(older, ", "))
+	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", strings.Join(older, ", "))
 }
 
 // SplitShard begins to split a shard. Its leader does it, whatever becomes of this call or this node.
@@ -109,6 +109,52 @@ func (s sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placem
 	return p, split, nil
 }
 
+// MergeShards begins to merge two neighbours. Their leaders do it, whatever becomes of this call or this node.
+func (s sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
+	if _, merge, err = s.withMerge(s.control.Directory.Load().Placement, a, b); err != nil {
+		return merge, err
+	}
+	var visible [2]uint64
+	for i, id := range []placement.ShardID{a, b} {
+		if visible[i], err = s.control.Numbered(shard.ShardID(id)).VisibleNow(ctx); err != nil {
+			return merge, err
+		}
+	}
+	if visible[1] > visible[0] {
+		a, b = b, a
+	}
+	err = s.control.setRecord(ctx, placementKey(), func(old []byte) ([]byte, error) {
+		now, err := placementIn(old)
+		if err != nil {
+			return nil, err
+		}
+		if now, merge, err = s.withMerge(now, a, b); err != nil {
+			return nil, err
+		}
+		now.Version++
+		return placement.EncodePlacement(now)
+	})
+	return merge, err
+}
+
+// withMerge is a placement in which one shard is to absorb another, or why it may not.
+func (s sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (_ placement.Placement, merge placement.Merge, err error) {
+	for _, id := range []placement.ShardID{into, ends} {
+		if _, known := p.Shard(id); !known {
+			return p, merge, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
+		}
+	}
+	if err := s.refuseSplits(); err != nil {
+		return p, merge, err
+	}
+	merge = placement.Merge{Shard: ends, Into: into, Started: s.control.Now()}
+	if p, err = p.WithMerge(merge); err != nil {
+		return p, merge, &RefusedError{err.Error()}
+	}
+	p.Formed = s.control.Formed().Shards
+	return p, merge, nil
+}
+
 // claimsIn lists the slots that a placement gives to its shards.
 func claimsIn(p placement.Placement) (claims []shard.Claim) {
 	for _, s := range p.Shards {
@@ -133,4 +179,17 @@ func (d *Directory) Split(id shard.ShardID) shard.PlannedSplit {
 	split, _ := now.SplitOf(placement.ShardID(id))
 	_, moving := now.MoveOf(placement.ShardID(id))
 	return shard.PlannedSplit{Generation: split.Generation, New: shard.ShardID(split.New), Moving: moving}
+}
+
+// Merge returns the merge that is to end a shard.
+func (d *Directory) Merge(id shard.ShardID) shard.PlannedMerge {
+	now := d.Load().Placement
+	merge, under := now.MergeOf(placement.ShardID(id))
+	if !under || merge.Shard != placement.ShardID(id) {
+		return shard.PlannedMerge{}
+	}
+	ends, _ := now.Shard(merge.Shard)
+	into, _ := now.Shard(merge.Into)
+	moving := slices.ContainsFunc(now.Moves, func(m placement.Move) bool { return m.Shard == merge.Shard || m.Shard == merge.Into })
+	return shard.PlannedMerge{Generation: ends.Generation, IntoGeneration: into.Generation, Into: shard.ShardID(merge.Into), Moving: moving}
 }

@@ -101,9 +101,10 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
 		}
+		now, turned := now.TurnMerges(groups)
 		decision := placement.Plan(now, nodes, settings, n.Now())
 		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, n.Now())
-		return now, changed || decision.Changed || begun
+		return now, changed || turned || decision.Changed || begun
 	})
 	if err != nil {
 		return false, err
@@ -125,7 +126,7 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	for _, g := range groups {
 		errs = append(errs, p.handOver(ctx, now, g, nodes))
 	}
-	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits) > 0), errors.Join(errs...)
+	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
 }
 
 // heed takes over who did not answer, whom gathering has set down. One that may only be busy is up

@@ -21,6 +21,15 @@ func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
 	case intent.Verb == "split":
 		_, split, err := g.withSplit(e.Placement, intent.Shard)
 		return placement.Outlook{Split: split}, err
+	case intent.Verb == "merge": // which of the two goes on is decided when it begins; as many replicas move either way
+		p, merge, err := g.withMerge(e.Placement, intent.Shard, intent.With)
+		if err != nil {
+			return placement.Outlook{}, err
+		}
+		outlook := placement.Foresee(p, nodes, e.Settings, g.Now())
+		outlook.Moves = slices.DeleteFunc(outlook.Moves, func(m placement.Move) bool { return m.Shard != merge.Shard })
+		outlook.Merge = merge
+		return outlook, nil
 	case intent.Verb == "move":
 		remove, add, err := e.ends(intent.From, intent.To)
 		if err != nil {

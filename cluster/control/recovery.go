@@ -25,7 +25,8 @@ type Lone struct {
 
 // Alone says what makes a server the only one of its cluster. The view is of the control group, and formed what the folder
 // has noted of its formation. All other nodes are removed: with what they have on disk they are not let in again. cluster is
-// the new id, by which gossip tells both clusters apart if the others should run again. states are those of all shards.
+// the new id, by which gossip tells both clusters apart if the others should run again. states are those of all shards,
+// none of them frozen: a merge that is not made yet is given up.
 func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard) (l Lone, err error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil {
@@ -67,7 +68,17 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	now, failed := placement.DecodePlacement(places.Body)
 	err = errors.Join(err, failed)
 	now.Version++
-	now.Replicas, now.Leaders, now.Moves = nil, nil, nil
+	now.Replicas, now.Leaders, now.Moves, now.Merges = nil, nil, nil, nil
+	for _, was := range now.Shards {
+		if !slices.ContainsFunc(states, func(s *storage.Shard) bool { return placement.ShardID(s.ID()) == was.ID }) {
+			now.Retired = max(now.Retired, was.ID)
+		}
+	}
+	for _, s := range states {
+		if b := s.Bounds(); b.Generation > 0 {
+			now.Formed, now.Retired = formed.Shards, max(now.Retired, placement.ShardID(b.Took))
+		}
+	}
 	now.Shards, now.Splits = placed(states)
 	for i := range now.Shards {
 		now.Replicas = append(now.Replicas, placement.Replica{Shard: now.Shards[i].ID, Server: self, Role: placement.Voter})
@@ -77,7 +88,6 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	id, _, failed := v.Get(controlKey("cluster-id"))
 	put(controlKey("cluster-id"), id.Version, strconv.AppendUint(nil, cluster, 16), failed)
 	claims := shard.ClaimsOf(states)
-	formed.Shards = shard.FormedWith(claims)
 	note, failed := json.Marshal(formed)
 	routes, _ := json.Marshal(claims) // numbers
 	l.Notes = map[string][]byte{formationNote: note, shard.ClaimsNote: routes}

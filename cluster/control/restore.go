@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -44,7 +46,7 @@ func Forget(v *storage.View, self placement.Node, version int) (l Lone, err erro
 		case key == placementKey():
 			var p placement.Placement
 			p, err = placement.DecodePlacement(found.Body)
-			formed.Shards = len(p.Shards) - 1
+			formed.Shards = cmp.Or(p.Formed, shard.FormedWith(claimsIn(p)))
 		}
 		if err != nil {
 			return l, err

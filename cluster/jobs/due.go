@@ -140,7 +140,7 @@ func (t *timers) sleep(ctx context.Context, clock *shard.ClusterClock, until int
 // and on a shard where nothing is due, it sleeps.
 func (j *jobs) timerLoop() {
 	for j.Ctx.Err() == nil {
-		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker {
+		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker && !j.isFrozen() {
 			newTimerRun(j, term).loop(j.Ctx)
 			continue // the nudge of a term that follows may have gone to the last one
 		}

@@ -55,7 +55,7 @@ func newTimerRun(j *jobs, term uint64) *timerRun {
 	}
 }
 
-// loop returns when this node does not lead the term any more, or a split has taken some of what the run remembers.
+// loop returns when this node does not lead the term any more, or a split or a merge has changed what the run remembers.
 func (t *timerRun) loop(ctx context.Context) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -63,7 +63,7 @@ func (t *timerRun) loop(ctx context.Context) {
 	j := t.jobs
 	generation := j.claim().Generation
 	for ctx.Err() == nil {
-		if term, _, leading := j.Tenure(); !leading || term != t.term || j.claim().Generation != generation {
+		if term, _, leading := j.Tenure(); !leading || term != t.term || j.claim().Generation != generation || j.isFrozen() {
 			return
 		}
 		t.collectJobs()

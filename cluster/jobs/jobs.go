@@ -27,9 +27,11 @@ type jobs struct {
 	reindexing *reindexing
 	backfills  map[string]*backfilling
 	splitting  splitting
+	// absorbing wakes absorbLoop; it holds one.
+	absorbing chan struct{}
 }
 
-// splitting is what a leader remembers of a split beside the shard's state.
+// splitting is what a leader remembers of a split or a merge beside the shard's state.
 type splitting struct {
 	// waits is why the last step was not taken.
 	waits atomic.Pointer[error]
@@ -40,6 +42,9 @@ type splitting struct {
 
 // claim is the shard's claim at the applied index.
 func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.ID, j.State.Bounds()) }
+
+// isFrozen reports whether the shard waits to be absorbed, or was. Its jobs are its neighbour's then.
+func (j *jobs) isFrozen() bool { return j.State.Bounds().Into != 0 }
 
 // All is what the jobs of all shards share. A timer or an event of one shard may concern people in any other.
 type All struct {
@@ -68,7 +73,7 @@ func New(table *shard.Table, host *shard.Host, config Config) All {
 
 // Begin makes the jobs of a replica that is being opened.
 func (a *All) Begin(r *shard.Replica) shard.Jobs {
-	j := &jobs{Replica: r, all: a, backfills: map[string]*backfilling{}}
+	j := &jobs{Replica: r, all: a, backfills: map[string]*backfilling{}, absorbing: make(chan struct{}, 1)}
 	j.timers.nudged, j.timers.low = make(chan struct{}, 1), never
 	j.outbox.nudged = make(chan struct{}, 1)
 	return j
@@ -81,6 +86,7 @@ func Of(r *shard.Replica) *jobs { return r.Jobs.(*jobs) }
 func (j *jobs) Begin() {
 	j.Wake()
 	j.Work.Go(j.timerLoop)
+	j.Work.Go(j.absorbLoop)
 	if j.all.config.Outbox != nil {
 		j.Work.Go(j.outboxLoop)
 	}
@@ -89,6 +95,10 @@ func (j *jobs) Begin() {
 func (j *jobs) Wake() {
 	j.timers.wake()
 	j.outbox.wake()
+	select {
+	case j.absorbing <- struct{}{}:
+	default:
+	}
 }
 
 func (j *jobs) OnApplied(entries []storage.Entry, results [][]record.Result) {

@@ -51,6 +51,14 @@ type EventID struct {
 	Ordinal int           `json:"ordinal"`
 }
 
+// origin is the id that an event had when it was written, which differs for one that a merge has brought.
+func (e EventID) origin() EventID {
+	if from, ordinal := storage.EventOrigin(e.Ordinal); from != 0 {
+		e.Shard, e.Ordinal = shard.ShardID(from), ordinal
+	}
+	return e
+}
+
 // after reports whether the event stands behind another one of its shard.
 func (e EventID) after(other EventID) bool {
 	if e.Index != other.Index {
@@ -160,7 +168,7 @@ func hasEvents(entries []storage.Entry) bool {
 // it; without any it sleeps.
 func (j *jobs) outboxLoop() {
 	for j.Ctx.Err() == nil {
-		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker {
+		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker && !j.isFrozen() {
 			(&OutboxRun{Jobs: j, term: term}).loop(j.Ctx)
 			continue
 		}

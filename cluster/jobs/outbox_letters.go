@@ -91,7 +91,9 @@ const ReplayTime = 2 * time.Second
 func (a *All) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
 	shards := a.Shards()
 	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
-	if at < 0 {
+	if at < 0 && a.Claims() != nil {
+		return 0, nil, fmt.Errorf("shard %d was merged meanwhile, so the replay has to begin again: %w", behind.Shard, shard.ErrMoved)
+	} else if at < 0 {
 		return 0, nil, nil
 	}
 	answer, err := askOutbox(ctx, shards[at],
@@ -140,7 +142,7 @@ func LetterID(id shard.ShardID, key record.Key) string {
 func (a *All) cutLetterID(id string) (*shard.Shard, record.Key, error) {
 	parts := strings.SplitN(id, "-", 2)
 	number, err := strconv.ParseUint(parts[0], 10, 16)
-	if err != nil || len(parts) != 2 || a.Numbered(shard.ShardID(number)) == nil {
+	if err != nil || len(parts) != 2 {
 		return nil, record.Key{}, ErrNoDeadLetter
 	}
 	for i := range parts[1] { // both parts may have hyphens
@@ -150,7 +152,7 @@ func (a *All) cutLetterID(id string) (*shard.Shard, record.Key, error) {
 		subject, err1 := base64.RawURLEncoding.Strict().DecodeString(parts[1][:i])
 		rest, err2 := base64.RawURLEncoding.Strict().DecodeString(parts[1][i+1:])
 		key := record.Key{Subject: record.Subject(subject), Table: record.DeadLetters, Rest: string(rest)}
-		s := a.ShardOf(key.Subject) // which a split may have made since the letter was listed
+		s := a.ShardOf(key.Subject) // which a split or a merge may have made since the letter was listed
 		if err1 == nil && err2 == nil && (s.ID == shard.ShardID(number) || s.Claim().Generation > 0) {
 			return s, key, nil
 		}
@@ -234,7 +236,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 	if j.all.config.Outbox == nil {
 		return 0, nil, nil
 	}
-	run, began, at := &OutboxRun{Jobs: j}, j.Clock.Base.Now(), EventID{}
+	run, began, at := &OutboxRun{Jobs: j, replays: true}, j.Clock.Base.Now(), EventID{}
 	if behind != nil {
 		at = *behind
 	}
@@ -243,14 +245,19 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		if err != nil {
 			return replayed, nil, err
 		}
+		if view.State().Bounds().Folding() { // the events of the shard that was absorbed are not all among these yet
+			view.Close()
+			if run.rest(ctx, splitEvery); ctx.Err() != nil || behind != nil && j.Clock.Base.Now().Sub(began) >= ReplayTime {
+				return replayed, &at, ctx.Err()
+			}
+			continue
+		}
 		run.cursor = at
 		events, more, err := run.read(view)
 		var lines []*outboxLine
 		if err == nil && len(events) > 0 {
 			at = events[len(events)-1].EventID
-			for len(events) > 0 && events[0].Time < since { // a shard's time does not go back
-				events = events[1:]
-			}
+			events = slices.DeleteFunc(events, func(e Event) bool { return e.Time < since })
 			var matched int
 			if lines, matched, err = run.match(ctx, view, events); err == nil && matched < len(events) {
 				at, more = events[matched-1].EventID, true

@@ -50,8 +50,9 @@ type target struct {
 	Stuck int `json:"stuck,omitempty"`
 	// Due is when it is tried again, in microseconds.
 	Due int64 `json:"due"`
-	// Behind is the subject of the queue that the shard had for the target before a split. Nothing is given until that is gone.
-	Behind string `json:"behind,omitempty"`
+	// Behind are the subjects of the queues that the shard had for the target before a split, and that shards had which it has
+	// absorbed. Nothing is given until those are gone.
+	Behind []string `json:"behind,omitempty"`
 }
 
 // QueuedDelivery is a delivery that waits.
@@ -226,8 +227,8 @@ func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error
 		return nil, err
 	}
 	to := record.Subject(of.To)
-	if of.Behind != "" {
-		return j.awaitEarlier(record.Key{Subject: record.Subject(of.Behind), Table: record.OutboxTargets}), nil
+	if len(of.Behind) > 0 {
+		return j.awaitEarlier(record.Key{Subject: record.Subject(of.Behind[0]), Table: record.OutboxTargets}), nil
 	}
 	first, err := ReadQueue(v, key, to, of.Most)
 	if err != nil {
@@ -244,7 +245,7 @@ func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error
 	}, nil
 }
 
-// awaitEarlier is the job of a queue that waits behind one from before a split: it looks whether that one is gone.
+// awaitEarlier is the job of a queue that waits behind one from before a split or a merge: it looks whether that one is gone.
 func (j *jobs) awaitEarlier(earlier record.Key) Job {
 	return func(ctx context.Context) TimerRule {
 		gone := false
@@ -261,7 +262,8 @@ func (j *jobs) awaitEarlier(earlier record.Key) Job {
 			of.Tries++
 			of.Due = now.Add(min(targetFirst<<min(of.Tries-1, 16), TargetSoon)).UnixMicro()
 			if gone {
-				of.Behind, of.Tries, of.Due = "", 0, now.UnixMicro()+1
+				of.Behind = slices.DeleteFunc(of.Behind, func(queue string) bool { return queue == string(earlier.Subject) })
+				of.Tries, of.Due = 0, now.UnixMicro()+1
 			}
 			state, err := of.write(key, version+1)
 			return record.Mutation{Reads: []record.Read{{Key: key, Version: version}}, Writes: []record.Write{state}}, err
@@ -335,7 +337,7 @@ func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, 
 		return m, err
 	}
 	state := record.Write{Key: key}
-	if !empty {
+	if !empty || len(of.Behind) > 0 { // a merge may have come between
 		if state, err = of.write(key, version+1); err != nil {
 			return m, err
 		}

@@ -28,9 +28,10 @@ import (
 type OutboxRun struct {
 	Jobs    *jobs
 	term    uint64
-	claim   shard.Claim // the shard's when the cursor was read: each generation has a cursor and queues of its own
+	claim   shard.Claim // the shard's home when the cursor was read: a split begins a new cursor and new queues
 	cursor  EventID     // behind what was delivered
 	version uint64      // of the cursor's record
+	replays bool        // so it also reads the events that merges have brought, which were all delivered
 	Known   bool        // the cursor has been read
 	// waits is the log index through which deliveries were left to wait. A view from before shows an empty queue, and
 	// what comes behind them would be given first: their target would take them for given.
@@ -72,7 +73,7 @@ func (o *OutboxRun) loop(ctx context.Context) {
 	j := o.Jobs
 	rest := outboxFirst
 	for ctx.Err() == nil {
-		if term, _, leading := j.Tenure(); !leading || term != o.term {
+		if term, _, leading := j.Tenure(); !leading || term != o.term || j.isFrozen() {
 			return
 		}
 		drains := j.outbox.drains.Asked()
@@ -119,7 +120,7 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 		}
 	}
 	var trim <-chan time.Time
-	if o.cursor.Index > 0 {
+	if o.cursor.Index > 0 || o.Jobs.claim().Generation > 0 {
 		trim = clock.After(trimEvery)
 	}
 	select {
@@ -154,7 +155,7 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if at < o.waits {
 		return false, at, shard.ErrNotLeader // another leads by now, and this node has not heard of it
 	}
-	if o.Known && view.Place.Generation != o.claim.Generation {
+	if o.Known && o.Jobs.homeIn(view.State()) != o.claim {
 		o.Known = false
 		return true, at, nil
 	}
@@ -221,13 +222,13 @@ func (o *OutboxRun) cursorKey() record.Key {
 
 // Recall reads the cursor.
 func (o *OutboxRun) Recall(view *shard.View) error {
-	o.claim = o.Jobs.claimIn(view.State())
+	o.claim = o.Jobs.homeIn(view.State())
 	found, _, err := view.Get(o.cursorKey())
 	if err != nil {
 		return err
 	}
 	if o.cursor, err = cutPlace(found.Body); found.Version == 0 {
-		o.cursor.Index = view.State().Bounds().Since // all events before a split were given or queued
+		o.cursor.Index = view.State().Bounds().Home().Since // all events before a split were given or queued
 	}
 	o.cursor.Shard, o.version, o.Known = o.Jobs.ID, found.Version, err == nil
 	return err
@@ -239,6 +240,9 @@ func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error
 	for e, err := range EventsBehind(view, o.Jobs.ID, o.cursor) {
 		if err != nil {
 			return nil, false, err
+		}
+		if !o.replays && e.origin() != e.EventID {
+			continue
 		}
 		if len(events) == OutboxEvents || size > outboxBytes {
 			return events, true, nil
@@ -273,7 +277,7 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 				return nil, 0, err
 			}
 		}
-		deliveries, err := o.Jobs.all.config.Outbox.Match(of, e)
+		deliveries, err := o.Jobs.all.config.Outbox.Match(of, Event{e.origin(), e.Time, e.Event})
 		if of != view {
 			of.Close()
 		}
@@ -287,7 +291,7 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 			size += len(d.Body)
 			line := by[d.To]
 			if line == nil {
-				line = &outboxLine{to: d.To, queue: TargetKey(o.Jobs.claimIn(view.State()), d.To), since: e.Time}
+				line = &outboxLine{to: d.To, queue: TargetKey(o.Jobs.homeIn(view.State()), d.To), since: e.Time}
 				if _, line.queued, err = view.Get(line.queue); err != nil {
 					return nil, 0, err
 				}
@@ -439,7 +443,8 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if looked++; e.Time >= oldest || e.Index >= o.cursor.Index || looked > trimLook {
+		if looked++; e.Time >= oldest || e.Index >= o.cursor.Index && e.origin() == e.EventID || looked > trimLook {
+			floor = min(floor, e.Index-1) // after a merge an older event may have the same index
 			break
 		}
 		floor = e.Index

@@ -58,6 +58,9 @@ func (a *All) ReindexLoop(ctx context.Context) {
 				continue
 			}
 			j := Of(r)
+			if j.isFrozen() || (shard.Merger{Replica: r}).FrozenNeighbour() != nil {
+				continue // both have noted the same, and the merged shard goes on from that
+			}
 			// After an error a backfill goes on where it was.
 			var failed error
 			for _, b := range j.all.config.Backfills {
@@ -172,7 +175,7 @@ func (j *jobs) CompositesKey() record.Key {
 	return noteKey(j.claim(), compositesNote)
 }
 
-// The names of the notes that a split hands down: that of the composites, and what those of backfills begin with. On disk.
+// The names of the notes that a split or a merge hands down: that of the composites, and what those of backfills begin with. On disk.
 const compositesNote, backfillNotes = "composites", "backfill/"
 
 // noteKey is where a shard has the note of a name.

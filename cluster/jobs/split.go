@@ -38,22 +38,27 @@ const (
 	maxHeldTargets = 1000
 )
 
-// SplitLoop splits the shards that this node leads, a step of each in turn, until the node closes. changed is told when the
-// placement has changed; a cluster without splits does nothing else here.
-func (a *All) SplitLoop(ctx context.Context, changed <-chan struct{}) {
+// SplitLoop splits the shards that this node leads, or freezes them for a merge, a step of each in turn, until the node closes.
+// changed is told when the placement has changed, and reshaped when a shard has; a cluster without either does nothing else here.
+func (a *All) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		busy := false
 		for _, s := range a.Shards()[1:] {
-			planned := a.host.Places.Split(s.ID)
+			planned, merge := a.host.Places.Split(s.ID), a.host.Places.Merge(s.ID)
 			r := s.Held.Load()
-			if r == nil || planned.New == 0 && !r.State.Bounds().Sorting() {
+			if r == nil || planned.New == 0 && merge.Into == 0 && !r.State.Bounds().Sorting() {
 				continue
 			}
 			if again == nil {
 				again = a.host.Clock.Base.After(splitEvery)
 			}
-			if r.Established() {
+			switch {
+			case !r.Established():
+			case merge.Into != 0 && !r.State.Bounds().Sorting():
+				err := Of(r).freezeStep(ctx, merge)
+				Of(r).splitting.waits.Store(&err)
+			default:
 				sorted, err := Of(r).splitStep(ctx, planned)
 				Of(r).splitting.waits.Store(&err)
 				busy = busy || sorted && err == nil
@@ -67,6 +72,7 @@ func (a *All) SplitLoop(ctx context.Context, changed <-chan struct{}) {
 		}
 		select {
 		case <-changed:
+		case <-reshaped:
 		case <-again:
 		case <-ctx.Done():
 		}
@@ -87,7 +93,7 @@ func (j *jobs) Size() (bytes uint64, generation uint32) {
 	return 0, 0
 }
 
-// SplitWaits says what the split of a shard that is led here waits for; nil while it goes on.
+// SplitWaits says what the split or the merge of a shard that is led here waits for; nil while it goes on.
 func (j *jobs) SplitWaits() error {
 	if err := j.splitting.waits.Load(); err != nil {
 		return *err
@@ -113,7 +119,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 		result, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindDivide, Split: split}, shard.Turn{})
 		return result.Conflict == nil, err
 	case planned.Moving:
-		return false, errors.New("a replica is being moved")
+		return false, errMoving
 	case j.Clock.Base.Now().Before(j.splitting.rested):
 		return false, j.SplitWaits()
 	}
@@ -124,18 +130,31 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	if split.Servers, err = json.Marshal(members.Servers); err != nil {
 		return false, err
 	}
-	return false, j.split(ctx, split, members.Index)
+	index, err := j.proposeDrained(ctx, members.Index, func(ctx context.Context) (record.Command, error) {
+		m, err := j.handDown(ctx, split)
+		return record.Command{Kind: record.KindSplit, Split: split, Mutation: m}, err
+	})
+	if err == nil {
+		j.Host.Log.Info("a shard is split", "shard", j.ID, "new", split.New, "index", index)
+	}
+	return false, err
 }
 
-// errOutboxBehind: the outbox did not come to the end while events were held back.
-var errOutboxBehind = errors.New("the shard's events are not all delivered yet")
+// What splits and merges wait for.
+var (
+	// errOutboxBehind: the outbox did not come to the end while events were held back.
+	errOutboxBehind    = errors.New("the shard's events are not all delivered yet")
+	errServersChanging = errors.New("the shard's servers are changing")
+	errMoving          = errors.New("a replica is being moved")
+)
 
-// split proposes the split once the outbox has nothing left. configured is the log index of the configuration that it names.
-func (j *jobs) split(ctx context.Context, split record.Split, configured uint64) error {
+// proposeDrained proposes a split or a freeze once the outbox has nothing left, and returns its log index. configured is that of
+// the configuration which the step was decided on.
+func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(context.Context) (record.Command, error)) (uint64, error) {
 	delivers := j.all.config.Outbox != nil
 	if delivers { // first without holding any write: the outbox may be hours behind
 		if _, err := j.drainOutbox(ctx); err != nil {
-			return errOutboxBehind
+			return 0, errOutboxBehind
 		}
 	}
 	term, _, _ := j.Tenure()
@@ -146,9 +165,9 @@ func (j *jobs) split(ctx context.Context, split record.Split, configured uint64)
 	for holding.Err() == nil {
 		// Behind the marker, what was proposed before the hold is visible.
 		marked, err := j.Shard.Propose(holding, record.Command{Kind: record.KindMarker}, shard.Turn{})
-		command := record.Command{Kind: record.KindSplit, Split: split, Floor: math.MaxUint64}
+		floor := uint64(math.MaxUint64)
 		if err == nil && delivers {
-			command.Floor = marked.Index
+			floor = marked.Index
 			err = j.outbox.drains.Wait(holding, j.Ctx, int64(marked.Index), j.outbox.wake)
 		}
 		if err != nil {
@@ -158,23 +177,23 @@ func (j *jobs) split(ctx context.Context, split record.Split, configured uint64)
 		if now, err := j.ProveHere(holding); err != nil || now != term {
 			break
 		}
-		if command.Mutation, err = j.handDown(holding, split); err != nil {
-			return err
+		command, err := last(holding)
+		if command.Floor = floor; err != nil {
+			return 0, err
 		}
 		if now := j.Group().Members(); now.Index != configured || !now.Committed {
-			return errors.New("the shard's servers are changing")
+			return 0, errServersChanging
 		}
 		result, err := j.Shard.Propose(ctx, command, shard.Turn{})
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if result.Conflict == nil {
-			j.Host.Log.Info("a shard is split", "shard", j.ID, "new", split.New, "index", result.Index)
 			j.splitting.rested = time.Time{}
-			return nil
+			return result.Index, nil
 		}
 	}
-	return errOutboxBehind
+	return 0, errOutboxBehind
 }
 
 // handDown is the mutation by which both halves get what the shard has noted for itself.
@@ -191,11 +210,7 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 		{Shard: shard.ShardID(split.New), Generation: b.Generation + 1, Low: b.Middle(), High: b.High},
 	}
 	m.Subject = whole.Own(compositesNote)
-	names := []string{compositesNote}
-	for _, backfill := range j.all.config.Backfills {
-		names = append(names, backfillNotes+backfill.Name)
-	}
-	for _, name := range names {
+	for _, name := range j.all.config.noteNames() {
 		note, found, err := view.Get(noteKey(whole, name))
 		if err != nil {
 			return m, err
@@ -206,24 +221,15 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 			}
 		}
 	}
-	now, targets := j.Clock.Now().UnixMicro(), 0
-	for found, err := range view.Records(record.OutboxTargets, b.Low, b.High) {
-		var of target
-		if err == nil {
-			of, _, err = readTarget(view, found.Key)
-		}
-		if err != nil {
-			return m, err
-		}
-		if found.Key != TargetKey(whole, record.Subject(of.To)) {
-			continue // of an earlier generation: this one's queue waits behind it
-		}
-		if targets++; targets > maxHeldTargets {
-			return m, fmt.Errorf("deliveries wait for more than %d targets", maxHeldTargets)
-		}
+	waiting, err := j.waitingTargets(view)
+	if err != nil {
+		return m, err
+	}
+	now := j.Clock.Now().UnixMicro()
+	for _, to := range waiting {
 		for _, half := range halves {
-			next := target{To: of.To, Behind: string(found.Key.Subject), Due: now}
-			write, err := next.write(TargetKey(half, record.Subject(of.To)), uint64(now))
+			next := target{To: string(to), Behind: []string{string(TargetKey(j.homeIn(view), to).Subject)}, Due: now}
+			write, err := next.write(TargetKey(half, to), uint64(now))
 			if err != nil {
 				return m, err
 			}
@@ -233,5 +239,35 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 	return m, nil
 }
 
-// claimIn is the shard's claim in a view of a replica here.
-func (j *jobs) claimIn(view *storage.View) shard.Claim { return shard.ClaimOf(j.ID, view.Bounds()) }
+// noteNames are those of the notes that a shard keeps of what it has reindexed and backfilled.
+func (c Config) noteNames() []string {
+	names := []string{compositesNote}
+	for _, backfill := range c.Backfills {
+		names = append(names, backfillNotes+backfill.Name)
+	}
+	return names
+}
+
+// waitingTargets lists the targets for which the shard's outbox has a queue in a view, and fails if they are too many.
+func (j *jobs) waitingTargets(view *storage.View) (all []record.Subject, err error) {
+	home := j.homeIn(view)
+	for found, err := range view.Records(record.OutboxTargets, home.Low, home.High) {
+		var of target
+		if err == nil {
+			of, _, err = readTarget(view, found.Key)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if found.Key != TargetKey(home, record.Subject(of.To)) {
+			continue // from before a split or a merge: the outbox's own queue waits behind it
+		}
+		if all = append(all, record.Subject(of.To)); len(all) > maxHeldTargets {
+			return nil, fmt.Errorf("deliveries wait for more than %d targets", maxHeldTargets)
+		}
+	}
+	return all, nil
+}
+
+// homeIn is the claim that names the shard's cursor and queues in a view of a replica here.
+func (j *jobs) homeIn(view *storage.View) shard.Claim { return shard.HomeOf(j.ID, view.Bounds()) }

@@ -5,7 +5,7 @@ import "slices"
 // spread moves a voter out of a data centre that has two more of its shard than
 // another could have.
 func (d *draft) spread() (change, bool) {
-	for _, s := range d.open() {
+	for _, s := range d.movable() {
 		if !d.healthy(s.ID, Server{}) {
 			continue
 		}
@@ -32,7 +32,7 @@ type hop struct {
 func (d *draft) level(role Role) (change, bool) {
 	// By node, what could be moved from it.
 	hops := make([][]hop, len(d.nodes))
-	for _, s := range d.open() {
+	for _, s := range d.movable() {
 		if !d.healthy(s.ID, Server{}) || role == Learner && s.Everywhere {
 			continue
 		}

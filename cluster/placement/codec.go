@@ -45,6 +45,9 @@ type placementRecord struct {
 	Shards   []shardRecord `json:"shards"`
 	Moves    []Move        `json:"moves,omitempty"`
 	Splits   []Split       `json:"splits,omitempty"`
+	Merges   []Merge       `json:"merges,omitempty"`
+	Formed   int           `json:"formed,omitempty"`
+	Retired  ShardID       `json:"retired,omitempty"`
 }
 
 type nodeRecord struct {
@@ -61,6 +64,7 @@ type settingsRecord struct {
 // same bytes.
 func EncodePlacement(p Placement) ([]byte, error) {
 	r := placementRecord{Format: format, Version: p.Version, NextMove: p.NextMove, Moves: p.Moves, Splits: p.Splits}
+	r.Merges, r.Formed, r.Retired = p.Merges, p.Formed, p.Retired
 	for _, s := range p.Shards {
 		shard := shardRecord{Shard: s, Leader: p.Leader(s.ID)}
 		for _, replica := range p.ReplicasOf(s.ID) {
@@ -82,7 +86,7 @@ func DecodePlacement(body []byte) (Placement, error) {
 	if err := decode(body, &r); err != nil {
 		return Placement{}, err
 	}
-	p := Placement{Version: r.Version, NextMove: r.NextMove, Moves: r.Moves, Splits: r.Splits}
+	p := Placement{Version: r.Version, NextMove: r.NextMove, Moves: r.Moves, Splits: r.Splits, Merges: r.Merges, Formed: r.Formed, Retired: r.Retired}
 	known := map[ShardID]bool{}
 	for _, s := range r.Shards {
 		if known[s.ID] || s.Low > s.High {

@@ -22,6 +22,8 @@ type draft struct {
 	// busy are the nodes to which nothing more is moved for balance in this plan. To find that out for each shard
 	// took longer than a plan may, from 200 shards on.
 	busy map[string]bool
+	// merges are those that are under way.
+	merges []Merge
 }
 
 // change is a move before it has a number.

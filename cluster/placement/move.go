@@ -49,8 +49,10 @@ type Group struct {
 	// Bytes is about what the shard's records took on the leader's disk lately, in that Generation.
 	Generation uint32 `json:",omitempty"`
 	Bytes      uint64 `json:",omitempty"`
-	// SplitWaits is what a split of the shard waits for, if it does.
+	// SplitWaits is what a split or a merge of the shard waits for, if it does.
 	SplitWaits string `json:",omitempty"`
+	// Changed is the log index up to which the shard may have changed; it stands still once the shard is frozen.
+	Changed uint64 `json:",omitempty"`
 }
 
 // StepKind is what a step does.

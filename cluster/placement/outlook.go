@@ -4,10 +4,12 @@ import "time"
 
 // Intent is a change that an operator considers.
 type Intent struct {
-	// Verb is the command of `vertebra cluster`: add or drain for Node, move, transfer or split for Shard.
+	// Verb is the command of `vertebra cluster`: add or drain for Node, move, transfer, split or merge for Shard.
 	Verb  string
 	Node  string
 	Shard ShardID
+	// With is the other shard of a merge.
+	With ShardID
 	// From and To are nodes. A move has one of them or both, a transfer has To.
 	From, To string
 }
@@ -20,12 +22,15 @@ type Outlook struct {
 	Blocked []Blocked
 	// Split is the one that would begin; zero for other changes.
 	Split Split
+	// Merge is the one that would begin; zero for other changes.
+	Merge Merge
 }
 
 // Foresee plans to the end, as if the moves under way, the asked ones and then each further one succeeded at once. Plan decides
 // by the same rules, but some moves at a time, so it may pair shards and nodes differently.
 func Foresee(p Placement, nodes []Node, settings Settings, now time.Time, asked ...Move) Outlook {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
+	d.merges = p.Merges
 	for _, m := range append(p.clone().Moves, asked...) {
 		if !m.Abandoned {
 			d.apply(change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As})

@@ -59,6 +59,11 @@ type Placement struct {
 	Leaders  []Leader  // by shard
 	Moves    []Move    // by id
 	Splits   []Split   // by the new shard
+	Merges   []Merge
+	// Formed is how many data shards the cluster began with, and Retired the highest number of a shard that was absorbed. Both
+	// may be 0 until there is a merge.
+	Formed  int
+	Retired ShardID
 	// NextMove is the id that the next move gets.
 	NextMove uint64
 }
@@ -116,6 +121,7 @@ func (p Placement) clone() Placement {
 	p.Leaders = slices.Clone(p.Leaders)
 	p.Moves = slices.Clone(p.Moves)
 	p.Splits = slices.Clone(p.Splits)
+	p.Merges = slices.Clone(p.Merges)
 	return p
 }
 

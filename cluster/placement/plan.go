@@ -55,10 +55,11 @@ func (t *traffic) add(to Server) {
 // Plan says which moves come next and where leaders are preferred. It adds moves until
 // as many are under way as the settings allow; call it again when one is done or a node
 // changed. What matters more comes first: a node that does not know the placement yet, a
-// dead voter, a missing one, a node that drains, learners, spread over data centres, balance.
+// dead voter, a missing one, a node that drains, learners, merges, spread over data centres, balance.
 // Repairs wait for repairs alone: what is copied for balance may take hours.
 func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
+	d.merges = p.Merges
 	next := p.clone()
 	changed := d.abandon(next.Moves)
 	all, repairs := &traffic{to: map[string]int{}}, &traffic{to: map[string]int{}}
@@ -161,7 +162,7 @@ func (d *draft) mayStillTake(m Move) bool {
 // next finds the change that matters most.
 func (d *draft) next() (change, bool) {
 	for _, find := range []func() (change, bool){
-		d.follow, d.replaceDead, d.addVoter, d.replaceDraining, d.dropVoter, d.tendLearners, d.spread,
+		d.follow, d.replaceDead, d.addVoter, d.replaceDraining, d.dropVoter, d.tendLearners, d.align, d.spread,
 		func() (change, bool) { return d.level(Voter) },
 		func() (change, bool) { return d.level(Learner) },
 	} {

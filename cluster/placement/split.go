@@ -37,41 +37,44 @@ func (p Placement) SplitOf(id ShardID) (Split, bool) {
 // WithSplit returns the placement with a split of one of its shards, or why there can be none.
 func (p Placement) WithSplit(id ShardID, reason string, now time.Time) (Placement, Split, error) {
 	s, _ := p.Shard(id)
-	split := Split{Shard: id, Generation: s.Generation, Reason: reason, Started: now}
+	split := Split{Shard: id, Generation: s.Generation, New: p.Retired + 1, Reason: reason, Started: now}
 	for _, other := range p.Shards {
 		split.New = max(split.New, other.ID+1)
 	}
 	for _, other := range p.Splits {
 		split.New = max(split.New, other.New+1)
 	}
+	_, merging := p.MergeOf(id)
 	switch _, under := p.SplitOf(id); {
 	case id == 0:
 		return p, split, errors.New("shard 0 is the control group, which is not split")
 	case under:
 		return p, split, fmt.Errorf("a split of shard %d is under way", id)
+	case merging:
+		return p, split, fmt.Errorf("a merge of shard %d is under way", id)
 	case s.Low == s.High:
 		return p, split, fmt.Errorf("shard %d has one slot, which cannot be divided", id)
 	case split.New > MaxShard:
-		return p, split, fmt.Errorf("a cluster has at most %d shards", MaxShard)
+		return p, split, fmt.Errorf("a cluster has at most %d shards, those that were merged away included", MaxShard)
 	}
 	p = p.clone()
 	p.Splits = append(p.Splits, split)
 	return p, split, nil
 }
 
-// ObserveSlots returns the placement with the splits that were made. shards say which slots all shards have, none in an earlier
-// generation than the placement knows. A new shard has the servers of the one that had its slots, until its own leader is observed.
+// ObserveSlots returns the placement with the splits and merges that were made. shards say which slots all shards have, none in an
+// earlier generation than the placement knows. A new shard has the servers of the one that had its slots, until its own leader is observed.
 func (p Placement) ObserveSlots(shards []Shard) (_ Placement, changed bool) {
 	next := p.clone()
 	for _, s := range shards {
 		if at := slices.IndexFunc(p.Shards, func(was Shard) bool { return was.ID == s.ID }); at >= 0 {
 			if was := &next.Shards[at]; s.Generation > was.Generation {
-				was.Generation, was.High, changed = s.Generation, s.High, true
+				was.Generation, was.Low, was.High, changed = s.Generation, s.Low, s.High, true
 			}
 			continue
 		}
 		for _, parent := range p.Shards {
-			if parent.Low <= s.Low && s.Low <= parent.High {
+			if parent.Low <= s.Low && s.Low <= parent.High && parent.Generation < s.Generation {
 				next.Shards, changed = append(next.Shards, Shard{ID: s.ID, Generation: s.Generation, Low: s.Low, High: s.High}), true
 				for _, r := range p.ReplicasOf(parent.ID) {
 					next.Replicas = append(next.Replicas, Replica{s.ID, r.Server, r.Role})
@@ -81,6 +84,12 @@ func (p Placement) ObserveSlots(shards []Shard) (_ Placement, changed bool) {
 	}
 	if !changed {
 		return p, false
+	}
+	for _, was := range p.Shards {
+		lives := slices.ContainsFunc(shards, func(s Shard) bool { return s.ID == was.ID })
+		if !lives && slices.ContainsFunc(shards, func(s Shard) bool { return s.Low <= was.Low && was.Low <= s.High && s.Generation > was.Generation }) {
+			next.retire(was.ID)
+		}
 	}
 	slices.SortFunc(next.Shards, func(a, b Shard) int { return cmp.Compare(a.ID, b.ID) })
 	slices.SortFunc(next.Replicas, compareReplicas)
@@ -104,7 +113,7 @@ const (
 )
 
 // DueSplit returns the shard that ought to be split next, and why; "" when none ought to. That is the largest, if it is large or
-// if there are nodes that have no shard to lead. None is due while one is under way.
+// if there are nodes that have no shard to lead. None is due while a split or a merge is under way.
 func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ ShardID, reason string) {
 	var largest Group
 	for _, g := range groups {
@@ -123,7 +132,7 @@ func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ 
 		}
 	}
 	switch shards := len(p.Shards) - 1; {
-	case len(p.Splits) > 0:
+	case len(p.Splits)+len(p.Merges) > 0:
 	case largest.Bytes >= largeBytes:
 		return largest.Shard, fmt.Sprintf("it takes %s, and a lost replica takes long to copy", size(largest.Bytes))
 	case largest.Bytes > 0 && shards < leaders:

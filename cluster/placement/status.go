@@ -20,6 +20,7 @@ type Status struct {
 	Shards  []ShardStatus `json:"shards"`
 	Moves   []MoveStatus  `json:"moves"`
 	Splits  []SplitStatus `json:"splits,omitempty"`
+	Merges  []MergeStatus `json:"merges,omitempty"`
 	// Replicas is how many voters each shard shall have.
 	Replicas int       `json:"replicas"`
 	Blocked  []Blocked `json:"blocked"`
@@ -28,7 +29,7 @@ type Status struct {
 	// Healthy: every shard takes writes and would after one failure more, as far as it
 	// ever could, and every node that holds any of them answers and can write.
 	Healthy bool `json:"healthy"`
-	// Settled: no move or split is under way, and no move is due.
+	// Settled: no move, split or merge is under way, and no move is due.
 	Settled bool `json:"settled"`
 	// Backups says how old the newest backup is; nil where the node does not say.
 	Backups *Backups `json:"backups,omitempty"`
@@ -71,12 +72,18 @@ type SplitStatus struct {
 	Waits string `json:"waits,omitempty"`
 }
 
+// MergeStatus is a merge with what it waits for; "" while it goes on.
+type MergeStatus struct {
+	Merge
+	Waits string `json:"waits,omitempty"`
+}
+
 // Describe makes the status of a placement. Groups are what the shards' leaders say; a
 // shard without one is shown as the placement has it.
 func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now time.Time) Status {
 	d := Plan(p, nodes, settings, now)
 	s := Status{
-		At: now, Version: p.Version, Replicas: settings.Replicas(), Settled: len(p.Moves)+len(d.New)+len(p.Splits) == 0,
+		At: now, Version: p.Version, Replicas: settings.Replicas(), Settled: len(p.Moves)+len(d.New)+len(p.Splits)+len(p.Merges) == 0,
 		// Empty lists, and not null, for scripts.
 		Blocked: append([]Blocked{}, d.Blocked...), Moves: []MoveStatus{},
 	}
@@ -109,6 +116,9 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 	}
 	for _, split := range p.Splits {
 		s.Splits = append(s.Splits, SplitStatus{split, groupOf(p, groups, split.Shard).SplitWaits})
+	}
+	for _, merge := range p.Merges {
+		s.Merges = append(s.Merges, MergeStatus{merge, cmp.Or(groupOf(p, groups, merge.Shard).SplitWaits, groupOf(p, groups, merge.Into).SplitWaits)})
 	}
 	s.Problems = s.problems()
 	if id, reason := p.DueSplit(groups, nodes, settings); reason != "" {

@@ -63,6 +63,12 @@ func (s Status) Text() string {
 			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s", split.Shard, split.New, lasted(split.Started, s.At), split.Reason, orDash(split.Waits))
 		})
 	}
+	if len(s.Merges) > 0 {
+		table(&b, "MERGE\tINTO\tFOR\tWAITS BECAUSE", len(s.Merges), func(i int) string {
+			merge := s.Merges[i]
+			return fmt.Sprintf("%d\t%d\t%s\t%s", merge.Shard, merge.Into, lasted(merge.Started, s.At), orDash(merge.Waits))
+		})
+	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
 

@@ -23,6 +23,7 @@ type ReadingAway struct {
 	at      uint64
 	subject record.Subject
 	Bundle  bundle
+	moved   time.Time // see Shard.follow
 }
 
 // bundle is what came with a view: the records of its subject by table and rest, all of
@@ -96,6 +97,9 @@ func (s *Shard) askNear(ctx context.Context, kind byte, question []byte) (answer
 	defer cancel()
 	mayTurnUp := s.Serving() == nil
 	for attempt := 0; ; attempt++ {
+		if s.IsRetired() {
+			return nil, "", ErrMoved
+		}
 		away := s.Away()
 		for i, at := range away {
 			var also *standing
@@ -219,15 +223,15 @@ func (r *ReadingAway) ask(what byte, key record.Key, skip int) (bundle, error) {
 	if r.server != "" {
 		answer, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, question)
 	}
-	if err != nil && !final(err) && r.shard.Serving() != nil {
+	if err != nil && !final(err) && !r.shard.IsRetired() && r.shard.Serving() != nil {
 		_, size := binary.Uvarint(question)
 		answer, err = r.shard.AnswerRead(r.ctx, question[size:])
 	}
 	if err != nil && !final(err) {
 		answer, _, err = r.shard.askNear(r.ctx, CallRead, question)
 	}
-	if errors.Is(err, ErrMoved) { // the shard that has the record now has the versions from before the split too
-		if r.shard, err = r.shard.follow(r.ctx, key.Subject); err != nil {
+	if errors.Is(err, ErrMoved) { // the shard that has the record now has the versions from before too
+		if r.shard, err = r.shard.follow(r.ctx, key.Subject, &r.moved); err != nil {
 			return bundle{}, err
 		}
 		r.server, err = "", errServedHere
@@ -340,17 +344,23 @@ func (s *Shard) AnswerRead(ctx context.Context, body []byte) ([]byte, error) {
 	if err := r.Visible.Wait(ctx, at); err != nil {
 		return nil, Retry(ErrUnavailable, time.Second)
 	}
-	view, err := r.State.View(at)
-	if err != nil {
+	state := r.State
+	if taken := state.Taken(); taken != nil && at <= taken.Bounds().Frozen && taken.Bounds().Owns(key.Slot()) {
+		state = taken // the index is of its log, and may be below this shard's floor
+	}
+	view, err := state.View(at)
+	if b := state.Bounds(); err != nil && (b.Into != 0 || !b.Owns(key.Slot())) {
+		return nil, ErrMoved
+	} else if err != nil {
 		return nil, HeldNoMore(err)
 	}
 	defer view.Close()
-	if b := view.Bounds(); hasMoved(b, key.Slot()) && at < b.Since {
+	if !view.Bounds().Owns(key.Slot()) {
 		return nil, ErrMoved
 	}
 	b, err := readOf(view, what, key, skip)
 	if err != nil {
-		return nil, err
+		return nil, HeldNoMore(err)
 	}
 	return appendBundle(nil, b), nil
 }

@@ -9,8 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Claim says which slots a shard has in one of its generations. A split gives both halves the next generation, so of two claims
-// to a slot the one with the higher generation is right.
+// Claim says which slots a shard has in one of its generations. A split gives both halves the next generation, and a merge
+// one above those of both shards. So of two claims to a slot the one with the higher generation is right.
 type Claim struct {
 	Shard      ShardID     `json:"shard"`
 	Generation uint32      `json:"generation"`
@@ -22,7 +22,8 @@ type Claim struct {
 // which the control group's state on disk does not know yet.
 const ClaimsNote = "claims"
 
-// FormedWith returns how many data shards a cluster began with that has these claims now: each split has halved a share.
+// FormedWith returns how many data shards a cluster began with that has these claims now, and has had no merge: each split has
+// halved a share.
 func FormedWith(claims []Claim) int {
 	shares := 0
 	for _, c := range claims {
@@ -43,6 +44,17 @@ func FirstClaims(shards int) []Claim {
 
 // ClaimOf is the claim of a shard's state.
 func ClaimOf(id ShardID, b *storage.Bounds) Claim { return Claim{id, b.Generation, b.Low, b.High} }
+
+// HomeOf is the claim that a shard had before it absorbed others.
+func HomeOf(id ShardID, b *storage.Bounds) Claim {
+	home := b.Home()
+	return Claim{id, home.Generation, home.Low, home.High}
+}
+
+// Supersedes reports whether a claim has, in a later generation, a slot of another one.
+func (c Claim) Supersedes(other Claim) bool {
+	return c.Generation > other.Generation && c.Low <= other.High && other.Low <= c.High
+}
 
 // ClaimsOf lists the claims of states.
 func ClaimsOf(states []*storage.Shard) (claims []Claim) {

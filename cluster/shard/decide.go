@@ -53,7 +53,7 @@ func (s *Shard) Decide(ctx context.Context, subject record.Subject, request reco
 // first attempt came to.
 func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Decided, error) {
 	defer func() { d.Shard.endTurn(d.turn) }()
-	wait := againFirst
+	wait, moved := againFirst, time.Time{}
 	for attempt := 1; d.isOpen(ctx, err); attempt++ {
 		if attempt == decisionAttempts {
 			return Decided{}, d.failure(Retry(ErrContended, time.Second))
@@ -61,8 +61,8 @@ func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Deci
 		// The second attempt has a fresher view: most likely nobody is in the way.
 		if errors.Is(err, ErrMoved) { // the decision keeps its place in the line where it began: its conditions keep it right
 			d.Shard.endTurn(d.turn)
-			d.turn = Turn{}
-			if d.Shard, err = d.Shard.follow(ctx, d.Subject); err != nil {
+			d.turn, attempt = Turn{}, 0 // follow bounds these by time
+			if d.Shard, err = d.Shard.follow(ctx, d.Subject, &moved); err != nil {
 				return Decided{}, d.failure(err)
 			}
 		} else if attempt > 1 || !errors.Is(err, ErrAgain) {
@@ -160,7 +160,7 @@ func (d *Decision) failure(err error) error {
 // fresh set the view is linearizable.
 func (d *Decision) take(ctx context.Context, fresh bool) (Decided, error) {
 	view, proof, err := d.view(ctx, fresh)
-	if errors.Is(err, ErrUnavailable) && !d.waited && ctx.Err() == nil {
+	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrMoved) && !d.waited && ctx.Err() == nil {
 		d.waited = true // a write is not given up as soon as a read is
 		return Decided{}, ErrAgain
 	}
@@ -293,5 +293,5 @@ func (d *Decision) Made(result record.Result, err error) (Decided, error) {
 		return Decided{}, err
 	}
 	at := max(result.Index, result.ReplayIndex)
-	return Decided{Replay: result.Replay, Position: Position{}.With(Place{d.Shard.ID, d.Shard.Claim().Generation, at})}, nil
+	return Decided{Replay: result.Replay, Position: Position{}.With(Place{d.Shard.ID, d.Shard.generation.Load(), at})}, nil
 }

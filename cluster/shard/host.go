@@ -84,6 +84,8 @@ type Map interface {
 	Centre(node string) string
 	// Split is the split of a shard that is under way.
 	Split(id ShardID) PlannedSplit
+	// Merge is the merge that is to end a shard.
+	Merge(id ShardID) PlannedMerge
 	// Version is the cluster version.
 	Version() int
 	// Leases reports whether all servers heed read leases.

@@ -41,6 +41,9 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 	var patience <-chan time.Time
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
 	for attempt := 0; ; attempt++ {
+		if s.IsRetired() {
+			return ErrMoved
+		}
 		err, leader := ErrNotLeader, hint
 		if leader == "" {
 			leader = s.leaderAt(attempt)
@@ -258,6 +261,9 @@ func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, fr
 func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err error) {
 	if err := r.mayTake(command.Kind); err != nil {
 		return p, err
+	}
+	if r.State.Bounds().Into != 0 && command.Kind != record.KindMarker {
+		return p, ErrMoved
 	}
 	if command.Kind == record.KindMutation {
 		if err := r.State.Accepts(&command.Mutation); err != nil {

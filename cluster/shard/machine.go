@@ -23,16 +23,37 @@ type Machine struct{ *Replica }
 // It puts the commands of all entries into one batch of the store. The search index
 // queues what they change and puts it into bleve once it is visible.
 func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
-	began := m.Host.Disk.Starts(&m.Pace.Applying)
-	defer func() { m.Host.Disk.Ends(&m.Pace.Applying, began, appliesOf) }()
 	batch, err := DecodeEntries(entries)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: shard %d: %w", m.ID, err)
 	}
+	if !slices.ContainsFunc(batch, func(e storage.Entry) bool { _, absorbs := e.Absorption(); return absorbs }) {
+		return m.apply(batch)
+	}
+	var answers [][]any
+	for i := range batch {
+		var some [][]any
+		if merge, absorbs := batch[i].Absorption(); absorbs {
+			some, err = Merger(m).absorb(batch[i], merge)
+		} else {
+			some, err = m.apply(batch[i : i+1])
+		}
+		if answers = append(answers, some...); err != nil {
+			break
+		}
+	}
+	return answers, err
+}
+
+// apply applies entries that wait for nothing but the disk.
+func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
+	began := m.Host.Disk.Starts(&m.Pace.Applying)
+	defer func() { m.Host.Disk.Ends(&m.Pace.Applying, began, appliesOf) }()
 	results, err := m.State.ApplyBatch(batch)
 	if err != nil {
 		return nil, err
 	}
+	m.wantsCopy.Store(false)
 	if Asserts {
 		m.Clock.Base.Now() // where the simulator may stall: applied, and not yet fed
 	}

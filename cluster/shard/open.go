@@ -8,6 +8,7 @@ import (
 
 	"vertebra/consensus"
 	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 // OpenReplica opens what this node has of the shard; join makes the replica a part of its group. leading makes the jobs that
@@ -30,7 +31,7 @@ func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Rep
 	}
 	r.index = h.Index
 	if h.ReadLeases {
-		r.Lease.Touched = newTouched(s.Slots)
+		r.Lease.Touched = newTouched(SlotRange{0, record.Slots - 1}) // a merge may bring any of them
 	}
 	return r, Feeder{r}.refill()
 }

@@ -187,6 +187,8 @@ const (
 	CallHistory byte = 22
 	// CallSplit asks a node what it knows of splits, and whether a replica is ready for one.
 	CallSplit byte = 23
+	// CallMerge asks a node whether its replicas are ready for the next step of a merge.
+	CallMerge byte = 24
 	// CallBackup is all that the node which takes backups asks of others; see package backup.
 	CallBackup byte = 30
 )

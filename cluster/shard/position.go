@@ -15,7 +15,7 @@ const maxPositionShards = 1024
 // Place is a place in the log of one shard.
 type Place struct {
 	Shard ShardID
-	// Generation counts the splits that the shard has behind it. Log indexes go on through a split, in both halves.
+	// Generation rises with each split and merge of the shard. For each slot, log indexes go on rising through both.
 	Generation uint32
 	// Index is a log index.
 	Index uint64

@@ -98,7 +98,7 @@ func (r Feeder) endRebuild() {
 func (r Feeder) Rebuild(ctx context.Context) error {
 	began := r.Clock.Base.Now()
 	borrowed := r.loan.Load()
-	if borrowed == nil || borrowed.borrower != r.Replica { // a borrower's part has nothing but what changed since the split, and is being searched
+	if borrowed == nil || borrowed.borrower != r.Replica { // a borrower's part lacks only what it borrows, and is being searched
 		borrowed = nil
 		r.HideFromSearch()
 		if err := r.index.Reset(ctx, uint16(r.ID)); err != nil {
@@ -107,6 +107,9 @@ func (r Feeder) Rebuild(ctx context.Context) error {
 	}
 	bounds := r.State.Bounds()
 	low, high := bounds.Low, bounds.High
+	if borrowed != nil && ShardID(bounds.Took) == borrowed.lender.ID {
+		low, high = borrowed.lender.State.Slots()
+	}
 	at := r.Fed.Load()
 	for slot := low; slot <= high; slot += rebuildSlots {
 		// Most of the index's queue is left to writes, which would be refused if it were full.
@@ -138,7 +141,7 @@ func (r Feeder) Rebuild(ctx context.Context) error {
 	}
 	if r.State.Bounds().Generation != bounds.Generation {
 		r.HideFromSearch()
-		return errors.New("the shard was split meanwhile")
+		return errors.New("the shard was split or merged meanwhile")
 	}
 	r.indexed.Store(bounds.Generation) // first: from now on the part has nothing to lend of an earlier split
 	borrowed.end(false)
@@ -151,7 +154,7 @@ func (r Feeder) Rebuild(ctx context.Context) error {
 	if err := r.noteIndexed(bounds.Generation); err != nil {
 		return err
 	}
-	if err := r.State.SetLocal(rebuildNote, nil); err != nil {
+	if err := errors.Join(r.State.SetLocal(rebuildNote, nil), r.State.SetLocal(storage.AbsorbedNote, nil)); err != nil {
 		return err
 	}
 	r.Host.Log.Info("the search index of a shard is rebuilt", "shard", r.ID, "index", at, "seconds", r.Clock.Base.Now().Sub(began).Seconds())

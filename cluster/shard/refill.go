@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"vertebra/index"
+	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -29,7 +30,11 @@ func (r Feeder) refill() error {
 	if err != nil {
 		return err
 	}
-	if to, _ := binary.Uvarint(dropped); from < to || len(unfinished) > 0 {
+	absorbed, err := r.State.Local(storage.AbsorbedNote)
+	if err != nil {
+		return err
+	}
+	if to, _ := binary.Uvarint(dropped); from < to || len(unfinished) > 0 || len(absorbed) > 0 {
 		if err := r.State.SetLocal(rebuildNote, []byte{1}); err != nil {
 			return err
 		}

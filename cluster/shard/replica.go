@@ -48,8 +48,7 @@ type Replica struct {
 	searched
 	// restoring: the state is coming from another node.
 	restoring atomic.Bool
-	// shownGeneration is that of the last split that has become visible here.
-	shownGeneration atomic.Uint32
+	reshaping
 	// Pace is what the watchdog looks at.
 	Pace pace
 	// Changes counts the mutations applied since the start.
@@ -99,6 +98,15 @@ type asFollower struct {
 	Pulling atomic.Bool
 	lag     lag
 	headway headway // of catching up with the log
+}
+
+// reshaping is what a replica remembers of splits and merges.
+type reshaping struct {
+	// shownGeneration is that of the last one that has become visible here, and shownFrozen that the shard's freeze has.
+	shownGeneration atomic.Uint32
+	shownFrozen     atomic.Bool
+	// wantsCopy: the replica has asked for another one's state, and has applied nothing since.
+	wantsCopy atomic.Bool
 }
 
 // searched is a replica's part of the search index.
@@ -200,6 +208,7 @@ func (r *Replica) Expose() {
 		r.index.Advance(uint16(r.ID), to)
 	}
 	Splitter{r}.showSplit(to)
+	Merger{r}.showFrozen(to)
 	r.Jobs.OnVisible(to)
 }
 

@@ -26,6 +26,9 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	r.Current.Store(false)
 	r.restoring.Store(true)
 	defer r.restoring.Store(false)
+	if t := r.Shard.table; !r.wantsCopy.Swap(true) && t != nil {
+		t.notify() // a shard that this one has absorbed elsewhere is in the way of the copy
+	}
 	Feeder{r}.endRebuild()
 	hop := snapshotHop(r)
 	defer func() { hop.End(err) }()
@@ -47,6 +50,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
+	r.wantsCopy.Store(false)
 	if r.Lease.Touched != nil {
 		r.Lease.Touched.cover(r.State.AppliedIndex())
 	}

@@ -77,7 +77,7 @@ func (t *Table) ViewFound(ctx context.Context, found Found, subject record.Subje
 	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
 	at := found.Position.Of(s.ID)
 	if r := s.Held.Load(); r != nil && found.Servers[s.ID] == "" {
-		if v, err := r.State.View(at.Index); err == nil && hasMoved(v.Bounds(), subject.Slot()) {
+		if v, err := r.State.View(at.Index); err == nil && !v.Bounds().Owns(subject.Slot()) {
 			v.Close()
 			return &View{Reading: &ReadingAway{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
 		} else if err == nil {
@@ -134,6 +134,12 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 		if errors.Is(err, errServedHere) {
 			continue
 		}
+		if errors.Is(err, ErrMoved) { // a shard is frozen; any node may know what became of it
+			if err := routes.shards[0].awaitRoutes(ctx, func(int) bool { return t.routes.Load() != routes }); err != nil {
+				return Found{}, err
+			}
+			continue
+		}
 		other := slices.IndexFunc(found.Position.places, func(at Place) bool { return at.Generation != routes.claim(at.Shard).Generation })
 		if err != nil || other < 0 {
 			found.routes = routes
@@ -141,7 +147,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 		}
 		at := found.Position.places[other]
 		s := routes.byID[at.Shard]
-		if err := s.awaitSplit(ctx, func() bool { return s.Claim().Generation >= at.Generation }); err != nil {
+		if err := s.awaitRoutes(ctx, func(int) bool { return s.IsRetired() || s.Claim().Generation >= at.Generation }); err != nil {
 			return Found{}, err
 		}
 		if at.Generation < routes.claim(at.Shard).Generation { // the replica is behind the routes, and has to catch up
@@ -340,6 +346,9 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 		}
 		s.views = append(s.views, view)
 		s.ids = append(s.ids, r.ID)
+		if view.Bounds().Into != 0 {
+			return at, ErrMoved
+		}
 		at = at.With(place)
 	}
 	return at, nil
@@ -362,7 +371,7 @@ func (s *search) run() error {
 	err := s.reading.Candidates(s.ctx, s.open, func(shard uint16, id string) bool {
 		key, ok := DocumentKey(id)
 		at, held := slices.BinarySearch(s.ids, ShardID(shard))
-		if ok && (!held || s.views[at].Bounds().Generation > 0) { // after a split it may be under the number that it had before
+		if ok && (!held || s.views[at].Bounds().Generation > 0) { // after a split or a merge it may be under the number that it had before
 			slot := key.Slot()
 			at = slices.IndexFunc(s.views, func(v *storage.View) bool { return v.Bounds().Owns(slot) })
 		}

@@ -80,8 +80,11 @@ func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness
 		}
 		away = left
 		for _, s := range left { // a split's new shard is opened a moment after it is known, and there may be no other node
-			if r := s.Serving(); r != nil && r.Searchable.Load() && s.parent != nil {
+			if r := s.Serving(); r != nil && r.Searchable.Load() && s.Claim().Generation > 0 {
 				return errServedHere
+			}
+			if s.IsRetired() {
+				return ErrMoved
 			}
 		}
 		if attempt < searchTries {
@@ -238,6 +241,9 @@ func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 		s := t.Numbered(id)
 		if s == nil {
 			return nil, ErrNotHeld // a split has made it, of which this node has not heard
+		}
+		if s.IsRetired() {
+			return nil, ErrMoved
 		}
 		r := s.Serving()
 		if r == nil || !r.Searchable.Load() {

@@ -21,6 +21,8 @@ type Shard struct {
 	table *Table // nil for a shard that runs without others
 	// parent is the shard that had the slots before a split, as far as this node knew; nil for one of the first.
 	parent *Shard
+	// generation is that of the last claim that the routes had for it.
+	generation atomic.Uint32
 	// Held is this node's replica, nil when it has none.
 	Held atomic.Pointer[Replica]
 	// told is the server that was last said to lead, for as long as no replica here knows.

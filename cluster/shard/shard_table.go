@@ -29,14 +29,16 @@ func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().
 func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
 	routes := t.routes.Load()
 	s, f := routes.shardOf(subject), routes.fresh(f)
+	var moved time.Time
 	for {
 		view, err := s.View(ctx, subject, f, nil)
 		if !errors.Is(err, ErrMoved) {
 			return view, err
 		}
-		if s, err = s.follow(ctx, subject); err != nil {
+		if s, err = s.follow(ctx, subject, &moved); err != nil {
 			return nil, err
 		}
+		f.Level = Linearizable
 	}
 }
 
@@ -103,7 +105,7 @@ func (t *Table) AwaitControl(ctx context.Context) error {
 	return control.Prove(ctx)
 }
 
-// AtEach asks every shard at once, and says whether any said yes.
+// AtEach asks every shard at once, and says whether any said yes. If one is absorbed meanwhile, all are asked again.
 func (t *Table) AtEach(ask func(*Shard) (bool, error)) (any bool, err error) {
 	shards := t.Shards()
 	yes, errs := make([]bool, len(shards)), make([]error, len(shards))
@@ -112,5 +114,9 @@ func (t *Table) AtEach(ask func(*Shard) (bool, error)) (any bool, err error) {
 		asking.Go(func() { yes[i], errs[i] = ask(s) })
 	}
 	asking.Wait()
+	if slices.ContainsFunc(shards, (*Shard).IsRetired) {
+		any, err = t.AtEach(ask)
+		return any || slices.Contains(yes, true), err
+	}
 	return slices.Contains(yes, true), errors.Join(errs...)
 }

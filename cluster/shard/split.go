@@ -28,7 +28,7 @@ type PlannedSplit struct {
 	Moving bool
 }
 
-// SplitRequest asks a node what it knows of splits and, unless New is 0, whether its replica of Shard is ready for the split
+// SplitRequest asks a node what it knows of splits and merges and, unless New is 0, whether its replica of Shard is ready for the split
 // that makes New.
 type SplitRequest struct {
 	Shard ShardID `json:"shard,omitempty"`
@@ -83,7 +83,7 @@ func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes Sha
 	return nil
 }
 
-// showSplit has the node's routes learn the replica's last split, once that is visible.
+// showSplit has the node's routes learn the replica's last split or merge, once that is visible.
 func (r Splitter) showSplit(visible uint64) {
 	b, t := r.State.Bounds(), r.Shard.table
 	if b.Generation == r.shownGeneration.Load() || b.Since == 0 || visible < b.Since || t == nil {
@@ -92,6 +92,9 @@ func (r Splitter) showSplit(visible uint64) {
 	r.shownGeneration.Store(b.Generation)
 	if b.Gave != 0 {
 		t.Learn(ClaimOf(r.ID, b), Claim{ShardID(b.Gave), b.Generation, b.High + 1, b.GaveHigh})
+	}
+	if b.Took != 0 {
+		Merger(r).learn(b)
 	}
 	t.notify() // the routes may have known it: now the new shard's slots are free here
 	r.Jobs.Wake()

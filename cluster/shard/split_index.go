@@ -13,7 +13,8 @@ import (
 // The search index knows documents by shard. After a split it has those of both halves under the old number, and building the
 // new shard's part takes as long as any rebuild, on all nodes at once. So the new shard borrows the old one's part meanwhile:
 // it has every document as it was at the split, the new part has every change since, and both only propose candidates. When the
-// new part is built, the old one sheds the documents that it gave away.
+// new part is built, the old one sheds the documents that it gave away. A shard that absorbs another borrows that one's part in
+// the same way, until its own has those documents too.
 
 // generationNote is this node's note of the generation whose slots the shard's part of the search index has, and no others.
 const generationNote = "index.generation"
@@ -36,7 +37,7 @@ func (l *loan) end(broken bool) {
 		}
 		l.borrower.loan.Store(nil)
 		l.lender.loan.Store(nil)
-		l.lender.Shard.table.notify() // the lender may shed now
+		l.lender.Shard.table.notify() // the lender may shed now, or be erased
 	})
 }
 

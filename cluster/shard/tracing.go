@@ -213,6 +213,8 @@ func CallName(kind byte) string {
 		return "checksum"
 	case CallHistory:
 		return "history"
+	case CallMerge:
+		return "merge"
 	case CallSplit:
 		return "split"
 	}

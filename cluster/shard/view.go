@@ -122,8 +122,9 @@ func (v *View) Holds(subject record.Subject) bool {
 	return state == nil || !hasMoved(state.Bounds(), subject.Slot())
 }
 
-// hasMoved reports whether a split has taken a slot from a shard, given that some routes lead there.
-func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.Generation > 0 && !b.Owns(slot) }
+// hasMoved reports whether a replica does not answer for a slot, although some routes lead there: a split has taken the slot, the
+// shard is frozen, or a merge that brings the slot is not applied here yet.
+func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.Into != 0 || !b.Owns(slot) }
 
 // Close lets go of what the view keeps.
 func (v *View) Close() { v.Reading.Close() }
@@ -169,6 +170,9 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 
 // viewAs opens the state here when a slot of it is as fresh as is asked for.
 func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*View, error) {
+	if r.State.Bounds().Into != 0 {
+		return nil, ErrMoved
+	}
 	age, err := r.await(ctx, f, slot)
 	if err != nil {
 		return nil, err
@@ -246,7 +250,7 @@ func (r *Replica) StateView(ctx context.Context) (*storage.View, Place, error) {
 
 // visibly opens the state at the visible index. What is visible can be below the
 // collection floor for the moment between the two being raised: a collection or a
-// wipe that is applied and not yet visible. Then the view waits for it, as it does for a split.
+// wipe that is applied and not yet visible. Then the view waits for it, as it does for a split or a merge.
 func (r *Replica) visibly(ctx context.Context, open func(at uint64) (*storage.View, error)) (*storage.View, Place, error) {
 	for {
 		at := r.Visible.Load()
@@ -263,6 +267,9 @@ func (r *Replica) visibly(ctx context.Context, open func(at uint64) (*storage.Vi
 				return nil, Place{}, Retry(ErrUnavailable, time.Second)
 			}
 			continue
+		}
+		if errors.Is(err, storage.ErrDropped) && r.State.Bounds().Into != 0 {
+			return nil, Place{}, ErrMoved
 		}
 		if errors.Is(err, storage.ErrClosed) {
 			return nil, Place{}, ErrClosed

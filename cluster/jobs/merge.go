@@ -1,0 +1,234 @@
+package jobs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/shard"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// Two neighbours are merged when the placement says so, and has given them the same servers. The states say how far that is, so
+// any later leaders go on from there:
+//
+//  1. the leader of the shard that ends waits until every node that answers is ready, and the other log is ahead of its own
+//  2. it holds new events back until its outbox has come to the end, and proposes the freeze. Requests for its slots wait from here
+//  3. the other leader sees the freeze in the replica beside it, and waits until a majority has the frozen state on disk
+//  4. it proposes the merge, above the index of the freeze. The requests that waited come to it
+//  5. it sorts until the keys are folded in (storage/merge.go)
+//
+// A freeze is never taken back: the shards have the same voters, so where step 4 finds no majority the frozen shard would have
+// none either. The shard that goes on keeps its cursor and its queues. The merge's mutation has its queue for a target wait
+// behind the frozen shard's.
+
+// The other log is taken freezeLead entries ahead before the freeze, and may be freezeGap behind again at it: markers make that up
+// in a moment.
+const freezeLead, freezeGap = 128, 4096
+
+// freezeStep takes steps 1 and 2, or says what they wait for.
+func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error {
+	ctx, cancel := context.WithTimeout(ctx, splitPatience)
+	defer cancel()
+	var into *shard.Replica
+	if s := j.all.Numbered(planned.Into); s != nil {
+		into = s.Serving()
+	}
+	members := j.Group().Members()
+	switch {
+	case j.isFrozen():
+		return nil
+	case planned.Moving:
+		return errMoving
+	case into == nil || !sameServers(members.Servers, into.Group().Members().Servers):
+		return errors.New("the shards do not have the same servers yet")
+	case j.State.AppliedIndex() > into.State.AppliedIndex()+shard.MaxLogGap:
+		return errors.New("the other shard's log is too far behind")
+	case j.Clock.Base.Now().Before(j.splitting.rested):
+		return j.SplitWaits()
+	}
+	if err := j.mayMerge(ctx, Of(into)); err != nil {
+		return err
+	}
+	// Only the placement of now will do: an earlier one may have had the other shard end.
+	if err := j.all.AwaitControl(ctx); err != nil || j.Host.Places.Merge(j.ID) != planned {
+		return err
+	}
+	err := shard.Merger{Replica: j.Replica}.Ready(ctx, members.Servers, shard.MergeRequest{
+		Shard: j.ID, Into: planned.Into, Generation: planned.Generation, IntoGeneration: planned.IntoGeneration,
+		Above: j.State.AppliedIndex() + freezeLead,
+	})
+	if err != nil {
+		return err
+	}
+	index, err := j.proposeDrained(ctx, members.Index, func(ctx context.Context) (freeze record.Command, err error) {
+		if j.State.AppliedIndex() > into.State.AppliedIndex()+freezeGap {
+			return freeze, errors.New("the other shard's log is behind")
+		}
+		view, _, err := j.StateView(ctx)
+		if err != nil {
+			return freeze, err
+		}
+		defer view.Close()
+		_, err = j.waitingTargets(view) // the merge's mutation must have room for them
+		return record.Command{Kind: record.KindFreeze, Merge: record.Merge{Generation: planned.Generation, With: uint16(planned.Into)}}, err
+	})
+	if err == nil {
+		j.Host.Log.Info("a shard is frozen for a merge", "shard", j.ID, "into", planned.Into, "index", index)
+	}
+	return err
+}
+
+// sameServers reports whether two groups have the same servers in the same roles.
+func sameServers(a, b []raft.Server) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(of raft.Server) bool {
+		return !slices.ContainsFunc(b, func(other raft.Server) bool { return other.ID == of.ID && other.Suffrage == of.Suffrage })
+	})
+}
+
+// mayMerge returns nil if two shards have reindexed and backfilled all that is due, and so have the same notes of that.
+func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
+	unfinished := errors.New("a shard is being reindexed or backfilled")
+	version, config := j.Host.Places.Version(), j.all.config
+	if version >= config.composedSince() && !(j.IsMade(ctx) && other.IsMade(ctx)) {
+		return unfinished
+	}
+	for _, of := range []*jobs{j, other} {
+		view, err := of.View(ctx)
+		if err != nil {
+			return err
+		}
+		defer view.Close()
+		for _, b := range config.Backfills {
+			note, _, err := view.Get(noteKey(shard.ClaimOf(of.ID, view.State().Bounds()), backfillNotes+b.Name))
+			if err != nil {
+				return err
+			}
+			if version >= b.Since && string(note.Body) != BackfillDone {
+				return unfinished
+			}
+		}
+	}
+	return nil
+}
+
+// absorbLoop takes steps 3 and 4 whenever this node leads the shard and has its frozen neighbour. Requests wait for that, so it
+// does not queue behind the steps of other shards.
+func (j *jobs) absorbLoop() {
+	for said := ""; ; {
+		select {
+		case <-j.absorbing:
+		case <-j.Ctx.Done():
+			return
+		}
+		for j.Established() && j.Ctx.Err() == nil {
+			frozen := shard.Merger{Replica: j.Replica}.FrozenNeighbour()
+			if frozen == nil {
+				break
+			}
+			err := j.absorb(Of(frozen))
+			if j.splitting.waits.Store(&err); err == nil {
+				break
+			}
+			if err.Error() != said && j.Ctx.Err() == nil {
+				said = err.Error()
+				j.Host.Log.Warn("a frozen shard is not absorbed yet", "shard", frozen.ID, "into", j.ID, "error", err)
+			}
+			select {
+			case <-j.Clock.Base.After(shard.LeaderPoll):
+			case <-j.Ctx.Done():
+			}
+		}
+	}
+}
+
+// absorb takes steps 3 and 4 once.
+func (j *jobs) absorb(frozen *jobs) error {
+	ctx, cancel := context.WithTimeout(j.Ctx, splitPatience)
+	defer cancel()
+	merger, members, at := shard.Merger{Replica: j.Replica}, j.Group().Members(), frozen.State.Bounds().Frozen
+	if err := merger.Ready(ctx, members.Servers, shard.MergeRequest{Shard: frozen.ID, Into: j.ID, Frozen: at}); err != nil {
+		return err
+	}
+	if err := merger.RaiseLog(ctx, at); err != nil {
+		return err
+	}
+	theirs, _, err := frozen.StateView(ctx)
+	if err != nil {
+		return err
+	}
+	defer theirs.Close()
+	waiting, err := frozen.waitingTargets(theirs)
+	if err != nil {
+		return err
+	}
+	// The outbox and its timers write these queues in their subjects' lines, so they cannot make the merge conflict again and again.
+	home := shard.HomeOf(j.ID, j.State.Bounds())
+	for _, to := range waiting {
+		queue := TargetKey(home, to).Subject
+		if err := j.Shard.Queue.Enter(ctx, queue); err != nil {
+			return err
+		}
+		defer j.Shard.Queue.Leave(queue)
+	}
+	ours, _, err := j.StateView(ctx)
+	if err != nil {
+		return err
+	}
+	defer ours.Close()
+	command := record.Command{Kind: record.KindAbsorb, Merge: record.Merge{Generation: ours.Bounds().Generation, With: uint16(frozen.ID), Frozen: at}}
+	if command.Mutation, err = j.takeOver(ours, frozen, theirs, waiting); err != nil {
+		return err
+	}
+	if now := j.Group().Members(); now.Index != members.Index || !now.Committed {
+		return errServersChanging
+	}
+	result, err := j.Shard.Propose(ctx, command, shard.Turn{})
+	if err == nil && result.Conflict != nil {
+		return fmt.Errorf("the merge at %d was refused", result.Index)
+	} else if err == nil {
+		j.Host.Log.Info("a shard is merged", "shard", frozen.ID, "into", j.ID, "index", result.Index)
+	}
+	return err
+}
+
+// takeOver is the mutation by which the merged shard gets the notes that both have, and its queues wait behind the frozen shard's.
+func (j *jobs) takeOver(ours *storage.View, frozen *jobs, theirs *storage.View, waiting []record.Subject) (m record.Mutation, err error) {
+	own, other := shard.ClaimOf(j.ID, ours.Bounds()), shard.ClaimOf(frozen.ID, theirs.Bounds())
+	merged := shard.Claim{Shard: j.ID, Generation: max(own.Generation, other.Generation) + 1, Low: min(own.Low, other.Low), High: max(own.High, other.High)}
+	m.Subject = own.Own(compositesNote)
+	for _, name := range j.all.config.noteNames() {
+		note, found, err := ours.Get(noteKey(own, name))
+		same, _, failed := theirs.Get(noteKey(other, name))
+		if err := errors.Join(err, failed); err != nil {
+			return m, err
+		}
+		if found && bytes.Equal(note.Body, same.Body) {
+			m.Writes = append(m.Writes, record.Write{Key: noteKey(merged, name), Version: 1, Body: note.Body})
+		}
+	}
+	now := j.Clock.Now().UnixMicro()
+	for _, to := range waiting {
+		key := TargetKey(j.homeIn(ours), to)
+		of, version, err := readTarget(ours, key)
+		if err != nil {
+			return m, err
+		}
+		next := version + 1
+		if version == 0 {
+			of, next = target{To: string(to), Due: now}, uint64(now) // as in Queueing
+		}
+		of.Behind = append(of.Behind, string(TargetKey(frozen.homeIn(theirs), to).Subject))
+		write, err := of.write(key, next)
+		if err != nil {
+			return m, err
+		}
+		m.Reads, m.Writes = append(m.Reads, record.Read{Key: key, Version: version}), append(m.Writes, write)
+	}
+	return m, nil
+}

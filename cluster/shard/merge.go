@@ -1,0 +1,266 @@
+package shard
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/placement"
+	"vertebra/consensus"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// Merger is a replica's part in a merge. The leaders of both shards take the steps (package jobs), and storage carries them out.
+type Merger struct{ *Replica }
+
+// PlannedMerge is what the placement says of the merge that is to end a shard; the zero value is that none is.
+type PlannedMerge struct {
+	// Generation is the shard's, and IntoGeneration that of the shard Into, which goes on.
+	Generation, IntoGeneration uint32
+	Into                       ShardID
+	// Moving: a replica of either is being moved.
+	Moving bool
+}
+
+// MaxLogGap is the most that RaiseLog is asked to make up; beyond it the placement turns the merge round.
+const MaxLogGap = placement.MaxLogGap
+
+// MergeRequest asks a node whether it is ready for the next step of the merge of Shard into another.
+type MergeRequest struct {
+	Shard ShardID `json:"shard"`
+	Into  ShardID `json:"into"`
+	// Frozen is the log index at which Shard was frozen; 0 asks whether it may be.
+	Frozen uint64 `json:"frozen,omitempty"`
+	// Generation and IntoGeneration are those that the shards must have to be frozen. The leader of Into also takes its log to
+	// the index Above.
+	Generation     uint32 `json:"generation,omitempty"`
+	IntoGeneration uint32 `json:"intoGeneration,omitempty"`
+	Above          uint64 `json:"above,omitempty"`
+}
+
+// AnswerMerge answers a MergeRequest. Before the freeze a node is ready when both replicas have nothing left to do of earlier
+// splits and merges, and after it when the frozen state is on disk. It flushes both times: the first leaves little to the
+// second, for which requests wait.
+func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, err error) {
+	var both [2]*Replica
+	for i, id := range []ShardID{q.Shard, q.Into} {
+		if s := t.Numbered(id); s != nil {
+			both[i] = s.Held.Load()
+		}
+		if both[i] == nil || both[i].Group() == nil {
+			return false, nil
+		}
+	}
+	ends, into := both[0], both[1]
+	if q.Frozen != 0 {
+		if err := ends.Visible.Wait(ctx, q.Frozen); err != nil || ends.State.Bounds().Frozen != q.Frozen {
+			return false, err
+		}
+		return true, ends.State.Flush()
+	}
+	for i, generation := range []uint32{q.Generation, q.IntoGeneration} {
+		r := both[i]
+		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.Next != 0 || b.Sorting() || b.Into != 0 || !(Merger{r}).isIndexed() {
+			return false, nil
+		}
+	}
+	if into.Established() {
+		if err := (Merger{into}).RaiseLog(ctx, q.Above); err != nil {
+			return false, err
+		}
+	}
+	return true, t.Host.Store.Flush()
+}
+
+// isIndexed reports whether the replica's part of the search index is whole, and nothing works on it.
+func (r Merger) isIndexed() bool {
+	return Feeder(r).IsSettled(r.State.Bounds()) && r.rebuilding.running.Load() == 0
+}
+
+// markersAtOnce bounds the entries that RaiseLog has under way.
+const markersAtOnce = 512
+
+// RaiseLog has the leader append markers until a log index is visible.
+func (r Merger) RaiseLog(ctx context.Context, to uint64) error {
+	payload, err := (&record.Command{Kind: record.KindMarker}).AppendBinary(nil)
+	for at := r.State.AppliedIndex(); at < to && err == nil && ctx.Err() == nil; at = r.State.AppliedIndex() {
+		err = fromConsensus(r.Group().Repeat(consensus.Proposal{Payload: payload}, int(min(to-at, markersAtOnce))))
+	}
+	if err != nil {
+		return err
+	}
+	return r.Visible.Wait(ctx, to)
+}
+
+// stragglerPatience is how long a frozen shard waits for a replica that no majority needs. One that takes longer may need a copy
+// of the merged shard.
+const stragglerPatience = 500 * time.Millisecond
+
+// Ready returns nil when servers are ready for the next step of a merge. Before the freeze that is all that answer. After it, it
+// is this one and a majority of the voters: each of them can apply the merge, so no minority's loss keeps it from all the others.
+func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type answer struct {
+		raft.Server
+		ready bool
+	}
+	answers, asked, voters := make(chan answer, len(servers)), 0, 0
+	for _, of := range servers {
+		server, err := placement.ParseServer(string(of.ID))
+		if err != nil {
+			return err
+		}
+		if of.Suffrage == raft.Voter {
+			voters++
+		}
+		if string(of.ID) != r.Server && !r.Host.Peers.Alive(server) {
+			continue
+		}
+		asked++
+		r.Host.Run(func() {
+			var ready bool
+			var err error
+			if string(of.ID) == r.Server {
+				ready, err = r.Shard.table.AnswerMerge(ctx, q)
+			} else {
+				err = r.Host.Ask(ctx, string(of.ID), CallMerge, q, &ready)
+			}
+			answers <- answer{of, ready && err == nil}
+		})
+	}
+	late, waited, votes, self := r.Clock.Base.After(stragglerPatience), false, 0, false
+	for asked > 0 && !(waited && self && 2*votes > voters) {
+		select {
+		case a := <-answers:
+			asked--
+			if own := string(a.ID) == r.Server; !a.ready && (own || q.Frozen == 0) {
+				server, _ := placement.ParseServer(string(a.ID)) // it was parsed above
+				return fmt.Errorf("the replicas on %s are not ready", server.Node)
+			} else if a.ready && a.Suffrage == raft.Voter {
+				votes, self = votes+1, self || own
+			}
+		case <-late:
+			waited = q.Frozen != 0
+		case <-ctx.Done():
+			return errors.New("not all replicas answer")
+		}
+	}
+	if 2*votes <= voters {
+		return errors.New("no majority of the replicas is ready")
+	}
+	return nil
+}
+
+// absorb applies an entry that absorbs another shard. That one's part of the search index is borrowed from before the entry is
+// applied, so no search has the new slots without it. Where the frozen state is not on this node, the replica gets a copy.
+func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error) {
+	generation, feeder := r.State.Bounds().Generation, Feeder(r)
+	if merge.Generation != generation {
+		return Machine(r).apply([]storage.Entry{entry}) // it is refused
+	}
+	var l *loan
+	if lender := r.awaitFrozen(merge); lender != nil && r.isIndexed() && (Merger{lender}).isIndexed() {
+		l = &loan{lender: lender, borrower: r.Replica}
+		r.loan.Store(l)
+		lender.loan.Store(l) // before the look, as in Borrow
+		r.rebuilding.epoch.Add(1)
+		if !lender.Searchable.Load() || lender.Ctx.Err() != nil {
+			l.end(true)
+		}
+	} else {
+		feeder.HideFromSearch()
+		feeder.endRebuild()
+		feeder.HideFromSearch() // a rebuild may have come to its end meanwhile
+	}
+	answers, err := Machine(r).apply([]storage.Entry{entry})
+	if err != nil || r.State.Bounds().Generation == generation {
+		l.end(false)
+	}
+	switch {
+	case errors.Is(err, storage.ErrNoNeighbour):
+		return nil, &consensus.NeedsStateError{Index: entry.Index, Meta: binary.AppendUvarint(nil, entry.Index)}
+	case err == nil && (r.loan.Load() != nil || !r.Searchable.Load()):
+		feeder.runBeside(feeder.Rebuild)
+	}
+	return answers, err
+}
+
+// freezePatience is how long a replica that has come to a merge waits for its neighbour to come to the freeze.
+const freezePatience = 2 * time.Second
+
+// awaitFrozen returns the replica here of the shard that is absorbed, once that is frozen; nil if there is none, or it stays behind.
+func (r Merger) awaitFrozen(merge record.Merge) *Replica {
+	other := r.Shard.table.Numbered(ShardID(merge.With))
+	for late := r.Clock.Base.Now().Add(freezePatience); other != nil; {
+		held := other.Held.Load()
+		if held == nil || held.Fed.Load() >= merge.Frozen {
+			return held
+		}
+		select {
+		case <-r.Clock.Base.After(LeaderPoll):
+		case <-r.Ctx.Done():
+			return nil
+		}
+		if r.Clock.Base.Now().After(late) {
+			break
+		}
+	}
+	return nil
+}
+
+// showFrozen wakes the jobs of the shard that is to absorb this one, once the freeze is visible.
+func (r Merger) showFrozen(visible uint64) {
+	b := r.State.Bounds()
+	if b.Into == 0 || visible < b.Frozen || r.Shard.table == nil || r.shownFrozen.Swap(true) {
+		return
+	}
+	if s := r.Shard.table.Numbered(ShardID(b.Into)); s != nil {
+		if into := s.Held.Load(); into != nil {
+			into.Jobs.Wake()
+		}
+	}
+}
+
+// FrozenNeighbour returns the replica here of a shard that this one is to absorb, nil if there is none. Its freeze is visible,
+// so each linearizable read of that shard that begins now meets it, by a proof or by a read lease.
+func (r Merger) FrozenNeighbour() *Replica {
+	if r.Shard.table == nil {
+		return nil
+	}
+	for _, s := range r.Shard.table.Shards() {
+		if other := s.Held.Load(); other != nil && other.shownFrozen.Load() {
+			if b := other.State.Bounds(); ShardID(b.Into) == r.ID && r.Host.Store.Has(other.State.ID()) {
+				return other
+			}
+		}
+	}
+	return nil
+}
+
+// learn has the routes learn the replica's last merge, if they have both shards as they were right before it. Otherwise the merged
+// claim could hide a shard that lives on with other slots; the placement then brings all claims at once.
+func (r Merger) learn(b *storage.Bounds) {
+	routes := r.Shard.table.routes.Load()
+	own, took := routes.claim(r.ID), routes.claim(ShardID(b.Took))
+	merged := Claim{r.ID, max(own.Generation, took.Generation) + 1, min(own.Low, took.Low), max(own.High, took.High)}
+	if took != (Claim{}) && merged == ClaimOf(r.ID, b) {
+		r.Shard.table.Learn(merged)
+	}
+}
+
+// Awaits reports whether the replica is yet to absorb a frozen state on this node by its own log.
+func (r Merger) Awaits(frozen *storage.Shard) bool {
+	return ShardID(frozen.Bounds().Into) == r.ID && !r.wantsCopy.Load() && !r.Shard.IsRetired()
+}
+
+// IsLending reports whether another replica searches in this one's part of the search index.
+func (r Merger) IsLending() bool {
+	l := r.loan.Load()
+	return l != nil && l.lender == r.Replica
+}
