@@ -31,7 +31,7 @@ func newClusterCommand(p *program) *cobra.Command {
 	cmd := group("cluster", "See how a cluster stands, and change which nodes hold what",
 		c.statusCommand(), c.nodesCommand(), c.shardsCommand(), c.addCommand(), c.drainCommand(), c.removeCommand(),
 		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
-	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.reloadCommand())
+	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand())
 	cmd.Long = `See how a cluster stands, and change which nodes hold what.
 
 Any node that is up can be asked. --admin, or VERTEBRA_OPERATOR_ADMIN, may list the

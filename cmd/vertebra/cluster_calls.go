@@ -42,6 +42,7 @@ const (
 //	POST /cluster/v1/shards/{id}/transfer {"to": "n2"}
 //	POST /cluster/v1/reload               {}   of this node alone
 //	POST /cluster/v1/shards/{id}/split    {}
+//	POST /cluster/v1/shards/{id}/merge    {"with": 4}
 //	POST /cluster/v1/auto-split           {"on": true}
 //	POST /cluster/v1/replicas             {"replicas": 5, "force": false}
 //	POST /cluster/v1/check                {}   a line of JSON for each comparison
@@ -80,6 +81,7 @@ func (c *clusterCalls) route(mux routes) {
 	mux.Handle("POST /cluster/v1/shards/{id}/transfer", c.call(transferCall))
 	mux.Handle("POST /cluster/v1/reload", c.call(c.reloadCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/split", c.call(splitCall))
+	mux.Handle("POST /cluster/v1/shards/{id}/merge", c.call(mergeCall))
 	mux.Handle("POST /cluster/v1/auto-split", c.call(autoSplitCall))
 	mux.Handle("POST /cluster/v1/replicas", c.call(replicasCall))
 	mux.HandleFunc("POST /cluster/v1/check", c.check)
@@ -375,6 +377,8 @@ type clusterOperator interface {
 	Preview(intent placement.Intent) (placement.Outlook, error)
 	// SplitShard begins to split a shard.
 	SplitShard(ctx context.Context, shard placement.ShardID) (placement.Split, error)
+	// MergeShards begins to merge two neighbours.
+	MergeShards(ctx context.Context, a, b placement.ShardID) (placement.Merge, error)
 	// SetAutoSplit says whether shards are split as soon as that is due.
 	SetAutoSplit(ctx context.Context, on bool) error
 	// SetReplicas says how many voters each shard shall have; one takes force.

@@ -112,6 +112,18 @@ func (f *fakeCluster) SplitShard(ctx context.Context, id placement.ShardID) (spl
 	return split, nil
 }
 
+func (f *fakeCluster) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
+	defer f.mu.Unlock()
+	if err := f.enter(ctx, fmt.Sprint("merge ", a, b)); err != nil {
+		return merge, err
+	}
+	merge = placement.Merge{Shard: b, Into: a, Started: f.now}
+	if f.placement, err = f.placement.WithMerge(merge); err != nil {
+		return merge, &cluster.RefusedError{Reason: err.Error()}
+	}
+	return merge, nil
+}
+
 func (f *fakeCluster) SetAutoSplit(ctx context.Context, on bool) error {
 	defer f.mu.Unlock()
 	return f.enter(ctx, fmt.Sprint("auto-split ", on))
@@ -268,6 +280,17 @@ func (f *fakeCluster) round() {
 		})
 		born.Shard, born.Servers, born.Holding = split.New, f.placement.ReplicasOf(split.New), slices.Clone(born.Holding)
 		f.groups[split.New] = &born
+	}
+	for _, merge := range f.placement.Merges {
+		if g := f.groups[merge.Shard]; !strings.Contains(g.SplitWaits, "replicas") {
+			g.SplitWaits = "the replicas on n2 are not ready"
+			continue
+		}
+		ends, _ := f.placement.Shard(merge.Shard)
+		s, _ := f.placement.Shard(merge.Into)
+		s.Generation, s.Low, s.High = max(s.Generation, ends.Generation)+1, min(s.Low, ends.Low), max(s.High, ends.High)
+		f.placement, _ = f.placement.ObserveSlots([]placement.Shard{s})
+		delete(f.groups, ends.ID)
 	}
 	f.placement = placement.Plan(f.placement, f.nodes, f.settings(), f.now).Placement
 	for _, m := range slices.Clone(f.placement.Moves) {

@@ -25,6 +25,11 @@ type autoSplitRequest struct {
 	On bool `json:"on"`
 }
 
+// mergeRequest is the body of the call that merges a shard with a neighbour.
+type mergeRequest struct {
+	With *placement.ShardID `json:"with"`
+}
+
 func (c *clusterCommand) replicasCommand() *cobra.Command {
 	var body replicasRequest
 	cmd := c.waiting(&cobra.Command{
@@ -65,7 +70,7 @@ func (c *clusterCommand) splitCommand() *cobra.Command {
 		Short: "Give the upper half of a shard's slots to a new shard",
 		Long: `Give the upper half of a shard's slots to a new shard, while the cluster serves.
 The new shard begins on the same nodes, and is then moved and led like any other.
-A split is not undone. It goes on through restarts and changes of leader.
+A split is not cancelled, but merge undoes it. It goes on through restarts and changes of leader.
 
 With --auto-split and no shard, the cluster splits by itself, one shard at a time,
 whenever the status says that a split is due; --auto-split=false ends that.`,
@@ -78,12 +83,9 @@ whenever the status says that a split is due; --auto-split=false ends that.`,
 		case setsAuto:
 			return func(placement.Status) outlook { return outlook{done: true} }, c.post(ctx, "auto-split", auto)
 		}
-		shards := make([]placement.ShardID, len(args))
-		for i, arg := range args { // all before the first is begun
-			var err error
-			if shards[i], err = shardArg(arg); err != nil {
-				return nil, err
-			}
+		shards, err := shardArgs(args)
+		if err != nil {
+			return nil, err
 		}
 		splits := make([]placement.Split, len(shards))
 		for i, shard := range shards {
@@ -107,9 +109,71 @@ whenever the status says that a split is due; --auto-split=false ends that.`,
 				}
 				return now
 			}
-			return outlook{text: fmt.Sprintf("the cluster has %d shards beside the control group", len(s.Shards)-1), done: true}
+			return outlook{text: shardsNow(s), done: true}
 		}, nil
 	})
+}
+
+func (c *clusterCommand) mergeCommand() *cobra.Command {
+	return c.waiting(&cobra.Command{
+		Use:   "merge SHARD SHARD [SHARD SHARD]...",
+		Short: "Make one shard of two neighbours",
+		Long: `Make one shard of two whose slots adjoin, while the cluster serves. Several pairs are merged side by side.
+The two first get the same nodes. The one with the longer log goes on, and the other's number is not used again.
+A merge is not cancelled, but split undoes it. It goes on through restarts and changes of leader.`,
+	}, func(ctx context.Context, args []string) (goal, error) {
+		if len(args) == 0 || len(args)%2 != 0 {
+			return nil, misuse(errors.New("shards are needed in pairs"))
+		}
+		shards, err := shardArgs(args)
+		if err != nil {
+			return nil, err
+		}
+		merges := make([]placement.Merge, len(shards)/2)
+		for i := range merges {
+			if err := c.client.call(ctx, http.MethodPost, fmt.Sprintf("shards/%d/merge", shards[2*i]), mergeRequest{&shards[2*i+1]}, &merges[i]); err != nil {
+				return nil, err
+			}
+			if err := c.print(merges[i], fmt.Sprintf("shard %d gives its slots to shard %d", merges[i].Shard, merges[i].Into)); err != nil {
+				return nil, err
+			}
+		}
+		return func(s placement.Status) outlook {
+			for _, merge := range merges {
+				_, ends := s.Shard(merge.Shard)
+				if _, into := s.Shard(merge.Into); !ends || !into { // a recovery may have turned it round
+					continue
+				}
+				now := outlook{text: fmt.Sprintf("shard %d is being merged", merge.Shard)}
+				for _, under := range s.Merges {
+					if under.Shard == merge.Shard && under.Waits != "" {
+						now.text += ": " + under.Waits
+					}
+				}
+				return now
+			}
+			return outlook{text: shardsNow(s), done: true}
+		}, nil
+	})
+}
+
+// shardArgs reads the numbers of shards, all before anything is begun.
+func shardArgs(args []string) (shards []placement.ShardID, err error) {
+	shards = make([]placement.ShardID, len(args))
+	for i, arg := range args {
+		if shards[i], err = shardArg(arg); err != nil {
+			return nil, err
+		}
+	}
+	return shards, nil
+}
+
+// shardsNow says how many data shards a cluster has.
+func shardsNow(s placement.Status) string {
+	if len(s.Shards) == 2 {
+		return "the cluster has 1 shard beside the control group"
+	}
+	return fmt.Sprintf("the cluster has %d shards beside the control group", len(s.Shards)-1)
 }
 
 func replicasCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
@@ -126,6 +190,18 @@ func splitCall(ctx context.Context, o clusterOperator, r *http.Request) (any, er
 		return nil, err
 	}
 	return o.SplitShard(ctx, shard)
+}
+
+func mergeCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
+	var body mergeRequest
+	shard, err := shardOfCall(r, &body)
+	if err != nil {
+		return nil, err
+	}
+	if body.With == nil {
+		return nil, badCall("with which shard is not said")
+	}
+	return o.MergeShards(ctx, shard, *body.With)
 }
 
 func autoSplitCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {

@@ -257,10 +257,19 @@ func TestPagesOfASandbox(t *testing.T) {
 		}
 		v.open("", "seen", seen, "sure", " N1 ").sees(200, "has taken your change", "n1 (dc1) drains")
 		v.open("nodes/n1").sees(200, "n1 in dc1 is draining", "Do not stop it now")
-		v.open("../change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
+		v.open("../change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
+		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
 		split := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "1"}
 		v.open("", split...).sees(200, "has taken your change")
 		v.open("change?verb=split&shard=1", split...).sees(409) // the form sent again does not split again
+		for splitting := true; splitting; {
+			_, status := get(t, "http://"+node.admin+"/cluster/v1/status")
+			splitting = gjson.Get(status, "splits").Exists()
+		}
+		v.open("change?verb=merge&shard=3&with=2").sees(200, "the longer log", "vertebra cluster merge 3 2 --wait")
+		merge := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "3"}
+		v.open("", merge...).sees(200, "has taken your change")
+		v.open("change?verb=merge&shard=3&with=2", merge...).sees(409)
 		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 	})
 }

@@ -34,7 +34,8 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	p.Intent.Shard = placement.ShardID(shard)
 	from, to := p.Intent.From, p.To
 	var target, line string
-	body := map[string]string{}
+	with, unpaired := strconv.ParseUint(r.FormValue("with"), 10, 16)
+	body := map[string]any{}
 	switch node := p.Intent.Node; {
 	case p.Verb == "":
 		answer(http.StatusOK)
@@ -44,19 +45,22 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		target, line = "nodes/"+url.PathEscape(node), web.Quote(node)+" --wait"
 	case p.Verb == "move" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Move a replica of shard %d from %s to %s", shard, cmp.Or(from, "no node"), cmp.Or(to, "no node")), fmt.Sprint(shard)
-		target, line, body = "shards/"+p.Subject, p.Subject, map[string]string{"from": from, "to": to}
+		target, line, body = "shards/"+p.Subject, p.Subject, map[string]any{"from": from, "to": to}
 		for _, end := range []string{"from", "to"} {
-			if body[end] != "" {
-				line += " --" + end + " " + web.Quote(body[end])
+			if node := r.FormValue(end); node != "" {
+				line += " --" + end + " " + web.Quote(node)
 			}
 		}
 		line += " --wait"
 	case p.Verb == "transfer" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Have %s lead shard %d", to, shard), fmt.Sprint(shard)
-		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]string{"to": to}
+		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]any{"to": to}
 	case p.Verb == "split" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Split shard %d", shard), fmt.Sprint(shard)
 		target, line = "shards/"+p.Subject, p.Subject+" --wait"
+	case p.Verb == "merge" && err == nil && unpaired == nil:
+		p.Title, p.Subject, p.With = fmt.Sprintf("Merge the shards %d and %d", shard, with), fmt.Sprint(shard), placement.ShardID(with)
+		target, line, body = "shards/"+p.Subject, fmt.Sprintf("%d %d --wait", shard, with), map[string]any{"with": with}
 	default:
 		c.notice(w, r, http.StatusBadRequest, "There is no such change", "Choose one on the page Change.")
 		return

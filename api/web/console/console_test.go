@@ -137,8 +137,9 @@ func TestBackupsMovesAndSplits(t *testing.T) {
 	s.Moves = []placement.MoveStatus{{Step: placement.Step{Kind: placement.CatchUp},
 		Move: placement.Move{Shard: 1, Add: s.Nodes[0].Server(), Remove: s.Nodes[1].Server(), Started: s.At.Add(-90 * time.Second)}}}
 	s.Splits = []placement.SplitStatus{{Split: placement.Split{Shard: 2, New: 3}, Waits: "n1 is sorting"}}
+	s.Merges = []placement.MergeStatus{{Merge: placement.Merge{Shard: 5, Into: 4}}}
 	page := pageOf(t, consoleOf(s), Path)
-	for _, want := range []string{"half of its slots to shard 3", "n1 is sorting", "6 h 12 min old", "<dd>4 s ago", "Shard 1: from <b>n2</b> to <b>n1</b>", "Now: catch up. Began 1 min 30 s ago", `<td class="m"`} {
+	for _, want := range []string{"Shard 5 gives its slots to shard 4", "half of its slots to shard 3", "n1 is sorting", "6 h 12 min old", "<dd>4 s ago", "Shard 1: from <b>n2</b> to <b>n1</b>", "Now: catch up. Began 1 min 30 s ago", `<td class="m"`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q", want)
 		}
