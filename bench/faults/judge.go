@@ -33,6 +33,7 @@ const (
 	wrongAnswer      = "wrong answer"
 	answeredAnew     = "retry answered anew"
 	notFound         = "searched and not found"
+	requestsFailed   = "requests failed"
 	hitMisfits       = "hit does not fit"
 	replicasDiffer   = "replicas differ"
 	nodeEnded        = "node ended"

@@ -38,6 +38,8 @@ type load struct {
 	subjects subjects
 	coiner   *coiner
 	counts   [kinds][outcomes]atomic.Int64
+	// failed counts the requests that the service did not answer at the first try.
+	failed atomic.Int64
 
 	mu       sync.Mutex
 	findings []Finding
@@ -144,6 +146,9 @@ func (w *worker) end(s *subject, o operation) {
 // ask sends a request to the worker's own node.
 func (w *worker) ask(ctx context.Context, r call.Request) call.Answer {
 	a, err := w.send(ctx, w.home, r)
+	if !a.Settled() {
+		w.load.failed.Add(1)
+	}
 	if err != nil {
 		_ = wait(ctx, retryPause) // the context of an operation does not end
 	}
@@ -250,10 +255,10 @@ func (w *worker) finishWrite(ctx context.Context, s *subject, k kind, expect uin
 func (w *worker) settle(ctx context.Context, r call.Request) call.Answer {
 	began := time.Now()
 	a, _ := w.send(ctx, w.home, r)
-	switch {
-	case a.Settled():
+	if a.Settled() {
 		return a
-	case a.Status == http.StatusTooManyRequests:
+	}
+	if w.load.failed.Add(1); a.Status == http.StatusTooManyRequests {
 		_ = wait(ctx, retryPause)
 		return a
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
+	"vertebra/storage/record"
 )
 
 // ErrOperator: a node refused an operator's call, or did not answer it.
@@ -180,7 +181,7 @@ func (f *move) do(ctx context.Context, l *lab) error {
 
 func (f *move) heal(context.Context, *lab) error { return nil }
 
-// split begins to split a shard, until each of the first has become splitFactor.
+// split begins to split a shard, unless that leaves parts smaller than one in splitFactor of a first shard.
 type split struct{ draw int }
 
 const splitFactor = 4
@@ -195,7 +196,7 @@ func (f *split) do(ctx context.Context, l *lab) error {
 	shards := status.Shards[1:]
 	for i := range shards {
 		shard := shards[(f.draw+i)%len(shards)]
-		if 1<<shard.Generation < splitFactor && l.order(ctx, fmt.Sprintf("shards/%d/split", shard.ID), struct{}{}) == nil {
+		if int(shard.High-shard.Low+2)*l.config.Shards*splitFactor/2 >= record.Slots && l.order(ctx, fmt.Sprintf("shards/%d/split", shard.ID), struct{}{}) == nil {
 			return nil
 		}
 	}

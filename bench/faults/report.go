@@ -22,6 +22,9 @@ func WriteRow(w io.Writer, r Result) error {
 	fmt.Fprintf(&b, "%-10s %5d %6d %9d %7.0f %8d %8d %9d %6d %9d %7s %7s  %s\n",
 		r.Mix, r.Nodes, r.Seed, r.Answered, r.PerSecond, r.Operations[kindWrite.String()][succeeded.String()],
 		r.count(refused), r.count(ambiguous), len(r.Faults), r.Histories, r.LongestGap.Round(10*time.Millisecond), r.ServedGap.Round(10*time.Millisecond), r.verdictWords())
+	if r.Resizing != nil {
+		fmt.Fprintf(&b, "  %v\n", r.Resizing)
+	}
 	for _, f := range r.Findings {
 		fmt.Fprintf(&b, "  %v\n", f)
 	}
@@ -35,6 +38,8 @@ func (r *Result) verdictWords() string {
 		return fmt.Sprintf("FAILED: %d findings", len(r.Findings))
 	case r.Undecided > 0:
 		return fmt.Sprintf("VOID: %d histories undecided", r.Undecided)
+	case r.Verdict == Void && r.spared() && r.Mix == mixResize:
+		return "VOID: the run ended before the last merge"
 	case r.Verdict == Void && r.spared():
 		return "VOID: no fault was carried out"
 	case r.Verdict == Void:

@@ -49,6 +49,8 @@ type Result struct {
 	Undecided int       `json:"undecided"`
 	Findings  []Finding `json:"findings"`
 	Verdict   Verdict   `json:"verdict"`
+	// Resizing is of the mix that splits and merges all shards; nil where that did not come to its end.
+	Resizing *Resizing `json:"resizing,omitempty"`
 }
 
 // finish counts, and comes to a verdict.

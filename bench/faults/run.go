@@ -42,6 +42,8 @@ type Config struct {
 	Clients  int
 	Think    time.Duration
 	Subjects int
+	// Writes a second are made beside that by clients of their own; may be 0.
+	Writes int
 	// Rest is called after Think, and may wait longer; may be nil.
 	Rest func(*rand.Rand)
 	// Life is how long a subject is in use, if that is longer than usual.
@@ -101,6 +103,11 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 			return err
 		}
 		r = load.result(faults)
+		if c.Mix == mixResize && len(faults) > 0 {
+			if r.Resizing = load.resizing(faults[0]); r.Resizing.Failed > 0 {
+				load.find(requestsFailed, nil, "%d, although nothing was broken", r.Resizing.Failed)
+			}
+		}
 		load.audit(ctx)
 		load.judge(&r)
 		r.finish(load)
@@ -176,6 +183,9 @@ func (l *load) work(ctx context.Context) {
 		})
 	}
 	working.Go(func() { l.newWorker(count).renew(ctx) })
+	if l.config.Writes > 0 {
+		working.Go(func() { l.writeSteadily(ctx, count+1) })
+	}
 	for before := int64(0); wait(ctx, reportEvery) == nil; {
 		answered := l.answered()
 		l.config.say("%v: %d operations answered, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,

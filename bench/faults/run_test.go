@@ -66,6 +66,22 @@ func TestShortRunWithSplits(t *testing.T) {
 	}
 }
 
+// TestShortRunWithMerges is the same with merges.
+func TestShortRunWithMerges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs three processes for four seconds")
+	}
+	c := Default(builtBinary(t))
+	c.Duration, c.Mix, c.Writes, c.Dir, c.Out, c.MinimumLoad = 4*time.Second, "merge", 20, t.TempDir(), t.TempDir(), 5
+	r, err := Run(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Verdict != Passed {
+		t.Errorf("%s after %d merges: %v", r.Verdict, len(r.Faults), r.Findings)
+	}
+}
+
 // TestANodeStartsBesideADeadShard: a node that is started again serves whom it can, although
 // another shard has lost its only voter.
 func TestANodeStartsBesideADeadShard(t *testing.T) {

@@ -90,6 +90,13 @@ func makers() []maker {
 			by := []fault{kill(befalls(dice)), pause(befalls(dice)), &killAll{}}[dice.IntN(3)]
 			return &brokenSplit{split{dice.IntN(1 << 20)}, between(dice, 0, 200*time.Millisecond), by}, between(dice, 0, 2*time.Second)
 		}},
+		{"merge", func(dice *rand.Rand) (fault, time.Duration) {
+			return &merge{draw: dice.IntN(1 << 20)}, between(dice, 0, 2*time.Second)
+		}},
+		{"broken-merge", func(dice *rand.Rand) (fault, time.Duration) {
+			by := []fault{kill(befalls(dice)), pause(befalls(dice)), &killAll{}}[dice.IntN(3)]
+			return &merge{dice.IntN(1 << 20), between(dice, 0, 200*time.Millisecond), by}, between(dice, 0, 2*time.Second)
+		}},
 		{"replace", func(dice *rand.Rand) (fault, time.Duration) {
 			return &replace{befalls(dice), dice.IntN(2) == 0}, between(dice, 500*time.Millisecond, 4*time.Second)
 		}},
@@ -117,6 +124,10 @@ func mixOf(name string) ([]string, error) {
 		return []string{"kill", "pause"}, nil
 	case "growth":
 		return []string{"split", "split", "broken-split", "broken-split", "broken-split", "kill", "pause", "cut", "old-folder", "empty-folder", "transfer", "move"}, nil
+	case "reshape":
+		return []string{"split", "split", "broken-split", "merge", "broken-merge", "broken-merge", "kill", "pause", "cut", "old-folder", "empty-folder", "transfer", "move"}, nil
+	case mixResize:
+		return []string{mixResize}, nil
 	case "long":
 		return []string{"hang", "hang", "long-pause", "kill", "cut", "move", "transfer"}, nil
 	}
@@ -128,7 +139,7 @@ func mixOf(name string) ([]string, error) {
 
 // Mixes lists the names of the mixes of faults, for a command's help.
 func Mixes() []string {
-	names := []string{"all", mixNone, "process", "long", "growth"}
+	names := []string{"all", mixNone, "process", "long", "growth", "reshape", mixResize}
 	for _, m := range makers() {
 		names = append(names, m.sort)
 	}
@@ -148,7 +159,7 @@ func (c capabilities) unable(sort string) string {
 		return "--wan"
 	case (sort == "disk" || sort == "hang") && !c.disk:
 		return "--lab-disk"
-	case slices.Contains([]string{"transfer", "move", "split", "broken-split", "replace", "old-folder", "empty-folder"}, sort) && !c.operator:
+	case slices.Contains([]string{"transfer", "move", "split", "broken-split", "merge", "broken-merge", mixResize, "replace", "old-folder", "empty-folder"}, sort) && !c.operator:
 		return "operator's calls"
 	}
 	return ""
@@ -163,6 +174,9 @@ const allCalm = 2 * time.Second
 func plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]planned) {
 	if len(mix) == 0 {
 		return lanes
+	}
+	if mix[0] == mixResize {
+		return [2][]planned{{{after: duration / 4, fault: resize{}}}}
 	}
 	dice := rand.New(rand.NewPCG(seed, 2))
 	quiet := [...]time.Duration{time.Second, 5 * time.Second}

@@ -65,6 +65,7 @@ type scenarioSettings struct {
 	Runs          int           `koanf:"runs"`
 	Times         int           `koanf:"times"`
 	Clients       int           `koanf:"clients"`
+	Writes        int           `koanf:"writes"`
 	Changes       int           `koanf:"changes"`
 	Personal      int           `koanf:"personal"`
 	Organisations int           `koanf:"organisations"`

@@ -42,11 +42,15 @@ clients at every node, and carries out faults drawn from the seed: the first run
 as a register for each person; bounded reads against their bound; in the end everything
 acknowledged has to be there through every node, the same on each.
 
+The mix resize breaks nothing. After a quarter of the run it splits each shard into four and
+merges these again. It reports the p99 of reads before and meanwhile, and no request may fail.
+
 A run below --min-load answered operations a second is void. Histories and logs of runs
 with findings are kept in --out.
 
 Exit status: 0 all runs passed, 1 stopped, 2 wrong use, 3 a run failed or is void.`,
-			numbers: []numberFlag{{"runs", 1, 1, 10_000, "how many runs"}, {"clients", 4, 1, 64, "clients at each node"}},
+			numbers: []numberFlag{{"runs", 1, 1, 10_000, "how many runs"}, {"clients", 4, 1, 64, "clients at each node"},
+				{"writes", 0, 0, 100_000, "writes a second beside those of the clients"}},
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
@@ -278,6 +282,9 @@ Exit status: 0 all found, 1 stopped, 2 wrong use, 3 one was not found.`,
 // runFaults carries out several runs, and prints and keeps each as it ends.
 func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases
+	if c.Writes = s.Writes; c.Writes > 0 {
+		c.Subjects, c.Life = 2*faultlab.Writers, 16*time.Second
+	}
 	if err := faultlab.WriteHead(p.stdout); err != nil {
 		return nil, err
 	}

@@ -251,6 +251,18 @@ func operatorFaults() []faultKind {
 				return err
 			})
 		}},
+		{name: shardMerge, strike: func(b blow) bool {
+			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
+				shards := slices.Clone(node.Directory.Load().Placement.Shards)
+				if len(shards) < 3 {
+					return errors.New("there are no two shards")
+				}
+				slices.SortFunc(shards, func(a, b placement.Shard) int { return int(a.Low) - int(b.Low) }) // the control group is last
+				at := b.dice.IntN(len(shards) - 2)
+				_, err := node.MergeShards(ctx, shards[at].ID, shards[at+1].ID)
+				return err
+			})
+		}},
 		{name: upgraded, strike: restarted(func(b blow) { b.m.Knows = 0 })},
 		{name: "read leases switched", weight: 1, longest: time.Second, strike: restarted(func(b blow) { b.m.ReadLeases = !b.m.ReadLeases })},
 		{name: "election timeout changed", weight: 1, longest: time.Second, strike: restarted(func(b blow) {
@@ -261,6 +273,9 @@ func operatorFaults() []faultKind {
 
 // shardSplit is not drawn with the other faults: -splits puts it in front of some of them. mostShards bounds what it makes.
 const shardSplit, mostShards = "shard split", 8
+
+// shardMerge comes with -splits too, in front of other faults.
+const shardMerge = "shard merge"
 
 // add makes the machine's node an active one.
 func (b blow) add() {

@@ -25,8 +25,14 @@ type inspector struct {
 func (w *world) inspect() {
 	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[shard.ShardID]uint64{}}
 	var replicas []*shard.Replica
+	numbers := w.plan.Shape.Shards + 1 // each split takes one more, also after merges
+	for _, f := range w.plan.Faults {
+		if f.Kind == shardSplit {
+			numbers++
+		}
+	}
 	for w.passUnless(inspectEvery, w.healed) {
-		for id := range shard.ShardID(max(w.plan.Shape.Shards, mostShards) + 1) {
+		for id := range shard.ShardID(numbers) {
 			replicas = replicas[:0]
 			for _, m := range w.machines {
 				if node := m.running(); node != nil && node.Numbered(id) != nil {

@@ -111,6 +111,14 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 			p.Faults = slices.Insert(p.Faults, i, split)
 		}
 	}
+	d = dice(seed, shardMerge)
+	for i := len(p.Faults) - 1; i >= 0 && *splits; i-- {
+		if next := &p.Faults[i]; next.Kind != shardSplit && (i == 0 || p.Faults[i-1].Kind != shardSplit) && d.IntN(2) == 0 {
+			merge := fault{Kind: shardMerge, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
+			next.After = upTo(d, 400*time.Millisecond).Round(time.Millisecond)
+			p.Faults = slices.Insert(p.Faults, i, merge)
+		}
+	}
 	return p
 }
 
@@ -133,7 +141,7 @@ func TestSeedsGivePlans(t *testing.T) {
 		}
 	}
 	for _, k := range faultKinds() {
-		if !kinds[k.name] && k.name != shardSplit {
+		if !kinds[k.name] && k.name != shardSplit && k.name != shardMerge {
 			t.Errorf("no plan has the fault %q", k.name)
 		}
 	}

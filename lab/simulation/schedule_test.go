@@ -99,8 +99,10 @@ func (w *world) suffer() {
 		atOnce <- struct{}{}
 		b := blow{fault: f, w: w, m: w.machines[max(f.Machine-1, 0)], dice: dice(f.Seed, f.Kind)}
 		for _, m := range w.machines {
-			if node := m.running(); f.Machine == 0 && node != nil && node.Shards()[f.Shard].Leads() != nil {
-				b.m = m
+			if node := m.running(); f.Machine == 0 && node != nil {
+				if shards := node.Shards(); shards[f.Shard%len(shards)].Leads() != nil { // merges leave fewer
+					b.m = m
+				}
 			}
 		}
 		b.m.struck <- struct{}{}

@@ -22,7 +22,7 @@ type plant struct {
 	pkg, test string
 	// shards is how many the simulator's clusters begin with; 0 is any number.
 	shards int
-	// splits: the simulator looks for it while shards are split.
+	// splits: the simulator looks for it while shards are split and merged.
 	splits bool
 }
 
@@ -164,7 +164,7 @@ func plants() []plant {
 		},
 		{
 			name:  "deliveries after a split overtake those that waited before it",
-			edits: []edit{{"cluster/jobs/split.go", "if found.Key != TargetKey(whole, record.Subject(of.To)) {", "if of.To != \"\" {"}},
+			edits: []edit{{"cluster/jobs/split.go", "if found.Key != TargetKey(home, record.Subject(of.To)) {", "if of.To != \"\" {"}},
 			pkg:   "./cluster", test: "^TestSplitKeepsTheOrderOfWaitingDeliveries$",
 			splits: true,
 		},
@@ -172,6 +172,66 @@ func plants() []plant {
 			name:  "a new replica of a split shard applies the log from before the split",
 			edits: []edit{{"cluster/shard/open.go", "config.FirstState = binary", "_ = binary"}},
 			pkg:   "./cluster", test: "^TestSplitOfThreeNodes$",
+			splits: true,
+		},
+		{
+			name:  "a shard absorbs another at a lower log index",
+			edits: []edit{{"storage/merge.go", " || a.next.index <= c.Merge.Frozen {", " {"}},
+			pkg:   "./storage", test: "^TestWhatAMergeRefuses$",
+			splits: true,
+		},
+		{
+			name:  "a frozen shard collects",
+			edits: []edit{{"storage/apply.go", "e.Commands[i].Kind != record.KindMarker {", "e.Commands[i].Kind != record.KindMarker && e.Commands[i].Kind != record.KindCollect {"}},
+			pkg:   "./storage", test: "^TestWhatAMergeRefuses$",
+			splits: true,
+		},
+		{
+			name:  "a posting written during a merge is folded over",
+			edits: []edit{{"storage/split.go", "key[0] == spacePosting && a.next.unfolded(subject)", "false"}},
+			pkg:   "./storage", test: "^TestMergedShardsEqualTheWhole$",
+			splits: true,
+		},
+		{
+			name:  "apply remembers versions from before a split through a merge",
+			edits: []edit{{"storage/merge.go", "s.heads.forget()", ""}},
+			pkg:   "./storage", test: "^TestAMergeKeepsBothShardsApart$",
+			splits: true,
+		},
+		{
+			name:  "a copy leaves the keys of a shard that was absorbed",
+			edits: []edit{{"storage/split.go", "for _, s := range b.otherSpans() {", "for _, s := range b.otherSpans()[:0] {"}},
+			pkg:   "./storage", test: "^TestCopiesAcrossAMerge$",
+			splits: true,
+		},
+		{
+			name:  "a frozen shard answers reads",
+			edits: []edit{{"cluster/shard/view.go", "return b.Into != 0 || !b.Owns(slot)", "return !b.Owns(slot)"}, {"cluster/shard/view.go", "if r.State.Bounds().Into != 0 {", "if false {"}},
+			pkg:   "./cluster", test: "^TestMergeOutlivesItsLeader$",
+			splits: true,
+		},
+		{
+			name:  "a merge waits for no majority",
+			edits: []edit{{"cluster/shard/merge.go", "if 2*votes <= voters {", "if false {"}},
+			pkg:   "./cluster", test: "^TestMergeOutlivesItsLeader$",
+			splits: true,
+		},
+		{
+			name:  "a shard is erased before its merge is on disk",
+			edits: []edit{{"cluster/merges.go", "err := h.Store.Flush(); err", "err := error(nil); err"}},
+			pkg:   "./cluster", test: "^TestMergeSurvivesALossOfPower$",
+			splits: true,
+		},
+		{
+			name:  "deliveries after a merge overtake those that waited before it",
+			edits: []edit{{"cluster/jobs/merge.go", "of.Behind = append(of.Behind, string(", "_ = append(of.Behind, string("}},
+			pkg:   "./cluster", test: "^TestMergeKeepsTheOrderOfWaitingDeliveries$",
+			splits: true,
+		},
+		{
+			name:  "the number of a merged shard is used again",
+			edits: []edit{{"cluster/placement/merge.go", "p.Retired = max(p.Retired, id)", ""}},
+			pkg:   "./cluster/placement", test: "^TestTheNumberOfAMergedShardIsNotUsedAgain$",
 			splits: true,
 		},
 		{
