@@ -23,6 +23,7 @@ var (
 	failFast   = flag.Bool("first", false, "a campaign ends with the first run that fails")
 	nodeCount  = flag.Int("nodes", 0, "a campaign takes only seeds whose clusters have so many nodes")
 	shardCount = flag.Int("shards", 0, "a campaign takes only seeds whose clusters begin with so many shards")
+	election   = flag.Duration("election", 0, "a campaign takes only seeds whose clusters begin with this election timeout: 1s or 2s")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
 	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
@@ -56,7 +57,8 @@ func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration)
 
 // isAskedFor reports whether the flags let a campaign run a cluster of a shape.
 func isAskedFor(s shape) bool {
-	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && (s.ReadLeases || !*leasesOnly)
+	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards &&
+		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
 }
 
 // totals are those of a campaign.
@@ -132,8 +134,8 @@ func TestCampaign(t *testing.T) {
 		}
 		return p, fmt.Sprint("seed-", p.Seed)
 	}
-	if *nodeCount != 0 && (*nodeCount < 3 || *nodeCount > 9) || *shardCount < 0 || *shardCount > 4 {
-		t.Fatal("clusters have 3 to 9 nodes, and begin with 1 to 4 shards")
+	if *nodeCount != 0 && (*nodeCount < 3 || *nodeCount > 9) || *shardCount < 0 || *shardCount > 4 || !slices.Contains(electionTimeouts, *election) {
+		t.Fatal("clusters have 3 to 9 nodes, and begin with 1 to 4 shards and an election timeout of 1 or 2 s, or the default")
 	}
 	var running sync.WaitGroup
 	for range *processes {

@@ -32,6 +32,9 @@ type shape struct {
 	settings
 }
 
+// electionTimeouts are those that nodes are started with; 0 is the default.
+var electionTimeouts = []time.Duration{0, time.Second, 2 * time.Second}
+
 func (s shape) centreOf(number int) string { return fmt.Sprint("dc", 1+(number-1)%s.Centres) }
 
 // fault is one step of a schedule.
@@ -57,7 +60,7 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 		Nodes: oneOf(d, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 6+d.IntN(4)), Shards: oneOf(d, 1, 1, 2, 2, 2, 3, 4), Voters: 3,
 		Centres: oneOf(d, 1, 3, 3), Distance: oneOf(d, 0, 0, 3*time.Millisecond, 12*time.Millisecond),
 		ShortLogs: d.IntN(3) == 0, Rest: oneOf(d, 2, 4, 6),
-		settings: settings{ElectionTimeout: oneOf(d, 0, time.Second, 2*time.Second), ReadLeases: d.IntN(5) < 2},
+		settings: settings{ElectionTimeout: oneOf(d, electionTimeouts...), ReadLeases: d.IntN(5) < 2},
 	}
 	if s.Nodes >= 5 && d.IntN(3) == 0 {
 		s.Voters = 5
