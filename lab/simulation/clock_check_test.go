@@ -35,7 +35,7 @@ func TestAFastClockGainsTime(t *testing.T) {
 			t.Errorf("%v were measured in %v", measured, passed)
 		}
 		mend()
-		if measured, wrong := c.Now().Sub(before), c.Now().Sub(time.Now()); measured != 5*time.Second || wrong != 0 {
+		if measured, wrong := c.Now().Sub(before), c.Now().UnixNano()-time.Now().UnixNano(); measured != 5*time.Second || wrong != 0 {
 			t.Errorf("mended, it has measured %v and is wrong by %v", measured, wrong)
 		}
 	})
