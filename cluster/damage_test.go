@@ -212,6 +212,27 @@ func TestDamageWaitsForTheNodeToEnd(t *testing.T) {
 	closeNode(t, again)
 }
 
+// A log that lacks entries, as after a wrong byte in the last record of its list, is damaged like any other.
+func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3)
+	populate(t, nodes[0], 20)
+	settle(t, nodes[0])
+	was := nodes[2]
+	closeNode(t, was)
+	store, err := storage.Open(was.config.Dir, storage.Options{FS: was.config.FS})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(store.Log(0).DeleteRange(1, 2), store.Close()); err != nil {
+		t.Fatal(err)
+	}
+	again := restart(t, was, func(*Config) {}, nodes)
+	if again.Identity() == was.Identity() {
+		t.Error("it is the same raft server, without entries that it has acknowledged")
+	}
+}
+
 // A node that stands alone has nobody to get anything from.
 func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
 	t.Parallel()

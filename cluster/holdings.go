@@ -176,6 +176,9 @@ func (h *holder) openReplicas() error {
 			first = h.FirstServers(r.ID)
 		}
 		if err := r.Join(first); err != nil {
+			if errors.Is(err, consensus.ErrLogLost) && !h.alone { // the database took a damaged record for one that was being written
+				h.folder.Noticed(storage.LogFolder, storage.LogFolder, "entries that were stored are missing")
+			}
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 		}
 	}

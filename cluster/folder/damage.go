@@ -49,8 +49,8 @@ type damage struct {
 	At     time.Time `json:"at"`
 }
 
-// noticed is told of damage while the node runs. It returns at once: databases call it.
-func (f *Folder) noticed(folder, file, reason string) {
+// Noticed is told of damage while the node runs. It returns at once: databases call it.
+func (f *Folder) Noticed(folder, file, reason string) {
 	d := damage{folder, file, reason, f.Clock.Base.Now()}
 	if !f.damaged.CompareAndSwap(nil, &d) {
 		return
@@ -124,7 +124,7 @@ func (f *Folder) openSound() error {
 		f.Store, err = storage.Open(f.config.Dir, storage.Options{
 			FS: f.disk, CacheBytes: f.config.CacheBytes, Logger: f.Log,
 			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, AwaitRoom: f.config.AwaitRoom,
-			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.noticed(d.Folder, d.File, d.Reason) }},
+			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.Noticed(d.Folder, d.File, d.Reason) }},
 		})
 		found = nil
 		if !errors.As(err, &found) {
@@ -235,7 +235,7 @@ func (f *Folder) openSoundIndex(o index.Options) (err error) {
 		}
 	}()
 	o.Pace = func(int) error { return f.Ctx.Err() }
-	o.OnBroken = func(err error) { f.noticed(indexFolder, indexFolder, err.Error()) }
+	o.OnBroken = func(err error) { f.Noticed(indexFolder, indexFolder, err.Error()) }
 	f.Index, err = index.Open(o)
 	return err
 }
@@ -249,13 +249,13 @@ func (f *Folder) Scrub(ctx context.Context) {
 	pace := func(ctx context.Context, bytes int) error { return f.Throttle.Take(ctx, bytes, shard.Unhurried) }
 	err := f.Store.Scrub(ctx, pace)
 	if d := (*storage.DamageError)(nil); errors.As(err, &d) {
-		f.noticed(d.Folder, d.File, d.Reason)
+		f.Noticed(d.Folder, d.File, d.Reason)
 		return
 	}
 	if err == nil {
 		err = f.Index.Verify(ctx, pace)
 		if errors.Is(err, index.ErrDamaged) {
-			f.noticed(indexFolder, err.Error(), "its checksum is another")
+			f.Noticed(indexFolder, err.Error(), "its checksum is another")
 			return
 		}
 	}
