@@ -94,13 +94,13 @@ func (d *Decision) TakeTurn(ctx context.Context) {
 	// Bounded: where leadership changes, two nodes may come to wait in each other's line.
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
 	defer cancel()
-	given := make(chan Turn)
-	asks := d.Shard.Host.Run(func() {
-		t := d.Shard.askTurn(trace.SpanFromContext(ctx), leader, d.Subject)
+	s, given := d.Shard, make(chan Turn) // the decision may follow its subject to another shard before the answer comes
+	asks := s.Host.Run(func() {
+		t := s.askTurn(trace.SpanFromContext(ctx), leader, d.Subject)
 		select {
 		case given <- t:
 		case <-ctx.Done(): // nobody waits for it any longer, and the line must not either
-			d.Shard.endTurn(t)
+			s.endTurn(t)
 		}
 	})
 	if !asks {
