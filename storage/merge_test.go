@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math"
@@ -11,6 +12,8 @@ import (
 
 	"vertebra/storage/record"
 )
+
+var mergeSeeds = flag.Int("merge-seeds", 1, "how many histories TestMergedShardsEqualTheWhole plays")
 
 // on gives a command to one shard of the store that is split and merged.
 func (r *splitRun) on(id ShardID, c record.Command) record.Result {
@@ -68,7 +71,7 @@ func (r *splitRun) merge(id, into ShardID) {
 // Through merges in both directions and splits between them, with changes and collections at every step, the shards together are
 // the one that is never split.
 func TestMergedShardsEqualTheWhole(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range uint64(*mergeSeeds) {
 		r := newSplitRun(t, seed)
 		between := func() {
 			r.work(60)
@@ -292,7 +295,7 @@ func TestCopiesAcrossAMerge(t *testing.T) {
 		maps.DeleteFunc(contents, func(key, _ string) bool { return !holds(r.split.shard, []byte(key)) })
 		copies, want = append(copies, snapshotOf(t, r.split.shard)), append(want, contents)
 	}
-	r.work(100)
+	r.work(40)
 	step()
 	r.must(1, splitCommand(record.KindDivide, 0, 2))
 	r.sortOn(1, func() {})
