@@ -412,7 +412,11 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 	ends.Work.Add(1) // so it is not closed
 	go func() { erased <- n.eraseEnded(t.Context(), ends.ID) }()
 	<-ends.Ctx.Done()
-	crashes["being erased"] = storage.CrashClone(disk, 0, 1)
+	if merged := replicaOf(n, planned.Into).State; merged.DurableIndex() < merged.Bounds().Since {
+		t.Error("the shard is noted as being erased while the disk has it frozen") // a node would lose it, and never be ready
+	} else {
+		crashes["being erased"] = storage.CrashClone(disk, 0, 1)
+	}
 	ends.Work.Done()
 	err = errors.Join(err, <-erased)
 	crash("erased")
