@@ -141,6 +141,7 @@ func TestQuality(t *testing.T) {
 	run("duplicates come and go for both", func(t *testing.T) {
 		both := func(a, b details, are bool) {
 			t.Helper()
+			s.pass(10 * time.Second)
 			s.await(fmt.Sprint("duplicates: ", are), func() bool { return s.isDuplicate(a) == are && s.isDuplicate(b) == are })
 		}
 		second := winifred.but(func(d *details) { d.number, d.family, d.given = nth(20), "Arkright", "Winifred" })
@@ -186,6 +187,7 @@ func TestQuality(t *testing.T) {
 			})
 		}
 		clients.Wait()
+		s.pass(10 * time.Second)
 		s.await("the checks to agree with the records", func() bool {
 			return !slices.ContainsFunc(all, func(d details) bool {
 				return s.isDuplicate(d) != slices.ContainsFunc(all, func(o details) bool { return o.number != d.number && o.birth == d.birth })

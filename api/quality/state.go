@@ -41,7 +41,13 @@ type state struct {
 
 	// stored is the record as it was read. It has its key also where there was none.
 	stored record.Record
+	// later puts the check that was asked for off until the next round.
+	later bool
 }
+
+// checkRound is how often changed people are checked for duplicates. The checks of a round share log entries, and a person who is
+// changed several times in one is checked once.
+const checkRound = 10 * time.Second
 
 func readState(r record.Reader, person record.Subject) (s state, err error) {
 	key := record.Key{Subject: person, Table: record.Quality}
@@ -138,6 +144,8 @@ func (s state) write(m *record.Mutation, now time.Time, tell bool, version uint6
 		w.Postings = append(w.Postings, record.Posting(p))
 	}
 	switch {
+	case s.Asked != 0 && s.later:
+		w.Postings = append(w.Postings, record.Due(now.Truncate(checkRound).Add(checkRound)))
 	case s.Asked != 0:
 		w.Postings = append(w.Postings, record.Due(now))
 	case !s.Gone && s.TooOld != 0 && !all.has(implausibleAge):
@@ -148,8 +156,8 @@ func (s state) write(m *record.Mutation, now time.Time, tell bool, version uint6
 	return nil
 }
 
-// follow keeps the state in step with a Patient that a mutation writes. A client's change is told, and duplicates are looked for at
-// once. A load, which has neither a request id nor events, is not told, and waits in its slot's queue.
+// follow keeps the state in step with a Patient that a mutation writes. A client's change is told, and duplicates are looked for in
+// the next round, for a new person at once. A load, which has neither a request id nor events, is not told, and waits in its slot's queue.
 func follow(r record.Reader, m *record.Mutation, now time.Time) error {
 	at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && w.Version != 0 })
 	if at < 0 {
@@ -175,6 +183,7 @@ func follow(r record.Reader, m *record.Mutation, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	s.later = old.stored.Version != 0 && len(m.Events) > 0
 	return s.write(m, now, !loaded, w.Version)
 }
 
