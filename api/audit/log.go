@@ -100,7 +100,7 @@ type encoder struct {
 
 // files are where frames go.
 type files struct {
-	file File
+	file *sharedFile
 	// segments are those that are there, the one that is written last.
 	segments []segment
 	next     uint64 // the number of the next one
@@ -331,7 +331,7 @@ func (l *Log) fail(err error) {
 	if l.broken == nil {
 		l.logger().Error("the audit log cannot be written: accesses are refused", "error", err)
 		if l.file != nil {
-			_ = l.file.Close() // what it holds is said by the next segment's head
+			_ = l.file.release() // what it holds is said by the next segment's head
 		}
 	}
 	l.healthy.Store(false)

@@ -196,7 +196,7 @@ func (l *Log) beginSegment() error {
 		return errors.Join(err, l.options.FS.Remove(l.path(number))) // what is left of it is no segment
 	}
 	l.segments = append(l.segments, segment{number: number, first: c.number, end: int64(len(b)), time: h.time, salt: h.salt})
-	l.seal, l.file, l.chain, l.dirty = seal, file, c, false
+	l.seal, l.file, l.chain, l.dirty = seal, &sharedFile{file, 1}, c, false
 	l.written, l.writtenLink = c.number, c.last
 	return nil
 }

@@ -15,6 +15,8 @@ type slowFS struct {
 	*memoryFS
 	write time.Duration // of each write but a segment's first
 	sync  chan struct{} // nil, or what a sync waits for
+	// late counts the syncs of files that were closed.
+	late int
 }
 
 type slowFile struct {
@@ -42,6 +44,7 @@ func (f *slowFile) Sync() error {
 		<-wait
 	}
 	if f.closed {
+		f.fs.late++
 		return os.ErrClosed
 	}
 	return f.File.Sync()
@@ -169,6 +172,28 @@ func TestADiskThatFailsAndHangs(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// A write that fails does not close the file under a sync, which would then have made nothing durable.
+func TestAWriteFailsDuringASync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &slowFS{memoryFS: newMemoryFS()}
+		l := openLog(t, testOptions(fs))
+		appendAll(t, l, 0, 1)
+		fs.sync = make(chan struct{})
+		go func() { _ = l.Sync() }()
+		synctest.Wait()
+		fs.fault = func(string, int) (int, error) { return 0, errors.New("bad block") }
+		if err := l.Append(anAccess(1)); !errors.Is(err, ErrUnwritable) {
+			t.Fatalf("append: %v", err)
+		}
+		close(fs.sync)
+		synctest.Wait()
+		if fs.late > 0 {
+			t.Error("the file was closed before it was synced")
+		}
+		_ = l.Close()
 	})
 }
 

@@ -4,9 +4,22 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 )
+
+// sharedFile is the segment that is written. It is synced without the lock, and a failed write may give it up meanwhile: so the
+// last user closes it. The log's lock guards users.
+type sharedFile struct {
+	File
+	users int
+}
+
+func (f *sharedFile) release() error {
+	if f.users--; f.users > 0 {
+		return nil
+	}
+	return f.Close()
+}
 
 // run makes durable what is written, signs for it, and begins segments, until Close.
 func (l *Log) run() {
@@ -54,10 +67,12 @@ func (l *Log) settle(checkpoint bool) error {
 	if l.checked < l.written {
 		l.nudge() // for its checkpoint
 	}
-	l.mu.Unlock()
 	if !dirty {
+		l.mu.Unlock()
 		return nil
 	}
+	file.users++
+	l.mu.Unlock()
 	return l.sync(file, epoch)
 }
 
@@ -68,16 +83,16 @@ func (l *Log) steady() {
 	}
 }
 
-// sync syncs a file without the lock.
-func (l *Log) sync(file File, epoch uint64) error {
+// sync syncs a file without the lock, and releases it.
+func (l *Log) sync(file *sharedFile, epoch uint64) error {
 	l.syncBegan.Store(l.elapsed())
 	err := file.Sync()
 	l.syncBegan.Store(0)
-	if err == nil || errors.Is(err, os.ErrClosed) { // a segment is synced before it is closed
-		return nil
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if _ = file.release(); err == nil { // closing loses nothing that was synced
+		return nil
+	}
 	for l.writing {
 		l.changed.Wait()
 	}
@@ -112,12 +127,14 @@ func (l *Log) rotate() error {
 		return err
 	}
 	old := l.file
+	old.users++
 	l.syncBegan.Store(l.elapsed())
 	defer l.syncBegan.Store(0)
 	l.late.Reset(stalledAfter + time.Millisecond)
 	l.mu.Unlock()
 	err := old.Sync()
 	l.mu.Lock()
+	_ = old.release()    // it is closed only where the log has given it up
 	if l.broken != nil { // by a sync that began before
 		return errors.Join(ErrUnwritable, l.broken)
 	}
@@ -128,7 +145,7 @@ func (l *Log) rotate() error {
 		l.fail(err)
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
-	return old.Close()
+	return old.release()
 }
 
 // Shipping notes that everything through a number is about to be written to the shards,
@@ -209,11 +226,15 @@ func (l *Log) Close() error {
 		l.changed.Wait()
 	}
 	file := l.file
+	l.file = nil // a sync that fails now does not release it
 	l.mu.Unlock()
 	close(l.ended)
 	l.syncing.Wait()
-	if file != nil && err == nil {
-		err = errors.Join(file.Sync(), file.Close())
+	if file == nil || err != nil {
+		return err
 	}
-	return err
+	err = file.Sync()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return errors.Join(err, file.release())
 }
