@@ -449,6 +449,24 @@ func TestClosingOnAFullDisk(t *testing.T) {
 	}
 }
 
+// A node that starts on a full disk waits for room, also where a sync is the first to find none.
+func TestStartingOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	disk, config := labdisk.New(nil, nil), testConfig(t.TempDir())
+	config.FS = disk.FS
+	closeNode(t, startNode(t, config))
+	var removed atomic.Int32 // the checksums, and then a file for each look for room
+	config.FS = probedFS{disk.FS, func() {
+		if removed.Add(1) == 3 {
+			_ = disk.Set(labdisk.Faults{})
+		}
+	}}
+	if err := disk.Set(labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: new(uint64(1 << 40))}); err != nil {
+		t.Fatal(err)
+	}
+	closeNode(t, startNode(t, config))
+}
+
 // Follower and leader wait where the room for the log has gone, and a closing node does
 // not.
 func TestAppendWaitsForRoom(t *testing.T) {

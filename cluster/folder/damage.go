@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"vertebra/cluster/shard"
@@ -114,7 +115,7 @@ func (f *Folder) openSound() error {
 			return fmt.Errorf("cluster: %w", err)
 		}
 	}
-	for range 3 { // state may be damaged, and then the log
+	for tries := 0; tries < 3; tries++ { // state may be damaged, and then the log
 		if found != nil {
 			if err := f.putAside(found); err != nil {
 				return err
@@ -127,6 +128,11 @@ func (f *Folder) openSound() error {
 			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.Noticed(d.Folder, d.File, d.Reason) }},
 		})
 		found = nil
+		if errors.Is(err, syscall.ENOSPC) && f.config.AwaitRoom != nil { // of a sync, which is never repeated: the store is opened anew
+			f.config.AwaitRoom()
+			tries--
+			continue
+		}
 		if !errors.As(err, &found) {
 			return err
 		}
