@@ -135,24 +135,33 @@ func (w *world) checkStores() {
 			_, err = node.Check(ctx, cluster.CheckOptions{Audits: api.Checks(), Found: func(line string) { w.find("check", "%s: %s", m.name, line) }})
 		}
 		if i == 0 && err == nil {
-			var last cluster.Comparison
-			err = node.CompareReplicas(ctx, func(c cluster.Comparison) {
-				if c.Shard != last.Shard {
-					last.Differ = nil
-				}
-				for _, line := range c.Differ[min(len(last.Differ), len(c.Differ)):] {
-					w.find("replicas differ", "%s", line)
-				}
-				if last = c; c.Err != nil {
-					w.find("not compared", "shard %d: %v", c.Shard, c.Err)
-				}
-			})
+			// Gossip may declare a node lost for a moment, long after the fault that made it suspect.
+			for err = w.compareReplicas(ctx, node); err != nil && w.passUnless(10*time.Second, ctx.Done()); {
+				err = w.compareReplicas(ctx, node)
+			}
 		}
 		m.mu.RUnlock()
 		if err != nil && !(errors.Is(err, cluster.ErrDamaged) && m.damaged.Load()) {
 			w.find("not compared", "%s: %v", m.name, err)
 		}
 	}
+}
+
+// compareReplicas finds replicas that differ, and returns an error unless it has compared all.
+func (w *world) compareReplicas(ctx context.Context, node *cluster.Node) (missed error) {
+	var last cluster.Comparison
+	err := node.CompareReplicas(ctx, func(c cluster.Comparison) {
+		if c.Shard != last.Shard {
+			last.Differ = nil
+		}
+		for _, line := range c.Differ[min(len(last.Differ), len(c.Differ)):] {
+			w.find("replicas differ", "%s", line)
+		}
+		if last = c; c.Err != nil {
+			missed = fmt.Errorf("shard %d: %w", c.Shard, c.Err)
+		}
+	})
+	return errors.Join(err, missed)
 }
 
 // judge holds the histories of all workloads to their checks.
