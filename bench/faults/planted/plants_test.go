@@ -290,6 +290,7 @@ func plants() []plant {
 		{
 			name:  "a prescription's change is dated by a clock that is behind",
 			edits: []edit{{"api/prescriptions/draft.go", "d.change.At = d.Changes[last].At", "_ = last"}},
+			pkg:   "./api/prescriptions", test: "^TestALogIsInOrderWhenClocksDiffer$",
 		},
 	}
 }
