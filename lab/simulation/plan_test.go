@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -75,7 +76,7 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 
 	d = dice(seed, "faults")
 	few, calm, rushes := d.IntN(2) == 0, oneOf(d, 4*time.Minute, 10*time.Minute, 15*time.Minute), 0.07
-	if storms {
+	if calm = cmp.Or(*quiet, calm); storms {
 		calm, rushes = 10*time.Second, 0.25
 	}
 	var kinds []faultKind

@@ -27,6 +27,7 @@ var (
 	seeds     = flag.Int("seeds", 2, "how many seeds TestFaults simulates")
 	lasting   = flag.Duration("for", 0, "how long things go wrong in a run, in simulated time; 0 is two minutes, and in a campaign twenty")
 	storms    = flag.Bool("storms", false, "faults follow each other without quiet times")
+	quiet     = flag.Duration("calm", 0, "the longest time between two storms of faults; by default a seed draws 4, 10 or 15 minutes")
 	splits    = flag.Bool("splits", false, "shards are split right before every third fault, and merged before as many")
 	planFile  = flag.String("plan", "", "a file with the plan to run, or to shrink, in place of a seed")
 	out       = flag.String("out", "", "a folder for the plan, the log, the history and the result of a run; in a campaign of each that fails")
