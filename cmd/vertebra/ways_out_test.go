@@ -78,6 +78,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cluster check":         "",
 		"cluster drain":         "!n9",
 		"cluster explain":       "",
+		"cluster merge":         "!8 9",
 		"cluster move":          "!1 --to n9",
 		"cluster nodes":         "",
 		"cluster reload":        "",
