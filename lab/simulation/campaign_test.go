@@ -24,6 +24,7 @@ var (
 	nodeCount  = flag.Int("nodes", 0, "a campaign takes only seeds whose clusters have so many nodes")
 	shardCount = flag.Int("shards", 0, "a campaign takes only seeds whose clusters begin with so many shards")
 	election   = flag.Duration("election", 0, "a campaign takes only seeds whose clusters begin with this election timeout: 1s or 2s")
+	rest       = flag.Int("rest", 0, "a campaign takes only seeds whose clients rest 2, 4 or 6 times as long as usual")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
 	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
@@ -57,7 +58,7 @@ func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration)
 
 // isAskedFor reports whether the flags let a campaign run a cluster of a shape.
 func isAskedFor(s shape) bool {
-	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards &&
+	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && cmp.Or(*rest, s.Rest) == s.Rest &&
 		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
 }
 
@@ -115,6 +116,11 @@ func TestCampaign(t *testing.T) {
 		}
 		defer os.Remove(folder) // unless a run that failed is in it
 	}
+	for seed := uint64(1); !isAskedFor(drawPlan(seed, 0, *storms).Shape); seed++ {
+		if seed == 100_000 {
+			t.Fatal("no seed gives a cluster of that shape")
+		}
+	}
 	var mu sync.Mutex
 	all, began := totals{faults: map[string]int{}, checked: map[string]int{}}, time.Now()
 	seed, told := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
@@ -133,9 +139,6 @@ func TestCampaign(t *testing.T) {
 			p = drawPlan(seed, cmp.Or(*lasting, 20*time.Minute), *storms)
 		}
 		return p, fmt.Sprint("seed-", p.Seed)
-	}
-	if *nodeCount != 0 && (*nodeCount < 3 || *nodeCount > 9) || *shardCount < 0 || *shardCount > 4 || !slices.Contains(electionTimeouts, *election) {
-		t.Fatal("clusters have 3 to 9 nodes, and begin with 1 to 4 shards and an election timeout of 1 or 2 s, or the default")
 	}
 	var running sync.WaitGroup
 	for range *processes {
