@@ -196,7 +196,7 @@ test("the console follows the loss and return of a node under load", async (t) =
   await inspect(page, "console-back");
 });
 
-test("a leader is transferred, a node drained and added, a shard split and a replica moved, each after its dry run", async () => {
+test("a leader is transferred, a node drained and added, a shard split and merged, and a replica moved, each after its dry run", async () => {
   const page = await open(ADMIN + "/console/change");
   await inspect(page, "change");
   const status = async () => (await fetch(ADMIN + "/cluster/v1/status")).json();
@@ -232,9 +232,14 @@ test("a leader is transferred, a node drained and added, a shard split and a rep
   await confirm("n4");
   await shows(page, "serves", "tr:has-text('dc4')");
   await dryRun("Split a shard", { shard: "2" });
-  await shows(page, "A split is not undone");
+  await shows(page, "A split is not cancelled");
   await confirm("2");
   await shows(page, "6 shards");
+  while (!(await status()).settled) await page.waitForResponse(/console/);
+  await dryRun("Merge two shards", { shard: "2", with: "5" });
+  await shows(page, "A merge is not cancelled");
+  await confirm("2");
+  await shows(page, "5 shards");
   while (!(await status()).settled) await page.waitForResponse(/console/);
 
   const held = (await status()).shards[1].replicas.map(({ node }) => node);
