@@ -215,21 +215,22 @@ func TestDamageWaitsForTheNodeToEnd(t *testing.T) {
 // A log that lacks entries, as after a wrong byte in the last record of its list, is damaged like any other.
 func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
 	t.Parallel()
-	nodes := startCluster(t, 3)
-	populate(t, nodes[0], 20)
-	settle(t, nodes[0])
-	was := nodes[2]
-	closeNode(t, was)
-	store, err := storage.Open(was.config.Dir, storage.Options{FS: was.config.FS})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(store.Log(0).DeleteRange(1, 2), store.Close()); err != nil {
-		t.Fatal(err)
-	}
-	again := restart(t, was, func(*Config) {}, nodes)
-	if again.Identity() == was.Identity() {
-		t.Error("it is the same raft server, without entries that it has acknowledged")
+	for _, lost := range [][2]uint64{{2, 2}, {1, 2}} { // in the middle, at the start
+		nodes := startCluster(t, 3)
+		populate(t, nodes[0], 20)
+		settle(t, nodes[0])
+		was := nodes[2]
+		closeNode(t, was)
+		store, err := storage.Open(was.config.Dir, storage.Options{FS: was.config.FS})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(store.Log(0).DeleteRange(lost[0], lost[1]), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if again := restart(t, was, func(*Config) {}, nodes); again.Identity() == was.Identity() {
+			t.Errorf("without the entries %v it is the same raft server", lost)
+		}
 	}
 }
 

@@ -154,6 +154,9 @@ func (g *Group) startRaft(conf *raft.Config, transport raft.Transport) (err erro
 			if !ok {
 				cause = fmt.Errorf("%v", panicked)
 			}
+			if errors.Is(cause, raft.ErrLogNotFound) { // between the first entry and the last
+				cause = fmt.Errorf("%w: %w", ErrLogLost, cause)
+			}
 			err = fmt.Errorf("reading the log: %w", cause)
 		}
 	}()
