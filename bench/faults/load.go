@@ -177,7 +177,8 @@ func (w *worker) finishRead(ctx context.Context, s *subject, o operation, r call
 	case a.Status == http.StatusOK:
 		o.Outcome, o.Version, o.Got = succeeded, a.Version(), familyOf(a.Body)
 		if age := a.Age(); o.Kind == kindBounded && age != call.NoAge {
-			if age > o.MaxAge {
+			// Age is rounded up to a second, and counts until the answer leaves.
+			if age-time.Second >= o.MaxAge+o.Return-o.Call {
 				w.load.find(boundExceeded, s, "%s answered with Age %v to a max-age of %v", o.Node, age, o.MaxAge)
 			}
 			o.MaxAge = min(o.MaxAge, age) // an answer that says it is younger is held to that
