@@ -54,35 +54,48 @@ func interrupted(t *testing.T) *CrashableFS {
 	return left
 }
 
-// TestDamageIsToldFromATornWrite: a list of tables that ends too early is what a loss of power
-// leaves; one that is broken in the middle is not.
+// TestDamageIsToldFromATornWrite: a record of a list of tables that was synced is missed, also when it is the last one.
+// What follows it may end anywhere.
 func TestDamageIsToldFromATornWrite(t *testing.T) {
 	whole := interrupted(t)
-	list := fileOf(t, whole, "data/state", "MANIFEST-", "")
-	content, err := ReadFile(whole, list)
-	must(t, err)
-	told := 0
-	for at := 20; at < len(content)/2; at += 7 {
-		fs := CrashClone(whole, 100, 1)
-		damageFile(t, fs, list, at, false)
-		_, err := Open("data", Options{FS: fs})
-		var d *DamageError
-		if !errors.As(err, &d) || d.Folder != StateFolder || d.File != list {
-			t.Fatalf("byte %d of %d: %v", at, len(content), err)
+	for _, folder := range []string{StateFolder, LogFolder} {
+		list := fileOf(t, whole, "data/"+folder, "MANIFEST-", "")
+		content, err := ReadFile(whole, list)
+		must(t, err)
+		for at := len(content) - 1; at >= 0; at -= 7 {
+			for _, cut := range []bool{false, true} {
+				fs := CrashClone(whole, 100, 1)
+				damageFile(t, fs, list, at, cut)
+				_, err := Open("data", Options{FS: fs})
+				var d *DamageError
+				if !errors.As(err, &d) || d.Folder != folder || d.File != list {
+					t.Fatalf("byte %d of %d of %s, cut %v: %v", at, len(content), list, cut, err)
+				}
+			}
 		}
-		told++
+		fs, longer := CrashClone(whole, 100, 1), listWith(t, content, 200)
+		must(t, writeFile(fs, list, longer[:len(longer)-3]))
+		openReplica(t, fs).close(t)
 	}
-	if told < 5 {
-		t.Fatalf("only %d bytes of %d were changed", told, len(content))
+}
+
+// TestNotesGoWithTheirLists: each start begins a list of tables, and may be given the name of one that the power took.
+func TestNotesGoWithTheirLists(t *testing.T) {
+	fs := interrupted(t)
+	for range 5 {
+		openReplica(t, fs).close(t)
 	}
-	fs := CrashClone(whole, 100, 1)
-	damageFile(t, fs, list, len(content)-3, true)
-	s, err := Open("data", Options{FS: fs})
-	if errors.Is(err, ErrDamaged) && strings.Contains(err.Error(), "MANIFEST") {
-		t.Fatalf("a torn write was taken for damage: %v", err)
+	names, err := fs.List("data/log")
+	must(t, err)
+	if all := " " + strings.Join(names, " "); strings.Count(all, " synced.") != strings.Count(all, " MANIFEST-") {
+		t.Errorf("the folder has%s", all)
 	}
-	if err == nil {
-		must(t, s.Close())
+
+	const list = "data/log/MANIFEST-999999"
+	must(t, writeFile(fs, notePrefix(fs, list)+"500", nil))
+	must(t, writeFile(noting{fs}, list, make([]byte, 70)))
+	if notes, err := notesOf(fs, list); err != nil || len(notes) != 1 || notes[notePrefix(fs, list)+"70"] != 70 {
+		t.Errorf("notes %v, %v", notes, err)
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 
 // A database that opens reads its list of tables up to the first record that is not whole,
 // and takes that for the one that was being written when the power went. In the
-// middle of the list it is damage, and the rest of it is tables that the database would
-// forget, and delete.
+// middle of the list, or in what is noted as synced, it is damage, and the rest of the list is
+// tables that the database would forget, and delete.
 
 // verifyManifest looks at the list that a database opens with. Another one was about to take its
 // place when the power went, and may be there in any part.
@@ -38,8 +38,18 @@ func verifyManifest(fs FS, folder, path string) error {
 	if err != nil {
 		return orDamage(folder, err)
 	}
-	if end := wholeRecords(content); end < len(content) && followed(content[end:], end) {
+	end := wholeRecords(content)
+	if end < len(content) && followed(content[end:], end) {
 		return &DamageError{folder, file, "a record is not what its checksum says, and others follow it"}
+	}
+	notes, err := notesOf(fs, file)
+	if err != nil {
+		return orDamage(folder, err)
+	}
+	for _, synced := range notes {
+		if end < synced {
+			return &DamageError{folder, file, "a record that was synced is missing, or is not what its checksum says"}
+		}
 	}
 	return nil
 }

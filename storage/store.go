@@ -138,7 +138,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
 	}
-	o.FS = ordered{o.FS}
+	o.FS = noting{ordered{o.FS}}
 	lock, err := lockStore(o.FS, dir, o.ReadOnly)
 	if err != nil {
 		return nil, err
