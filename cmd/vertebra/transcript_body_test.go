@@ -103,7 +103,7 @@ func (p *transcriptPlayer) filled(text string) string {
 	return transcriptName.ReplaceAllStringFunc(text, func(match string) string {
 		parts := transcriptName.FindStringSubmatch(match)
 		days, _ := strconv.Atoi(parts[2])
-		at := time.Now().UTC().AddDate(0, 0, days)
+		at := p.request.now.UTC().AddDate(0, 0, days)
 		switch parts[1] {
 		case "now":
 			return at.Format(time.RFC3339)

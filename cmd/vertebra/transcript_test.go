@@ -89,6 +89,8 @@ type transcriptRequest struct {
 	method, path string
 	header       http.Header
 	body         bytes.Buffer
+	// now is one time for all of the request.
+	now time.Time
 	// tree is the body while it is edited; nil when it is not.
 	tree any
 }
@@ -144,7 +146,8 @@ func (p *transcriptPlayer) step(t *testing.T, line string) {
 func (p *transcriptPlayer) begin(line string) {
 	method, path, _ := strings.Cut(line, " ")
 	p.names["uuid"] = uuid.NewString()
-	p.request = transcriptRequest{method: method, path: p.filled(path), header: http.Header{"X-Request-Id": {uuid.NewString()}}}
+	p.request = transcriptRequest{method: method, now: time.Now(), header: http.Header{"X-Request-Id": {uuid.NewString()}}}
+	p.request.path = p.filled(path)
 	p.sent = false
 }
 
