@@ -122,12 +122,16 @@ func operatorCalls(e *Edge) (all []service.OperatorCall) {
 	}
 	signs, _ := e.config.Audit.(*audit.Log)
 	return slices.Concat(all,
-		registry.Registry{Cluster: e.cluster, Systems: registry.Systems{Organisation: systems.Organisation, Set: systems.SetSystem}}.Operate(),
+		registry.Registry{Cluster: e.cluster, Systems: systemsRegister()}.Operate(),
 		tokens.EndSessions(e.cluster),
 		e.accesses.Operate(signs),
 		edge.OperateLimits(e.Edge),
 		e.Deliverer.Operate(),
 	)
+}
+
+func systemsRegister() registry.Systems {
+	return registry.Systems{Organisation: systems.Organisation, Set: systems.SetSystem}
 }
 
 // newOutbox returns the outbox of a node, which delivers what all services tell.

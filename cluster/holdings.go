@@ -416,8 +416,12 @@ func (h *holder) surplus() (ids []ShardID) {
 		return nil
 	}
 	for _, s := range h.Shards()[1:] {
-		if of, known := e.Placement.Shard(placement.ShardID(s.ID)); !known || of.Unobserved() {
+		of, known := e.Placement.Shard(placement.ShardID(s.ID))
+		if !known || of.Unobserved() {
 			continue // a split has just made it
+		}
+		if r := s.Held.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>eraBits > of.Configured>>eraBits {
+			continue // it was restored here, and the placement is still that of the history before
 		}
 		if r := s.Held.Load(); h.isAwaited(s.ID) || r != nil && !h.Store.Has(r.State.ID()) {
 			continue // a merge ends it

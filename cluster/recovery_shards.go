@@ -93,10 +93,18 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 			return fmt.Errorf("this copy of shard %d is from before a split or a merge, and has other slots than the shard has now: take another node's", id)
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Voters), func(node string) bool { return slices.Contains(lost, node) })
-		if 2*len(left) > s.Seats {
-			return fmt.Errorf("shard %d has not lost its majority: %d of its %d voters still belong to the cluster (%s). Start them, or give them up first",
-				id, len(left), s.Seats, strings.Join(left, ", "))
+		if err := lostMajority(id, left, s.Seats); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// lostMajority returns nil where the voters that are left of a shard cannot go on with its history.
+func lostMajority(id ShardID, left []string, seats int) error {
+	if 2*len(left) <= seats {
+		return nil
+	}
+	return fmt.Errorf("shard %d has not lost its majority: %d of its %d voters still belong to the cluster (%s). Start them, or give them up first",
+		id, len(left), seats, strings.Join(left, ", "))
 }

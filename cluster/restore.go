@@ -26,9 +26,10 @@ import (
 //
 //  1. note what is under way: no node starts on the folder until it is done
 //  2. import the base of each shard, and apply its log up to the cut
-//  3. have the control group know this node alone, under a new cluster id and without a schedule of backups
-//  4. begin each shard's log in a new era, above every index that the archive has seen
-//  5. take the note away
+//  3. unless it is to be exact, make again what protects people of what came later (Later)
+//  4. have the control group know this node alone, under a new cluster id and without a schedule of backups
+//  5. begin each shard's log in a new era, above every index that the archive has seen
+//  6. take the note away
 //
 // After a crash the same steps are taken again: parts and entries that are there are kept.
 
@@ -45,6 +46,8 @@ type Restoration struct {
 	// Drop are tables of the control group that are emptied, and Set records of it that are written.
 	Drop []record.Table
 	Set  map[record.Key][]byte
+	// Later is nil for a cluster that is exactly as it was.
+	Later *Later
 	// Restored is told of each shard that is done, from any goroutine; may be nil.
 	Restored func(ShardID)
 }
@@ -56,17 +59,18 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	if err != nil {
 		return err
 	}
-	backups, _, err := r.Archive.Backups(ctx)
+	era, err := eraAfter(ctx, r.Archive, cut)
 	if err != nil {
 		return err
 	}
-	era := uint64(0)
-	for _, b := range append(backups, archive.Backup{Cut: cut}) {
-		for _, s := range b.Shards {
-			era = max(era, s.Index>>eraBits+1)
-		}
-	}
 	of := fmt.Sprintf("the cluster %s at %s", r.Moment.Backup.Cluster, archive.Stamp(cut.Time))
+	var laterChains []archive.Contents
+	if r.Later != nil {
+		if laterChains, err = chainsOf(ctx, r.Archive, r.Later.Moment, r.Later.Moment.Cut.Shards); err != nil {
+			return err
+		}
+		of += " with later protections"
+	}
 	store, goal, err := folder.BeginRestore(r.FS, r.Dir, r.Keys, r.NodeID, of, era)
 	if err != nil {
 		return err
@@ -90,23 +94,35 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	if err := thaw(states); err != nil {
 		return err
 	}
+	if err := r.compareLater(ctx, laterChains, states); err != nil {
+		return err
+	}
 	notes, err := r.adopt(store, states, goal)
 	if err != nil {
 		return fmt.Errorf("the control group: %w", err)
 	}
-	has, self := holdings{}, goal.Self.String()
+	has := holdings{}
 	for _, state := range states {
-		id := uint32(state.ID())
-		group := consensus.Config{Group: id, ServerID: self, Address: self, Log: store.Log(id), Machine: offline{state}}
-		if err := consensus.FoundOnState(group, goal.Era<<eraBits); err != nil {
-			return fmt.Errorf("shard %d: %w", id, err)
+		if err := foundOn(store, state, goal.Self, goal.Era); err != nil {
+			return err
 		}
-		has[ShardID(id)] = holding{How: added}
+		has[ShardID(state.ID())] = holding{How: added}
 	}
 	if notes[holdingsNote], err = json.Marshal(has); err != nil {
 		return err
 	}
 	return goal.End(r.FS, store, r.Dir, notes)
+}
+
+// eraAfter returns the first era that neither a cut nor any backup of an archive has seen.
+func eraAfter(ctx context.Context, a *archive.Archive, cut archive.Cut) (era uint64, err error) {
+	backups, _, err := a.Backups(ctx)
+	for _, b := range append(backups, archive.Backup{Cut: cut}) {
+		for _, s := range b.Shards {
+			era = max(era, s.Index>>eraBits+1)
+		}
+	}
+	return era, err
 }
 
 // RestoreBytes returns how much of an archive a restore of a moment reads at most. It fails as Restore does for
@@ -174,31 +190,39 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 	return state, state.Flush()
 }
 
+// changeBehind applies what a function makes of a restored state, and reports whether that was anything. It is applied without a
+// log, behind the cut: other nodes get this state by a copy.
+func changeBehind(state *storage.Shard, cut archive.ShardCut, decide func(*storage.View) (record.Mutation, error)) (bool, error) {
+	view, err := state.View(state.AppliedIndex())
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	m, err := decide(view)
+	if err != nil || m.IsZero() {
+		return false, err
+	}
+	m.Time = time.Now().UnixMicro()
+	results, err := state.Apply(max(state.AppliedIndex(), cut.Index)+1, state.AppliedTerm(), []record.Command{{Kind: record.KindMutation, Mutation: m}})
+	if err == nil && results[0].Conflict != nil {
+		err = errors.New("a record was changed meanwhile")
+	}
+	return true, err
+}
+
 // dropsAtOnce is how many records one mutation of a restore deletes.
 const dropsAtOnce = 1024
 
-// adopt makes the control group that of the new cluster, and returns what the folder is to note of that. The changes are applied
-// without a log, behind the cut: other nodes get this state by a copy.
+// adopt makes the control group that of the new cluster, and returns what the folder is to note of that.
 func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
-	state := states[0]
-	// change applies what a function makes of the state, and reports whether that was anything.
 	change := func(decide func(*storage.View) (record.Mutation, error)) (bool, error) {
-		view, err := state.View(state.AppliedIndex())
-		if err != nil {
-			return false, err
-		}
-		defer view.Close()
-		m, err := decide(view)
-		if err != nil || m.IsZero() {
-			return false, err
-		}
-		m.Subject, m.Time = backup.PlanKey().Subject, time.Now().UnixMicro()
-		index := max(state.AppliedIndex(), r.Moment.Cut.Shards[0].Index) + 1
-		results, err := state.Apply(index, state.AppliedTerm(), []record.Command{{Kind: record.KindMutation, Mutation: m}})
-		if err == nil && results[0].Conflict != nil {
-			err = errors.New("a record was changed meanwhile")
-		}
-		return true, err
+		return changeBehind(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
+			m, err := decide(v)
+			if !m.IsZero() {
+				m.Subject = backup.PlanKey().Subject
+			}
+			return m, err
+		})
 	}
 	for _, table := range r.Drop {
 		for more := true; more; {
@@ -258,7 +282,12 @@ func ReadAsOf(ctx context.Context, a *archive.Archive, m archive.Moment, subject
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	state, err := loadShard(ctx, store, chains[0], m.Cut.Shards[at])
+	return readShard(ctx, store, chains[0], m.Cut.Shards[at], read)
+}
+
+// readShard loads a shard into a store, and has a function read it.
+func readShard(ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut, read func(*storage.View) error) error {
+	state, err := loadShard(ctx, store, chain, to)
 	if err != nil {
 		return err
 	}

@@ -136,6 +136,15 @@ func (s Seed) AskMerged(r record.Reader, n fhir.Number) (record.Mutation, people
 	return m, standing.Security, err
 }
 
+// restrictAgain is the service.Protection of a Patient.
+func restrictAgain(restored record.Reader, later record.Record) (record.Mutation, error) {
+	standing, err := people.StandingOf(later)
+	if err != nil {
+		return record.Mutation{}, err
+	}
+	return Restrict(restored, fhir.Number(later.Key.Subject), standing.Security)
+}
+
 // Restrict makes the record of n at least as strict as that. It changes nothing where it is, or where n is nobody's.
 func Restrict(r record.Reader, n fhir.Number, as people.Security) (m record.Mutation, err error) {
 	rec, found, err := r.Get(people.Key(n))

@@ -20,9 +20,10 @@ func Service() service.Service {
 	return service.Service{
 		Name: "demographics", Prefix: basePath, Uncorrelated: true, OnTrust: true, Access: table, Seed: seedPeople,
 		Stored: service.Stored{
-			Queries:   map[string]index.QueryMaker{QueryName: DecodeQuery},
-			Profiles:  map[record.Table]*index.Profile{record.Demographics: Profile()},
-			Documents: map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
+			Queries:     map[string]index.QueryMaker{QueryName: DecodeQuery},
+			Profiles:    map[record.Table]*index.Profile{record.Demographics: Profile()},
+			Documents:   map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
+			Protections: map[record.Table]service.Protection{record.Demographics: restrictAgain},
 		},
 		Errors: []service.Row{
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),

@@ -54,6 +54,12 @@ func (m Mailbox) address() Address {
 	return Address{ID: m.ID, Name: m.Name, ODS: m.ODS, Receives: m.Receives}
 }
 
+// WithSecretsOf is the mailbox with the password and key of a later registration: those before may have become known.
+func (m Mailbox) WithSecretsOf(later Mailbox) (Mailbox, bool) {
+	m.Password, m.SharedKey = later.Password, later.SharedKey
+	return m, true
+}
+
 // Takes reports whether the mailbox is found by look-up under a workflow.
 func (a Address) Takes(workflow string) bool {
 	return slices.Contains(a.Receives, workflow) || slices.Contains(a.Receives, "*")

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"vertebra/api/fhir"
+	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
@@ -63,6 +64,12 @@ func Grant(r record.Reader, p Permission) (fhir.Decision, error) {
 		Reads:   []record.Read{{Key: key, Version: old.Version}},
 		Writes:  []record.Write{{Key: key, Version: old.Version + 1, Body: body}},
 	}}, err
+}
+
+// narrowPermission is what a permission allowed both before and later.
+func narrowPermission(p, later Permission) (Permission, bool) {
+	p.Types, p.Flags = service.Common(p.Types, later.Types), service.Common(p.Flags, later.Flags)
+	return p, true
 }
 
 // Permitted returns the requester with what it may do, or the refusal of one that

@@ -33,6 +33,7 @@ func Service(a Audience) service.Service {
 	}
 	if a == Producer {
 		s.Prefix, s.Seed = "/record-locator/producer/FHIR/R4", seedPermissions
+		s.Protections = map[record.Table]service.Protection{record.PointerPermissions: service.Narrowed(narrowPermission)}
 		s.Errors = []service.Row{
 			service.Refusal[*Refusal]("pointers.Refusal"),
 			service.Fault("pointers.ErrNoID", ErrNoID),

@@ -18,7 +18,8 @@ import (
 func Service() service.Service {
 	return service.Service{
 		Name: "preferences", Prefix: prefix, Words: words, Access: table, Allow: Allow,
-		Types: []string{"application/fhir+json", "application/json+fhir"}, // the second is what STU3 servers of the time took
+		Types:  []string{"application/fhir+json", "application/json+fhir"}, // the second is what STU3 servers of the time took
+		Stored: service.Stored{Protections: map[record.Table]service.Protection{record.Preferences: optOutAgain}},
 		Errors: []service.Row{
 			service.Corrupt("preferences.ErrCorruptConsent", ErrCorruptConsent),
 			service.Fault("preferences.ErrInvalidRows", ErrInvalidRows),

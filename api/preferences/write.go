@@ -133,6 +133,21 @@ func Lift(r record.Reader, u Update, n fhir.Number, made int64, now time.Time) (
 	return u.about(n).replace(old, id, now), nil
 }
 
+// optOutAgain is the service.Protection of a preference: a later opt-out comes back as it was, under its id and version.
+func optOutAgain(restored record.Reader, later record.Record) (m record.Mutation, err error) {
+	optedOut, id, err := attributesOf(later)
+	if err != nil || !optedOut {
+		return m, err
+	}
+	if already, err := OptedOut(restored, fhir.Number(later.Key.Subject)); err != nil || already {
+		return m, err
+	}
+	return record.Mutation{Subject: later.Key.Subject, Writes: []record.Write{
+		{Key: later.Key, Version: later.Version, KeepHistory: true, Attributes: later.Attributes, Body: later.Body},
+		{Key: id.key(), Version: 1, Body: []byte(later.Key.Subject)},
+	}}, nil
+}
+
 // Replay answers a repeated request as the first was: with the version that it made.
 func Replay(r record.Reader, o record.Outcome) (fhir.Answer, error) {
 	rec, err := versionOf(r, consentKey(o.Subject), o.Version)

@@ -19,6 +19,8 @@ type Stored struct {
 	Checks map[record.Table]func(record.Record) []string
 	// Backfills give records what earlier builds did not write.
 	Backfills []Backfill
+	// Protections say what a restore to an earlier moment does not undo.
+	Protections map[record.Table]Protection
 }
 
 // Backfill is done once for each shard, when all nodes have a build that needs it no more.

@@ -85,8 +85,8 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	}
 	body, failed := placement.EncodePlacement(now)
 	put(placementKey(), places.Version, body, failed)
-	id, _, failed := v.Get(controlKey("cluster-id"))
-	put(controlKey("cluster-id"), id.Version, strconv.AppendUint(nil, cluster, 16), failed)
+	id, _, failed := v.Get(ClusterIDKey())
+	put(ClusterIDKey(), id.Version, strconv.AppendUint(nil, cluster, 16), failed)
 	claims := shard.ClaimsOf(states)
 	note, failed := json.Marshal(formed)
 	routes, _ := json.Marshal(claims) // numbers
@@ -112,7 +112,7 @@ func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Sp
 // copy of a cluster has to leave that one alone. The view is the one that Alone was given.
 func (l *Lone) Succeed(v *storage.View, cluster uint64) error {
 	l.Notes[BarredNote] = nil
-	id, found, err := v.Get(controlKey("cluster-id"))
+	id, found, err := v.Get(ClusterIDKey())
 	if err != nil || !found {
 		return err
 	}

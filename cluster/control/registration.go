@@ -129,7 +129,7 @@ func (g registration) learnCluster(ctx context.Context) error {
 		return nil
 	}
 	made := rand.Uint64() | 1 // never 0
-	err := g.setRecord(ctx, controlKey("cluster-id"), func(old []byte) (_ []byte, err error) {
+	err := g.setRecord(ctx, ClusterIDKey(), func(old []byte) (_ []byte, err error) {
 		if old != nil {
 			formed.Cluster, err = strconv.ParseUint(string(old), 16, 64)
 			return nil, err

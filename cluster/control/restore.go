@@ -19,7 +19,7 @@ import (
 // ClusterID returns the id of the cluster in hexadecimal. A node that stands alone gets one when it is first asked for.
 func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 	made := strconv.FormatUint(rand.Uint64()|1, 16) // never 0
-	err = g.setRecord(ctx, controlKey("cluster-id"), func(old []byte) ([]byte, error) {
+	err = g.setRecord(ctx, ClusterIDKey(), func(old []byte) ([]byte, error) {
 		if old != nil {
 			id = string(old)
 			return nil, nil
@@ -29,6 +29,9 @@ func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 	})
 	return id, err
 }
+
+// ClusterIDKey names the record that ClusterID keeps.
+func ClusterIDKey() record.Key { return controlKey("cluster-id") }
 
 // Forget says what makes the control group of a backup know one new node and none of those that it had, so that Alone can
 // follow. The node gets the cluster version of the backup: no older build is let in.

@@ -88,6 +88,25 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, node, of stri
 // restoreMarker is an empty folder in a data folder that a restore has made.
 const restoreMarker = "restoring"
 
+// WithScratch gives a function an empty store inside a folder that is being restored, and removes it afterwards.
+func WithScratch(fs storage.FS, dir string, keys *sealed.Keyring, use func(*storage.Store) error) error {
+	if fs == nil {
+		fs = storage.MachineFS()
+	}
+	scratch := filepath.Join(dir, restoreMarker, "scratch")
+	if err := fs.RemoveAll(scratch); err != nil { // of a try that crashed
+		return err
+	}
+	if keys != nil {
+		fs = sealed.New(fs, keys, sealed.Options{})
+	}
+	store, err := storage.Open(scratch, storage.Options{FS: fs})
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(store), store.Close(), fs.RemoveAll(scratch))
+}
+
 // End takes the note away, with one write that sets others.
 func (Restore) End(fs storage.FS, store *storage.Store, dir string, notes map[string][]byte) error {
 	notes[restoreNote] = nil

@@ -1,27 +1,21 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"strings"
 	"sync"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
-	"vertebra/storage"
-	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
@@ -54,131 +48,160 @@ func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Mome
 	return m, err
 }
 
+// restoring is what `backup restore` is asked for.
+type restoring struct {
+	*program
+	cluster.Restoration
+	moment          momentFlags
+	newKeys         string
+	shard           uint16
+	exactly, dryRun bool
+}
+
 func restoreCommand(p *program) *cobra.Command {
-	var moment momentFlags
-	var newKeys string
-	var dryRun bool
-	var r cluster.Restoration
-	r.Drop, r.Set = api.AfterRestore()
-	cmd := archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Make an empty folder the data folder of a new cluster, as the old one was at a moment",
+	r := &restoring{program: p}
+	var cmd *cobra.Command
+	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Make an empty folder the data folder of a new cluster, as the old one was at a moment",
 		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, _ []string) (err error) {
-			for flag, name := range map[string]string{"node-id": r.NodeID, "dc": r.DataCentre} {
-				if !validName(name) {
-					return misuse(&settingError{flag, fmt.Sprintf("%q is not a name: lower-case letters, digits and dashes, 63 at most", name)})
-				}
+			r.Archive, r.Keys = a, keys
+			ofShard := cmd.Flags().Changed("shard")
+			if err := r.check(ofShard); err != nil {
+				return misuse(err)
 			}
-			if r.Dir == "" {
-				return misuse(&settingError{"data", "is required"})
-			}
-			if r.Archive, r.Keys = a, keys; newKeys != "" {
-				if r.Keys, err = sealed.OpenKeyring(ctx, sealed.FileSource{Path: newKeys}); err != nil {
+			if r.newKeys != "" {
+				if r.Keys, err = sealed.OpenKeyring(ctx, sealed.FileSource{Path: r.newKeys}); err != nil {
 					return misuse(&settingError{"new-encryption-key-file", err.Error()})
 				}
 			}
-			if r.Moment, err = moment.find(ctx, a); err != nil {
+			if r.Moment, err = r.moment.find(ctx, a); err != nil {
 				return err
 			}
-			m := r.Moment
-			bytes, err := cluster.RestoreBytes(ctx, a, m)
-			if err != nil {
-				return err
+			if ofShard {
+				return r.oneShard(ctx)
 			}
-			fmt.Fprintf(p.stdout, "cluster %s as it was at %s, from backup %s: %d shards, up to %s to read\n",
-				m.Backup.Cluster, archive.Stamp(m.Cut.Time), m.Backup.ID, len(m.Cut.Shards), bytesText(bytes))
-			if dryRun {
-				_, err := fmt.Fprintln(p.stdout, "Nothing was written.")
-				return err
-			}
-			var mu sync.Mutex
-			done, told := 0, time.Now()
-			r.Restored = func(cluster.ShardID) {
-				mu.Lock()
-				defer mu.Unlock()
-				if done++; time.Since(told) > answerPatience {
-					told = time.Now()
-					fmt.Fprintf(p.stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
-				}
-			}
-			if err := cluster.Restore(ctx, r); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(p.stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
-All that came after that moment is undone, restrictions, opt-outs and revoked keys too: make those again before clients come.
-Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
-No backups are taken until: vertebra backup schedule
-`, r.NodeID)
-			return err
+			return r.whole(ctx)
 		})
 	flags := cmd.Flags()
-	flags.StringVar(&r.Dir, "data", "", "empty directory that becomes the node's data directory")
+	flags.StringVar(&r.Dir, "data", "", "empty directory that becomes the node's data directory; with --shard that of a node that is not running")
 	flags.StringVar(&r.NodeID, "node-id", "", "name of the node that will run on it")
 	flags.StringVar(&r.DataCentre, "dc", "", "data centre where that node stands")
-	flags.StringVar(&newKeys, "new-encryption-key-file", "", "file of the keys that encrypt the data directory (default: those of the archive)")
-	flags.BoolVar(&dryRun, "dry-run", false, "say which moment it would be and how large, and write nothing")
-	moment.flags(flags)
-	for _, required := range []string{"data", "node-id", "dc"} {
-		_ = cmd.MarkFlagRequired(required) // an error only when the flag does not exist
+	flags.StringVar(&r.newKeys, "new-encryption-key-file", "", "file of the keys that encrypt the data directory (default: those of the archive)")
+	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are made again")
+	flags.Uint16Var(&r.shard, "shard", 0, "put back only this shard, which has lost its majority, while the rest of the cluster stays")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "say which moment it would be and how large, and write nothing")
+	r.moment.flags(flags)
+	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
+	return cmd
+}
+
+func (r *restoring) check(ofShard bool) error {
+	if r.Dir == "" {
+		return &settingError{"data", "is required"}
 	}
-	return cmd
+	if ofShard && r.moment.at+r.moment.backup != "" && !r.exactly {
+		return &settingError{"shard", "with --at or --backup undoes the shard's later restrictions and opt-outs: say --exactly, or take the newest moment"}
+	}
+	for _, f := range [][2]string{{"node-id", r.NodeID}, {"dc", r.DataCentre}} {
+		switch flag, name := f[0], f[1]; {
+		case ofShard && name != "":
+			return &settingError{flag, "does not go with --shard: the folder stays the node's that it is"}
+		case !ofShard && name == "":
+			return &settingError{flag, "is required"}
+		case !ofShard && !validName(name):
+			return &settingError{flag, fmt.Sprintf("%q is not a name: lower-case letters, digits and dashes, 63 at most", name)}
+		}
+	}
+	return nil
 }
 
-// passingKey is a key that only this process ever has.
-type passingKey struct{}
-
-// Read implements sealed.Source.
-func (passingKey) Read(context.Context) ([]byte, error) {
-	key := make([]byte, sealed.KeyBytes)
-	_, err := rand.Read(key)
-	return base64.StdEncoding.AppendEncode([]byte("1 "), key), err
+func (r *restoring) whole(ctx context.Context) error {
+	m := r.Moment
+	bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.stdout, "cluster %s as it was at %s, from backup %s: %d shards, up to %s to read\n",
+		m.Backup.Cluster, archive.Stamp(m.Cut.Time), m.Backup.ID, len(m.Cut.Shards), bytesText(bytes))
+	if err := r.findLater(ctx); err != nil {
+		return fmt.Errorf("what came later cannot be read, and --exactly restores without it: %w", err)
+	}
+	if r.dryRun {
+		_, err := fmt.Fprintln(r.stdout, "Nothing was written.")
+		return err
+	}
+	var mu sync.Mutex
+	done, told := 0, time.Now()
+	r.Restored = func(cluster.ShardID) {
+		mu.Lock()
+		defer mu.Unlock()
+		if done++; time.Since(told) > answerPatience {
+			told = time.Now()
+			fmt.Fprintf(r.stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
+		}
+	}
+	r.Drop, r.Set = api.AfterRestore()
+	if err := cluster.Restore(ctx, r.Restoration); err != nil {
+		return err
+	}
+	known := m.Cut.Time
+	if r.Later != nil {
+		known = r.Later.Moment.Cut.Time
+		tellUndone(r.stdout, r.Later.Tables)
+	}
+	_, err = fmt.Fprintf(r.stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
+Restrictions, opt-outs and revocations after %s are undone: make those again before clients come.
+Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
+No backups are taken until: vertebra backup schedule
+`, r.NodeID, archive.Stamp(known))
+	return err
 }
 
-func personAsOfCommand(p *program) *cobra.Command {
-	var moment momentFlags
-	var scratch string
-	cmd := archiveCommand("person ARCHIVE", "Print a person's record as it was at a moment; the NHS number comes on standard input",
-		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, _ []string) error {
-			line, err := (&operator{program: p}).readLine(100)
-			number, ok := fhir.ReadNumber(line)
-			if err != nil || !ok {
-				return misuse(errors.New("standard input has no NHS number: it has ten digits, and the last one checks the others"))
-			}
-			m, err := moment.find(ctx, a)
-			if err != nil {
-				return err
-			}
-			keys, err := sealed.OpenKeyring(ctx, passingKey{}) // what a crash leaves of the shard cannot be read
-			if err != nil {
-				return err
-			}
-			dir, err := os.MkdirTemp(scratch, "vertebra-person-")
-			if err != nil {
-				return err
-			}
-			defer os.RemoveAll(dir)
-			key := record.Key{Subject: record.Subject(number), Table: record.Demographics}
-			return cluster.ReadAsOf(ctx, a, m, key.Subject, dir, keys, func(view *storage.View) error {
-				was, found, err := view.Get(key)
-				if err != nil {
-					return err
-				}
-				if !found {
-					return fmt.Errorf("at %s no person had this NHS number", archive.Stamp(m.Cut.Time))
-				}
-				var pretty bytes.Buffer
-				if err := json.Indent(&pretty, was.Body, "", "  "); err != nil {
-					return errors.New("the record is not JSON")
-				}
-				fmt.Fprintf(p.stderr, "version %d, as it was at %s\n", was.Version, archive.Stamp(m.Cut.Time))
-				_, err = fmt.Fprintln(p.stdout, pretty.String())
-				return err
-			})
-		})
-	cmd.Long = `Print a person's Patient resource as it was at a moment of an archive.
+// findLater looks for a newer moment of the cluster, unless the restore is to be exact.
+func (r *restoring) findLater(ctx context.Context) error {
+	if r.exactly || r.moment.at+r.moment.backup == "" {
+		return nil
+	}
+	newest, err := r.Archive.Find(ctx, archive.Choice{Cluster: r.Moment.Backup.Cluster})
+	if err != nil || !newest.Cut.Time.After(r.Moment.Cut.Time) {
+		return err
+	}
+	bytes, err := cluster.RestoreBytes(ctx, r.Archive, newest)
+	if err != nil {
+		return err
+	}
+	r.Later = &cluster.Later{Moment: newest, Tables: api.Comparisons(r.Moment.Cut.Version)}
+	_, err = fmt.Fprintf(r.stdout, "restrictions, opt-outs and revocations up to %s are made again: up to %s more to read\n", archive.Stamp(newest.Cut.Time), bytesText(bytes))
+	return err
+}
 
-The NHS number is read from standard input. The person's shard is restored into a
-temporary directory for this, encrypted with a key that is not kept. The answer is
-unfiltered, and no access log has it: it takes the archive and its keys, and no cluster.`
-	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with room for one shard (default: the temporary directory)")
-	moment.flags(cmd.Flags())
-	return cmd
+// tellUndone prints a line for each kind of record that has changed since the moment. It names nobody.
+func tellUndone(out io.Writer, compared []cluster.Compared) {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tMADE AGAIN")
+	for i, kind := range api.UndoneKinds() {
+		again := "-"
+		if kind.Again != "" {
+			again = fmt.Sprintf("%s: %d", kind.Again, compared[i].MadeAgain)
+		}
+		if compared[i].Changed > 0 {
+			fmt.Fprintf(table, "%s\t%d\t%s\n", kind.What, compared[i].Changed, again)
+		}
+	}
+	_ = table.Flush() // the lines that follow fail as well
+}
+
+func (r *restoring) oneShard(ctx context.Context) error {
+	m := r.Moment
+	fmt.Fprintf(r.stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
+	err := cluster.RestoreShard(ctx, cluster.ShardRestoration{Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys, DryRun: r.dryRun})
+	if err != nil {
+		return err
+	}
+	done := "This node is the shard's only voter now. Start it: the cluster gives the shard further voters. Restore it on no other node.\n" +
+		"What the shard had acknowledged after that moment is lost, and so is what other shards had delivered to its mailboxes since."
+	if r.dryRun {
+		done = "Nothing was written."
+	}
+	_, err = fmt.Fprintln(r.stdout, done)
+	return err
 }

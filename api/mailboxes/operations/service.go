@@ -28,7 +28,8 @@ func Service() service.Service {
 	}
 	return service.Service{
 		Name: "mailboxes", Prefix: "/messageexchange", Access: table,
-		Seed: seedMailboxes,
+		Seed:   seedMailboxes,
+		Stored: service.Stored{Protections: map[record.Table]service.Protection{record.Mailboxes: service.Narrowed(mailboxes.Mailbox.WithSecretsOf)}},
 		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 			if allowed == nil {
 				return mailboxes.NoSuchPath()

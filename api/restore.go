@@ -1,0 +1,67 @@
+package api
+
+import (
+	"time"
+
+	"vertebra/api/service"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Undone is a kind of record whose later changes a restore to an earlier moment counts.
+type Undone struct {
+	Table record.Table
+	// What the records are, and Again what is made again of their changes; "" for nothing.
+	What, Again string
+}
+
+// UndoneKinds are the records that clients and operators know of, without those that only lead to them.
+func UndoneKinds() []Undone {
+	return []Undone{
+		{record.Demographics, "people", "restrictions"},
+		{record.MergedNumbers, "merges of numbers", ""},
+		{record.Preferences, "data preferences", "opt-outs"},
+		{record.Pointers, "pointers", ""},
+		{record.SummaryStates, "summaries and who may see them", ""},
+		{record.Prescriptions, "prescriptions", ""},
+		{record.SafeguardingPlans, "child protection plans", ""},
+		{record.Immunisations, "vaccinations", ""},
+		{record.Referrals, "referrals and bookings", ""},
+		{record.DeathRegistrations, "registrations of deaths", ""},
+		{record.Subscriptions, "subscriptions", ""},
+		{record.Messages, "messages", ""},
+		{record.Mailboxes, "mailboxes", "new passwords and keys"},
+		{record.Applications, "applications", "keys and rights taken away"},
+		{record.PointerPermissions, "permissions for pointers", "rights taken away"},
+		{record.Issuers, "identity providers", "trust taken away"},
+		{record.Organisations, "organisations", "systems taken away"},
+		{record.RateLimits, "limits and quotas", ""},
+	}
+}
+
+// Comparisons are the tables of UndoneKinds, in their order, with what the services make again in a restored cluster of a version.
+func Comparisons(version int) (all []cluster.Compared) {
+	services, protections := declared(), systemsRegister().Protections()
+	for _, s := range services {
+		protections = with(protections, s.Protections)
+	}
+	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
+		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
+			m, err := protect(restored, later)
+			for _, s := range services {
+				if err == nil && !m.IsZero() && s.Follow != nil && s.Since <= version {
+					err = s.Follow(restored, &m, time.Now())
+				}
+			}
+			return m, err
+		}
+	}
+	for _, kind := range UndoneKinds() {
+		compared := cluster.Compared{Table: kind.Table}
+		if protect := protections[kind.Table]; protect != nil {
+			compared.Again = followed(protect)
+		}
+		all = append(all, compared)
+	}
+	return all
+}

@@ -1,0 +1,169 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/control"
+	"vertebra/cluster/folder"
+	"vertebra/cluster/placement"
+	"vertebra/consensus"
+	"vertebra/storage"
+	"vertebra/storage/record"
+	"vertebra/storage/sealed"
+)
+
+// ShardRestoration puts one data shard back from an archive, into the data folder of a node that does not run, while the rest of the
+// cluster stays as it is. As after RecoverShards the node is then the shard's only voter, and the planner gives it others.
+type ShardRestoration struct {
+	Archive *archive.Archive
+	Moment  archive.Moment
+	Shard   ShardID
+	// Dir is the data folder, and Keys are its keys, or nil.
+	Dir  string
+	Keys *sealed.Keyring
+	// DryRun: all is checked, and nothing is changed.
+	DryRun bool
+}
+
+// RestoreShard refuses a shard that has not lost its majority, and a moment before the shard's last split or merge. A copy of the
+// store is kept as by Recover. The node erases the shard if it starts before the last write; after a crash it is called again.
+func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
+	store, err := folder.OpenStopped(r.Dir, r.Keys)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	remains, err := remainsIn(store)
+	if err != nil {
+		return err
+	}
+	chain, cut, err := r.check(ctx, store, remains)
+	if err != nil || r.DryRun {
+		return err
+	}
+	era, err := eraAfter(ctx, r.Archive, r.Moment.Cut)
+	if err != nil {
+		return err
+	}
+	era = max(era, remains.nextEra())
+	log, has := store.Log(0), holdings{}
+	note := func(what how) error {
+		has[r.Shard] = holding{How: what, Move: has[r.Shard].Move}
+		raw, err := json.Marshal(has)
+		return errors.Join(err, log.SetStable(holdingsNote, raw))
+	}
+	raw, err := log.Stable(holdingsNote)
+	if err = errors.Join(err, json.Unmarshal(raw, &has)); err == nil && has[r.Shard].How != erasing { // else an earlier try has the copy
+		err = store.Copy(folder.BeforeRecovery(r.Dir, era))
+	}
+	if err != nil {
+		return err
+	}
+	if err := note(erasing); err != nil {
+		return err
+	}
+	if err := store.DropShard(storage.ShardID(r.Shard)); err != nil {
+		return err
+	}
+	state, err := loadShard(ctx, store, chain, cut)
+	if err != nil {
+		return err
+	}
+	if err := foundOn(store, state, remains.Identity, era); err != nil {
+		return err
+	}
+	return note(added)
+}
+
+// check returns the shard's part of the moment, or why it is not put back.
+func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remains Remains) (chain archive.Contents, cut archive.ShardCut, err error) {
+	log := store.Log(0)
+	if by, err := log.Stable(control.BarredNote); err != nil || len(by) > 0 {
+		return chain, cut, errors.Join(err, ErrRemoved)
+	}
+	if r.Shard == 0 || remains.Shards[0].Missing {
+		return chain, cut, errors.New("the control group is not restored by itself, and the folder must have it")
+	}
+	own, err := clusterIDIn(log, store.Opened(0))
+	if err != nil {
+		return chain, cut, err
+	}
+	if own != r.Moment.Backup.Cluster {
+		return chain, cut, fmt.Errorf("the backup is of the cluster %s, and the folder is of another", r.Moment.Backup.Cluster)
+	}
+	known, err := controlIn(log, store.Opened(0))
+	if err != nil {
+		return chain, cut, err
+	}
+	now, placed := known.Placement.Shard(placement.ShardID(r.Shard))
+	if !placed {
+		return chain, cut, fmt.Errorf("the cluster has no shard %d", r.Shard)
+	}
+	seats, left := 0, []string(nil)
+	for _, replica := range known.Placement.ReplicasOf(now.ID) {
+		if replica.Role != placement.Voter {
+			continue
+		}
+		seats++
+		if of, _ := known.Node(replica.Server.Node); of.Server() == replica.Server && of.State != placement.Removed {
+			left = append(left, of.ID)
+		}
+	}
+	if err := lostMajority(r.Shard, left, seats); err != nil {
+		return chain, cut, err
+	}
+	otherSlots := fmt.Errorf("shard %d was split or merged since that moment, or was about to be: take a later one, or restore the whole cluster", r.Shard)
+	at := slices.IndexFunc(r.Moment.Cut.Shards, func(s archive.ShardCut) bool { return ShardID(s.Shard) == r.Shard })
+	if at < 0 {
+		return chain, cut, otherSlots
+	}
+	chains, err := chainsOf(ctx, r.Archive, r.Moment, r.Moment.Cut.Shards[at:at+1])
+	if err != nil {
+		return chain, cut, err
+	}
+	if base := chains[0].Manifest; base.Generation != now.Generation || base.Into != 0 {
+		return chain, cut, otherSlots
+	}
+	return chains[0], r.Moment.Cut.Shards[at], nil
+}
+
+// clusterIDIn is the id by which archives know the cluster of a stopped node. It is written once, and may be in the log only.
+func clusterIDIn(log *storage.Log, state *storage.Shard) (string, error) {
+	view, err := state.View(state.AppliedIndex())
+	if err != nil {
+		return "", err
+	}
+	defer view.Close()
+	stored, found, err := view.Get(control.ClusterIDKey())
+	if err != nil || found {
+		return string(stored.Body), err
+	}
+	_, last, err := log.Bounds()
+	for index := state.AppliedIndex() + 1; index <= last && err == nil; index++ {
+		var commands []record.Command
+		commands, err = loggedCommands(log, index)
+		for _, c := range commands {
+			for _, w := range c.Mutation.Writes {
+				if w.Key == control.ClusterIDKey() {
+					return string(w.Body), nil
+				}
+			}
+		}
+	}
+	return "", err
+}
+
+// foundOn begins the history of an era on a restored state, with this server as its only voter.
+func foundOn(store *storage.Store, state *storage.Shard, self folder.Identity, era uint64) error {
+	id := uint32(state.ID())
+	group := consensus.Config{Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state}}
+	if err := consensus.FoundOnState(group, era<<eraBits); err != nil {
+		return fmt.Errorf("shard %d: %w", id, err)
+	}
+	return nil
+}

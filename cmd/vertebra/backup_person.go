@@ -1,0 +1,82 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/api/fhir"
+	"vertebra/cluster"
+	"vertebra/cluster/backup/archive"
+	"vertebra/storage"
+	"vertebra/storage/record"
+	"vertebra/storage/sealed"
+)
+
+// passingKey is a key that only this process ever has.
+type passingKey struct{}
+
+// Read implements sealed.Source.
+func (passingKey) Read(context.Context) ([]byte, error) {
+	key := make([]byte, sealed.KeyBytes)
+	_, err := rand.Read(key)
+	return base64.StdEncoding.AppendEncode([]byte("1 "), key), err
+}
+
+func personAsOfCommand(p *program) *cobra.Command {
+	var moment momentFlags
+	var scratch string
+	cmd := archiveCommand("person ARCHIVE", "Print a person's record as it was at a moment; the NHS number comes on standard input",
+		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, _ []string) error {
+			line, err := (&operator{program: p}).readLine(100)
+			number, ok := fhir.ReadNumber(line)
+			if err != nil || !ok {
+				return misuse(errors.New("standard input has no NHS number: it has ten digits, and the last one checks the others"))
+			}
+			m, err := moment.find(ctx, a)
+			if err != nil {
+				return err
+			}
+			keys, err := sealed.OpenKeyring(ctx, passingKey{}) // what a crash leaves of the shard cannot be read
+			if err != nil {
+				return err
+			}
+			dir, err := os.MkdirTemp(scratch, "vertebra-person-")
+			if err != nil {
+				return err
+			}
+			defer os.RemoveAll(dir)
+			key := record.Key{Subject: record.Subject(number), Table: record.Demographics}
+			return cluster.ReadAsOf(ctx, a, m, key.Subject, dir, keys, func(view *storage.View) error {
+				was, found, err := view.Get(key)
+				if err != nil {
+					return err
+				}
+				if !found {
+					return fmt.Errorf("at %s no person had this NHS number", archive.Stamp(m.Cut.Time))
+				}
+				var pretty bytes.Buffer
+				if err := json.Indent(&pretty, was.Body, "", "  "); err != nil {
+					return errors.New("the record is not JSON")
+				}
+				fmt.Fprintf(p.stderr, "version %d, as it was at %s\n", was.Version, archive.Stamp(m.Cut.Time))
+				_, err = fmt.Fprintln(p.stdout, pretty.String())
+				return err
+			})
+		})
+	cmd.Long = `Print a person's Patient resource as it was at a moment of an archive.
+
+The NHS number is read from standard input. The person's shard is restored into a
+temporary directory for this, encrypted with a key that is not kept. The answer is
+unfiltered, and no access log has it: it takes the archive and its keys, and no cluster.`
+	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with room for one shard (default: the temporary directory)")
+	moment.flags(cmd.Flags())
+	return cmd
+}
