@@ -108,6 +108,8 @@ type subject struct {
 	number, nameID, birthDate string
 	// first is the value of version 1.
 	first string
+	// asked and made are when its creation was sent and acknowledged.
+	asked, made time.Time
 
 	mu         sync.Mutex
 	known      knowledge

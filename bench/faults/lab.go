@@ -178,6 +178,20 @@ func (l *lab) startAll(ctx context.Context) error {
 	return waiting.Wait()
 }
 
+// upgrade restarts one node after the other with another binary.
+func (l *lab) upgrade(ctx context.Context, binary string) error {
+	for _, n := range l.nodes {
+		if err := n.stop(); err != nil {
+			return err
+		}
+		n.binary = binary
+		if err := errors.Join(l.startAll(ctx), l.waitWell(ctx, settledPatience)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // healAll takes every fault back.
 func (l *lab) healAll() error {
 	var faults []error

@@ -273,7 +273,7 @@ func (w *worker) settle(ctx context.Context, r call.Request) call.Answer {
 // create makes a subject. One whose creation is never answered is left out: its number
 // is not known.
 func (w *worker) create(ctx context.Context) (*subject, bool) {
-	s := &subject{first: w.load.coiner.name(), birthDate: w.load.coiner.birthDate()}
+	s := &subject{first: w.load.coiner.name(), birthDate: w.load.coiner.birthDate(), asked: time.Now()}
 	a := w.settle(ctx, createRequest(s.first, s.birthDate))
 	o := succeeded
 	switch {
@@ -286,7 +286,7 @@ func (w *worker) create(ctx context.Context) (*subject, bool) {
 		w.load.find(wrongAnswer, nil, "create: status %d %s", a.Status, a.Code())
 	default:
 		s.number, s.nameID = gjson.GetBytes(a.Body, "id").String(), gjson.GetBytes(a.Body, "name.0.id").String()
-		s.known = knowledge{a.Version(), s.first, positionOf(a)}
+		s.known, s.made = knowledge{a.Version(), s.first, positionOf(a)}, time.Now()
 	}
 	w.load.counts[kindCreate][o].Add(1)
 	return s, o == succeeded

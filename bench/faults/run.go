@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,8 @@ import (
 type Config struct {
 	// Binary is the vertebra that is run.
 	Binary string
+	// Upgraded, in a run of faults, is an older one that forms the cluster and makes the first people; may be empty.
+	Upgraded string
 	// Nodes found the cluster, which has so many data shards, and of each so many voters.
 	Nodes, Shards, Replicas int
 	// Centres is how many data centres the nodes are dealt to in turns; 0: each stands in
@@ -92,7 +95,9 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	err = inLab(ctx, c, "faults", func(l *lab) error {
+	first := c
+	first.Binary, first.Bare = cmp.Or(c.Upgraded, c.Binary), c.Bare || c.Mix == mixResize
+	err = inLab(ctx, first, "faults", func(l *lab) error {
 		mix, err := l.able(mix, c.Mix)
 		if err != nil {
 			return err
@@ -142,6 +147,11 @@ func (l *lab) able(mix []string, name string) (able []string, err error) {
 func (l *load) suffer(ctx context.Context, lanes [2][]planned) (faults []Fault, err error) {
 	if err := l.begin(ctx); err != nil {
 		return nil, err
+	}
+	if l.config.Upgraded != "" {
+		if err := l.lab.upgrade(ctx, l.config.Binary); err != nil {
+			return nil, err
+		}
 	}
 	l.began = time.Now()
 	bounded, cancel := context.WithTimeout(ctx, l.config.Duration)

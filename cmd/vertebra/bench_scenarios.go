@@ -33,6 +33,13 @@ func (p *program) scenarios() []scenario {
 		f.check(s.For >= 0, "for", "%v is below 0", s.For)
 		f.check(s.Each >= 0 && s.Cut >= 0, "each", "%v and %v: neither it nor --cut can be below 0", s.Each, s.Cut)
 	}
+	oldBinary := func(s *scenarioSettings, f *faults) {
+		if s.OldBinary != "" {
+			old, err := labConfig(s.OldBinary)
+			f.check(err == nil, "old-binary", "%v", err)
+			s.OldBinary = old.Binary
+		}
+	}
 	return []scenario{
 		{
 			name: "faults", short: "Break a cluster of real processes and judge what its clients saw", nodes: 1, voters: 1,
@@ -55,13 +62,31 @@ Exit status: 0 all runs passed, 1 stopped, 2 wrong use, 3 a run failed or is voi
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
 				f.Bool("read-leases", false, "run nodes that answer reads by leases")
+				f.String("old-binary", "", "an older vertebra that forms the cluster, which is upgraded before the run")
 				f.Float64("min-load", 50, "answered operations a second below which a run is void")
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				atLeastASecond(s, f)
+				oldBinary(s, f)
 				f.check(s.MinLoad >= 0, "min-load", "%v is below 0", s.MinLoad)
 			},
 			run: p.runFaults,
+		},
+		{
+			name: "restores", short: "Back up real processes under faults, restore them, and judge what comes back", nodes: 3, voters: 3,
+			long: `Clients work at every node of a cluster of 'vertebra serve' processes while nodes are killed,
+paused and cut off, disks are slow or full, and shards are moved, split and merged. The log
+is shipped, and --times backups are taken at random moments, ten of each cluster. For each,
+its own moment or a later one is restored, with --exactly and without, and a node is started
+on it. People have to be as the clients' histories allow for that moment, a mailbox has to
+have each of their changes once, and later restrictions have to stand unless it was exact.
+
+Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
+			defaults: map[string]string{"nodes": "4", "shards": "2"},
+			numbers:  []numberFlag{{"times", 100, 1, 10_000, "how many backups"}},
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+				return faultlab.Restores(ctx, c, s.Times)
+			},
 		},
 		{
 			name: "failover", short: "Lose the leader of real processes and measure until its shards take writes again", nodes: 3, voters: 3,
@@ -99,11 +124,7 @@ Exit status: 0 no request failed, 1 stopped, 2 wrong use, 3 requests failed.`,
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				times(s, f)
-				if s.OldBinary != "" {
-					old, err := labConfig(s.OldBinary)
-					f.check(err == nil, "old-binary", "%v", err)
-					s.OldBinary = old.Binary
-				}
+				oldBinary(s, f)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.Scale(ctx, c, faultlab.Growth{Old: s.OldBinary, People: max(s.People, 16), Think: s.Think, Steady: s.Steady, Patience: s.Patience})
@@ -282,6 +303,7 @@ Exit status: 0 all found, 1 stopped, 2 wrong use, 3 one was not found.`,
 // runFaults carries out several runs, and prints and keeps each as it ends.
 func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases
+	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
 		c.Subjects, c.Life = 2*faultlab.Writers, 16*time.Second
 	}

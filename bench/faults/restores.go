@@ -1,0 +1,247 @@
+package faults
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"vertebra/bench/people"
+	"vertebra/cluster/backup"
+)
+
+// RestoresResult is what Restores came to.
+type RestoresResult struct {
+	Nodes int    `json:"nodes"`
+	Seed  uint64 `json:"seed"`
+	// Backups were taken, Full of them with all states copied anew; GivenUp are those that ended with an error.
+	Backups int `json:"backups"`
+	Full    int `json:"full"`
+	GivenUp int `json:"givenUp"`
+	// Restored counts the clusters that were started and judged; People, Events and Restrictions what was compared in them.
+	Restored     int `json:"restored"`
+	People       int `json:"people"`
+	Events       int `json:"events"`
+	Restrictions int `json:"restrictions"`
+	// Faults are counted by their first word.
+	Faults   map[string]int `json:"faults"`
+	Findings []string       `json:"findings"`
+}
+
+const (
+	// backupsOfACluster is after how many backups another cluster is begun: each restore is judged against all of its history.
+	backupsOfACluster = 10
+	// backupPatience is how long a backup may take under faults, and the shipping of the log after them.
+	backupPatience = 3 * time.Minute
+	restoredBox    = "CHANGES"
+	// guardedPeople are restricted one after the other, one with each backup.
+	guardedPeople = backupsOfACluster + 1
+)
+
+// restoresMix is what befalls a cluster while it is backed up.
+func restoresMix() []string {
+	return []string{"kill", "kill", "pause", "cut", "cut", "disk", "disk", "transfer", "move", "move", "split", "broken-split", "merge"}
+}
+
+// Restores takes so many backups at random moments under load and faults, while the log is shipped. For each, its own moment or a
+// later one is restored twice, exactly and not, and the node that is started on it is judged against the clients' histories.
+func Restores(ctx context.Context, c Config, times int) (RestoresResult, error) {
+	r := RestoresResult{Nodes: c.Nodes, Seed: c.Seed, Faults: map[string]int{}}
+	c.Clients, c.Think, c.Subjects = 1, 40*time.Millisecond, 6
+	var err error
+	for ; r.Backups < times && err == nil && len(r.Findings) == 0; c.Seed++ {
+		err = inLab(ctx, c, "restores", func(l *lab) error {
+			b := &restoreBench{load: newLoad(l, c), result: &r, archive: filepath.Join(l.dir, "archive"), dice: rand.New(rand.NewPCG(c.Seed, 7))}
+			err := b.run(ctx, min(times-r.Backups, backupsOfACluster))
+			for _, f := range b.findings {
+				r.Findings = append(r.Findings, fmt.Sprintf("seed %d: %v; the archive is in %s", c.Seed, f, l.dir))
+			}
+			l.suspect = len(b.findings) > 0
+			return err
+		})
+		c.say("%d backups, %d restored clusters, %d findings", r.Backups, r.Restored, len(r.Findings))
+	}
+	return r, err
+}
+
+// restoreBench is one cluster of a run.
+type restoreBench struct {
+	*load
+	result  *RestoresResult
+	archive string
+	dice    *rand.Rand
+	guarded []guarded
+}
+
+// guarded is a person whom nothing changes but a restriction.
+type guarded struct {
+	number string
+	// asked and acknowledged are zero until the restriction is.
+	asked, acknowledged time.Time
+}
+
+func (b *restoreBench) run(ctx context.Context, count int) error {
+	if err := b.prepare(ctx); err != nil {
+		return err
+	}
+	var taken []backup.Outcome
+	var failed error
+	b.began = time.Now()
+	faults, err := b.lab.beside(ctx, plan(restoresMix(), time.Hour, b.config.Seed), b.began, func() {
+		working, stop := context.WithCancel(ctx)
+		var clients sync.WaitGroup
+		clients.Go(func() { b.work(working) })
+		defer clients.Wait()
+		defer stop()
+		for len(taken) < count && failed == nil {
+			var o backup.Outcome
+			if o, failed = b.backUp(ctx); failed == nil && o.Error != "" {
+				b.result.GivenUp++
+				b.config.say("a backup is given up: %s", o.Error)
+			} else if failed == nil {
+				taken = append(taken, o)
+				failed = b.restrict(ctx, &b.guarded[len(taken)-1])
+			}
+		}
+	})
+	if err := errors.Join(err, failed); err != nil {
+		return err
+	}
+	for _, f := range faults {
+		name, _, _ := strings.Cut(f.Sort, " ")
+		b.result.Faults[name]++
+	}
+	ended := time.Now()
+	b.audit(ctx)
+	b.judge(&Result{})
+	if _, err := b.awaitReport(ctx, func(r backup.Report) bool { return r.Progress != nil && r.Progress.Restorable.After(ended) }); err != nil {
+		return fmt.Errorf("the log is not shipped: %w", err)
+	}
+	for _, n := range b.lab.nodes {
+		if err := n.stop(); err != nil {
+			return err
+		}
+	}
+	for i, o := range taken {
+		moment, until := []string{"--backup", o.ID}, ended
+		if i+1 < len(taken) {
+			until = taken[i+1].Time
+		}
+		if b.dice.IntN(2) == 0 {
+			moment = []string{"--at", o.Time.Add(time.Duration(b.dice.Float64() * float64(until.Sub(o.Time)))).Format(time.RFC3339Nano)}
+		}
+		if err := errors.Join(b.restore(ctx, moment, true), b.restore(ctx, moment, false)); err != nil {
+			return err
+		}
+		if b.result.Backups++; o.Kind == "full" {
+			b.result.Full++
+		}
+	}
+	return nil
+}
+
+func (b *restoreBench) prepare(ctx context.Context) error {
+	for i := range guardedPeople {
+		b.guarded = append(b.guarded, guarded{number: string(people.New(b.config.Seed).Number(i))})
+		if err := b.label(ctx, b.lab.nodes[0], b.guarded[i].number, "U"); err != nil {
+			return err
+		}
+	}
+	box := mailboxOf(restoredBox)
+	if err := errors.Join(b.lab.register(ctx, box), b.lab.subscribe(ctx, box, "eventType='pds-record-change-2'"), b.begin(ctx)); err != nil {
+		return err
+	}
+	if err := b.persist(ctx, func(ctx context.Context, n *node) error {
+		return n.operate(ctx, operatorPatience, http.MethodPost, "/admin/v1/backup/schedule", backup.Schedule{Archive: b.archive, Every: time.Hour, Keep: time.Hour},
+			func(*json.Decoder) error { return nil })
+	}); err != nil {
+		return err
+	}
+	_, err := b.awaitReport(ctx, func(r backup.Report) bool { return r.Last != nil })
+	return err
+}
+
+// label loads a person with a confidentiality.
+func (b *restoreBench) label(ctx context.Context, n *node, number, code string) error {
+	ctx, cancel := context.WithTimeout(ctx, operatorPatience)
+	defer cancel()
+	_, err := n.load(ctx, strings.NewReader(fmt.Sprintf(`{"resourceType":"Patient","id":%q,"meta":{"security":[{"code":%q}]},`+
+		`"name":[{"id":"a1","use":"usual","family":"Guarded","given":["A"]}],"gender":"male","birthDate":"1980-01-01"}`+"\n", number, code)), nil)
+	return err
+}
+
+func (b *restoreBench) restrict(ctx context.Context, g *guarded) error {
+	g.asked = time.Now()
+	err := b.persist(ctx, func(ctx context.Context, n *node) error { return b.label(ctx, n, g.number, "R") })
+	g.acknowledged = time.Now()
+	return err
+}
+
+// persist tries something at one node after the other until it succeeds.
+func (b *restoreBench) persist(ctx context.Context, try func(context.Context, *node) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, backupPatience)
+	defer cancel()
+	for i := 0; ; i++ {
+		if err = try(ctx, b.lab.answering(i%len(b.lab.nodes))); err == nil || wait(ctx, 200*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+func (b *restoreBench) awaitReport(ctx context.Context, wanted func(backup.Report) bool) (r backup.Report, err error) {
+	err = b.persist(ctx, func(ctx context.Context, n *node) error {
+		r = backup.Report{}
+		err := n.operate(ctx, callPatience, http.MethodGet, "/admin/v1/backup", nil, func(d *json.Decoder) error { return d.Decode(&r) })
+		if err == nil && !wanted(r) {
+			err = fmt.Errorf("faults: waited %v for backups, which stand at %+v, %+v", backupPatience, r.Plan, r.Progress)
+		}
+		return err
+	})
+	return r, err
+}
+
+// backUp asks for a backup at a random moment, and returns how it has ended.
+func (b *restoreBench) backUp(ctx context.Context) (o backup.Outcome, err error) {
+	if err := wait(ctx, time.Duration(b.dice.Int64N(int64(2*time.Second)))); err != nil {
+		return o, err
+	}
+	job := backup.Job{Archive: b.archive, Full: b.dice.IntN(3) == 0}
+	err = b.persist(ctx, func(ctx context.Context, n *node) error {
+		return n.operate(ctx, callPatience, http.MethodPost, "/admin/v1/backup/create", job, func(d *json.Decoder) error { return d.Decode(&job) })
+	})
+	if err != nil {
+		return o, err
+	}
+	_, err = b.awaitReport(ctx, func(r backup.Report) bool {
+		for _, ended := range []*backup.Outcome{r.Last, r.Failed} {
+			if ended != nil && ended.ID >= job.ID && (r.Job == nil || r.Job.ID != job.ID) { // one that began by itself may have followed
+				o = *ended
+				return true
+			}
+		}
+		return false
+	})
+	return o, err
+}
+
+// Wrong implements Seen.
+func (r RestoresResult) Wrong() string { return countOf(r.Findings) }
+
+// WriteText writes a run for people.
+func (r RestoresResult) WriteText(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d backups, %d of them full, and %d given up; faults: %s\n"+
+		"%d restored clusters, in which %d people, %d events and %d restrictions were compared\n%d findings\n",
+		r.Nodes, r.Seed, r.Backups, r.Full, r.GivenUp, strings.Trim(strings.TrimPrefix(fmt.Sprint(r.Faults), "map"), "[]"),
+		r.Restored, r.People, r.Events, r.Restrictions, len(r.Findings))
+	for _, finding := range r.Findings {
+		fmt.Fprintln(w, "  "+finding)
+	}
+	return err
+}
