@@ -66,8 +66,13 @@ type ShardRemains struct {
 var errIncomplete = errors.New("cluster: the data folder does not have all shards")
 
 // Inspect says what the data folder of a node that does not run has, and changes nothing. Errors as ReadIdentity's.
-func Inspect(dir string, keys *sealed.Keyring) (remains Remains, err error) {
-	err = folder.Read(dir, keys, func(store *storage.Store) error {
+func Inspect(dir string, keys *sealed.Keyring) (Remains, error) {
+	return InspectOn(storage.MachineFS(), dir, keys)
+}
+
+// InspectOn is Inspect for a folder of any file system.
+func InspectOn(fs storage.FS, dir string, keys *sealed.Keyring) (remains Remains, err error) {
+	err = folder.ReadOn(fs, dir, keys, func(store *storage.Store) error {
 		remains, err = remainsIn(store)
 		return err
 	})
@@ -262,8 +267,13 @@ func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) 
 // Recover makes the data folder of a node that does not run the beginning of its cluster, whose majority is lost for good. The
 // node is then the only one. beside are folders below dir that belong to the identity that the node had: they are put
 // aside with the copy that is kept. A folder that lacks a shard is refused, and nothing is changed.
-func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...string) (err error) {
-	store, err := folder.OpenStopped(dir, keys)
+func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...string) error {
+	return RecoverOn(ctx, storage.MachineFS(), dir, keys, beside...)
+}
+
+// RecoverOn is Recover for a folder of any file system.
+func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyring, beside ...string) (err error) {
+	store, err := folder.OpenStoppedOn(fs, dir, keys)
 	if err != nil {
 		return err
 	}
@@ -318,7 +328,7 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 	if notes[holdingsNote], err = json.Marshal(has); err != nil {
 		return err
 	}
-	return goal.End(store, dir, notes, beside...)
+	return goal.End(fs, store, dir, notes, beside...)
 }
 
 // refoundAll refounds some shards of a store, nil being all, and returns those that the store has then. A split at the end of a log

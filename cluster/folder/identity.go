@@ -71,8 +71,12 @@ func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *st
 }
 
 // Read has a function read the store of a node that does not run. Errors as ReadIdentity's, and the function's.
-func Read(dir string, keys *sealed.Keyring, read func(*storage.Store) error) (err error) {
-	fs := storage.MachineFS()
+func Read(dir string, keys *sealed.Keyring, read func(*storage.Store) error) error {
+	return ReadOn(storage.MachineFS(), dir, keys, read)
+}
+
+// ReadOn is Read for a folder of any file system.
+func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.Store) error) (err error) {
 	if _, err := sealed.Check(fs, keys, false, storeFolders(dir)...); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}

@@ -32,10 +32,18 @@ var ErrRecovering = errors.New("cluster: the recovery of the data folder is not 
 
 // OpenStopped opens the store of a node that does not run, to change it. Errors as ReadIdentity's.
 func OpenStopped(dir string, keys *sealed.Keyring) (*storage.Store, error) {
-	if _, err := ReadIdentity(dir, keys); err != nil { // opening another folder would make a store there
+	return OpenStoppedOn(storage.MachineFS(), dir, keys)
+}
+
+// OpenStoppedOn is OpenStopped for a folder of any file system.
+func OpenStoppedOn(fs storage.FS, dir string, keys *sealed.Keyring) (*storage.Store, error) {
+	err := ReadOn(fs, dir, keys, func(store *storage.Store) error { // opening another folder would make a store there
+		_, err := IdentityIn(store.Log(0))
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
-	fs := storage.MachineFS()
 	if keys != nil {
 		fs = sealed.New(fs, keys, sealed.Options{})
 	}
@@ -78,14 +86,14 @@ func BeginRecovery(store *storage.Store, dir string, was Identity, era uint64) (
 }
 
 // End puts folders aside that belong to the former identity, and gives the folder its new one together with other notes.
-func (r Recovery) End(store *storage.Store, dir string, notes map[string][]byte, beside ...string) error {
+func (r Recovery) End(fs storage.FS, store *storage.Store, dir string, notes map[string][]byte, beside ...string) error {
 	kept := BeforeRecovery(dir, r.Era)
 	for _, name := range beside {
-		if err := os.Rename(filepath.Join(dir, name), filepath.Join(kept, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := fs.Rename(filepath.Join(dir, name), filepath.Join(kept, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
-	if err := storage.SyncFolders(storage.MachineFS(), dir, kept); err != nil {
+	if err := storage.SyncFolders(fs, dir, kept); err != nil {
 		return err
 	}
 	self, err := json.Marshal(r.Self)
