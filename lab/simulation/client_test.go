@@ -45,6 +45,7 @@ func workloads() map[string]workload {
 		"handovers":     &handovers{},
 		"cancellations": &cancellations{},
 		"opt-outs":      &optOuts{},
+		"backups":       &backups{},
 	}
 }
 
@@ -231,6 +232,7 @@ const (
 	firstSubscribed = 1000
 	firstAccessed   = 2000
 	firstHandedOver = 2500
+	firstBackedUp   = 2900
 	firstLife       = 3000
 	firstOptedOut   = 9000
 )

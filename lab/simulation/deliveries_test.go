@@ -47,18 +47,10 @@ func (d *deliveries) work(w *world, ready func()) {
 	c := w.client("subscriber", http.Header{})
 	defer c.Close()
 	for _, id := range []string{eager, late, sender} {
-		m := mailbox(id)
-		registration := post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":"SIM","password":%q,"shared_key":%q}`, id, m.Password, m.Key)
-		c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, registration))
+		c.openMailbox(id)
 	}
 	for _, id := range []string{eager, late} {
-		r := post("/multicast-notification-service/subscriptions", `{"resourceType":"Subscription","status":"requested","reason":"",`+
-			`"criteria":"eventType='pds-record-change-2' AND gpcode='%s'","channel":{"type":"message","endpoint":"mesh://%s?workflow_id=SIM","payload":"application/json"}}`, practice, id)
-		r.Header = http.Header{
-			"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"subscriber"}, "Nhsd-Scopes": {"mns:subscribe"},
-			"Nhsd-End-User-Organisation-Ods": {"SIM"}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"},
-		}
-		c.expect(http.StatusCreated, "a subscription", c.send(httpPort, r))
+		c.subscribe(id, practice)
 	}
 	var senders sync.WaitGroup
 	for i := range subscribedPeople {
@@ -80,6 +72,30 @@ func (d *deliveries) work(w *world, ready func()) {
 			return nil
 		})
 	}
+}
+
+// openMailbox registers a mailbox.
+func (c *client) openMailbox(id string) {
+	m := mailbox(id)
+	registration := post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":"SIM","password":%q,"shared_key":%q}`, id, m.Password, m.Key)
+	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, registration))
+}
+
+// subscribe has a mailbox get the changes of a practice's people.
+func (c *client) subscribe(id, practice string) {
+	r := post("/multicast-notification-service/subscriptions", `{"resourceType":"Subscription","status":"requested","reason":"",`+
+		`"criteria":"eventType='pds-record-change-2' AND gpcode='%s'","channel":{"type":"message","endpoint":"mesh://%s?workflow_id=SIM","payload":"application/json"}}`, practice, id)
+	r.Header = http.Header{
+		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"subscriber"}, "Nhsd-Scopes": {"mns:subscribe"},
+		"Nhsd-End-User-Organisation-Ods": {"SIM"}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"},
+	}
+	c.expect(http.StatusCreated, "a subscription", c.send(httpPort, r))
+}
+
+// changeIn returns the person and the version that an event tells of.
+func changeIn(event []byte) (number string, version int) {
+	version, _ = strconv.Atoi(strings.Trim(gjson.GetBytes(event, "versionid").Str, `W/"`))
+	return gjson.GetBytes(event, "subject").Str, version
 }
 
 // isFor reports whether a mailbox gets what is counted under a name: its own letters, and the changes of all people.
@@ -143,8 +159,8 @@ func (d *deliveries) fetch(c *client, id string) {
 		}
 		got := arrival{id, int(gjson.GetBytes(a.Body, "letter").Int())}
 		if got.Nth == 0 {
-			version, _ := strconv.Atoi(strings.Trim(gjson.GetBytes(a.Body, "versionid").Str, `W/"`))
-			got = arrival{gjson.GetBytes(a.Body, "subject").Str, version - 1}
+			number, version := changeIn(a.Body)
+			got = arrival{number, version - 1}
 		}
 		d.Got[id] = append(d.Got[id], got)
 		c.expect(http.StatusOK, "an acknowledgement", c.asOwner(id, call.New(http.MethodPut, inbox+"/"+message.Str+"/status/acknowledged")))

@@ -33,7 +33,7 @@ func diskFaults() []faultKind {
 		{name: "empty disk", weight: 1, longest: 5 * time.Second, reach: alone, strike: func(b blow) bool {
 			b.w.noteLoss(b.m, unshippedFor)
 			b.m.losePower(0, 0, false)
-			return b.hold(b.emptyDisk, b.m.on)
+			return b.hold(b.m.emptyDisk, b.m.on)
 		}},
 		{name: "old disk", weight: 1, longest: 20 * time.Second, reach: alone, strike: func(b blow) bool {
 			old, err := b.m.disk.AfterCrash(100, 0)
@@ -41,7 +41,7 @@ func diskFaults() []faultKind {
 			b.hold()
 			b.w.noteLoss(b.m, unshippedFor)
 			b.m.losePower(0, 0, false)
-			b.emptyDisk()
+			b.m.emptyDisk()
 			b.m.insert(old)
 			b.m.forgetful.Store(true)
 			b.m.on()
@@ -91,7 +91,7 @@ func (b blow) breakDisk(f labdisk.Faults) (mend func()) {
 }
 
 // emptyDisk gives the machine, which is off, a new disk.
-func (b blow) emptyDisk() {
-	b.m.insert(labdisk.NewVolatile())
-	b.w.check(os.RemoveAll(b.m.indexPath()))
+func (m *machine) emptyDisk() {
+	m.insert(labdisk.NewVolatile())
+	m.world.check(os.RemoveAll(m.indexPath()))
 }

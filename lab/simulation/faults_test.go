@@ -103,11 +103,14 @@ func machineFaults() []faultKind {
 			most := oneOf(b.dice, 2*time.Second, time.Minute, 90*time.Minute)
 			by := upTo(b.dice, 2*most) - most
 			b.w.say("the clock of %s is set by %v", b.m.name, by)
+			b.w.noteSkew(b.Lasts, by)
 			b.m.clock.set(by)
 			return b.hold(func() { b.m.clock.set(-by) })
 		}},
 		{name: "clock fast", weight: 1, longest: time.Minute, strike: func(b blow) bool {
-			return b.hold(b.m.clock.hurry(0.4 * b.dice.Float64())) // read leases allow for a half
+			by := 0.4 * b.dice.Float64() // read leases allow for a half
+			b.w.noteSkew(b.Lasts, time.Duration(by*float64(b.Lasts)))
+			return b.hold(b.m.clock.hurry(by))
 		}},
 	}
 }
@@ -239,7 +242,7 @@ func operatorFaults() []faultKind {
 				b.w.find("operator refused", "%s is not removed", b.m.name)
 			}
 			b.m.Knows = 0 // without it the cluster may have gone on to a newer version
-			return b.hold(b.emptyDisk, b.m.on, b.add)
+			return b.hold(b.m.emptyDisk, b.m.on, b.add)
 		}},
 		{name: shardSplit, strike: func(b blow) bool {
 			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {

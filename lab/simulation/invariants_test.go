@@ -25,12 +25,7 @@ type inspector struct {
 func (w *world) inspect() {
 	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[shard.ShardID]uint64{}}
 	var replicas []*shard.Replica
-	numbers := w.plan.Shape.Shards + 1 // each split takes one more, also after merges
-	for _, f := range w.plan.Faults {
-		if f.Kind == shardSplit {
-			numbers++
-		}
-	}
+	numbers := w.plan.shardNumbers()
 	for w.passUnless(inspectEvery, w.healed) {
 		for id := range shard.ShardID(numbers) {
 			replicas = replicas[:0]

@@ -22,6 +22,17 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		alarms        = `{"Alarms":[{"Set":{"First":"2027-01-04T08:00:00Z","Times":1},"End":{"Rang":["2027-01-04T08:00:01Z"]}}]}`
 		accesses      = `{"Answered":[{"Request":"a","Node":"n1","At":1},{"Request":"b","Node":"n1","At":5}],` +
 			`"Losses":[{"Node":"n1","From":4,"To":6}],"Logged":{"a":true}}`
+		// Two people are changed, at 1 s and at 3 s. The moment at 4 s is restored, and a disk that was lost at 5 s is recovered.
+		backups = `{"Writes":[{"Person":1,"Version":2,"Begun":1000000000,"Acknowledged":2000000000,"Shard":1,"Index":7},` +
+			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000,"Shard":2,"Index":7}],"Successors":[` +
+			`{"Cut":4000000000,"People":{"1":{"Version":2,"Events":[2],"Later":[3],"Next":{"Version":3,"Index":100}},` +
+			`"2":{"Version":2,"Later":[2,3],"Next":{"Version":3,"Index":101}}}},` +
+			`{"Lost":5000000000,"CompleteTo":{"1":1500000000,"2":4000000000},"People":{` +
+			`"1":{"Version":1,"Events":[2],"Later":[2],"Next":{"Version":2,"Index":102}},"2":{"Version":2,"Later":[3],"Next":{"Version":3,"Index":103}}}}]}`
+		// A clock was a minute ahead, so the moment may be any from 1 s on.
+		skewed = `{"Skews":[{"From":1000000000,"To":9000000000,"By":60000000000}],"Writes":[{"Person":1,"Version":2,"Acknowledged":2000000000},` +
+			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000}],"Successors":[{"Cut":8000000000,"Asked":0,"People":{` +
+			`"1":{"Version":1,"Later":[2],"Next":{"Version":2,"Index":1}},"2":{"Later":[2],"Version":1,"Next":{"Version":2,"Index":1}}}}]}`
 	)
 	tested := map[string]bool{}
 	for _, c := range []struct{ workload, history, right, wrong, finds string }{
@@ -39,6 +50,17 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"cancellations", `{"Answers":[{"Before":"R-0002","After":"R-0006"}]}`, `R-0006`, `R-0001`, "not cancelled"},
 		{"opt-outs", `{"Reads":[{"Restricted":true,"HasAddress":false}]}`, `false`, `true`, "opt-out shown wrongly"},
 		{"accesses", accesses, `"From":4`, `"From":6`, "access not logged"},
+		{"backups", backups, `"1":{"Version":2`, `"1":{"Version":1`, "acknowledged write lost"},
+		{"backups", backups, `"Cut":4000000000`, `"Cut":2500000000`, "write from later"},
+		{"backups", backups, `"Lost":5000000000`, `"Lost":2500000000`, "write from later"},
+		{"backups", backups, `"1":1500000000`, `"1":2500000000`, "acknowledged write lost"},
+		{"backups", backups, `"Index":100`, `"Index":7`, "index used again"},
+		{"backups", backups, `"Later":[2,3]`, `"Later":[3]`, "events not once"},
+		{"backups", backups, `"Events":[2],"Later":[3]`, `"Events":[2],"Later":[2,3]`, "events not once"},
+		{"backups", backups, `"Events":[2],"Later":[2]`, `"Events":[2],"Later":[]`, "events not once"},
+		{"backups", skewed, `"From":1000000000`, `"From":2500000000`, "acknowledged write lost"},
+		{"backups", skewed, `"Asked":0`, `"Asked":2500000000`, "acknowledged write lost"},
+		{"backups", skewed, `"Later":[2],"Version":1`, `"Later":[2],"Version":2`, "not one moment"},
 	} {
 		judgeText := func(history string) []finding {
 			path := filepath.Join(t.TempDir(), historyName)

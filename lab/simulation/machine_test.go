@@ -25,6 +25,8 @@ type machine struct {
 	clock  *clock
 	struck chan struct{} // holds one while a fault has the machine
 	settings
+	// joins: its node founds no cluster.
+	joins bool
 
 	disk *labdisk.Volatile
 	bad  *labdisk.Disk // the same with its faults
@@ -136,10 +138,7 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	m.world.bus.after(0, 0, m.name, "loses power", func() {
 		var err error
 		disk, err = m.disk.AfterCrash(unsyncedPercent, seed)
-		err = errors.Join(err, os.RemoveAll(kept))
-		if _, missing := os.Stat(index); missing == nil {
-			err = errors.Join(err, os.CopyFS(kept, os.DirFS(index)))
-		}
+		err = errors.Join(err, os.RemoveAll(kept), m.copyIndex(kept))
 		if killed {
 			m.host.reset()
 		}
@@ -160,6 +159,14 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	if _, missing := os.Stat(kept); missing == nil { // else the node had just begun to start
 		m.world.check(os.Rename(kept, index))
 	}
+}
+
+// copyIndex copies the search index, if there is one, while all other goroutines wait.
+func (m *machine) copyIndex(to string) error {
+	if _, missing := os.Stat(m.indexPath()); missing != nil {
+		return nil
+	}
+	return os.CopyFS(to, os.DirFS(m.indexPath()))
 }
 
 func (m *machine) indexPath() string { return filepath.Join(m.dir, "index") }

@@ -50,6 +50,9 @@ func (m *machine) run(ctx context.Context) error {
 		Cluster: "simulated", Peer: peer, PeerAddress: m.address(peerPort), Dial: m.host.dial, GossipTransport: gossip,
 		Expect: s.Nodes, HTTP: m.address(httpPort), GRPC: m.address(grpcPort),
 	}
+	if m.joins {
+		network.Expect = 0
+	}
 	for _, other := range w.others(m) {
 		network.Join = append(network.Join, other.address(gossipPort))
 	}

@@ -30,6 +30,8 @@ type shape struct {
 	ShortLogs bool
 	// Rest is how much longer than their usual time clients rest between two operations.
 	Rest int
+	// Backups: the cluster has an archive, and others go on from it and from single disks in the end.
+	Backups bool `json:",omitempty"`
 	settings
 }
 
@@ -123,7 +125,21 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 			p.Faults = slices.Insert(p.Faults, i, merge)
 		}
 	}
+	if *backsUp {
+		p.Shape.Backups, p.Faults = true, withBackups(seed, s, p.Faults)
+	}
 	return p
+}
+
+// shardNumbers is how many numbers the shards of a run may have, the control group's included.
+func (p plan) shardNumbers() int {
+	numbers := p.Shape.Shards + 1 // each split takes one more, also after merges
+	for _, f := range p.Faults {
+		if f.Kind == shardSplit {
+			numbers++
+		}
+	}
+	return numbers
 }
 
 // A seed gives the same plan each time, and seeds together give every size of cluster and every kind of fault.
@@ -145,7 +161,7 @@ func TestSeedsGivePlans(t *testing.T) {
 		}
 	}
 	for _, k := range faultKinds() {
-		if !kinds[k.name] && k.name != shardSplit && k.name != shardMerge {
+		if !kinds[k.name] && (k.weight > 0 || k.name == upgraded) {
 			t.Errorf("no plan has the fault %q", k.name)
 		}
 	}

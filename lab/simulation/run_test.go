@@ -29,6 +29,7 @@ var (
 	storms    = flag.Bool("storms", false, "faults follow each other without quiet times")
 	quiet     = flag.Duration("calm", 0, "the longest time between two storms of faults; by default a seed draws 4, 10 or 15 minutes")
 	splits    = flag.Bool("splits", false, "shards are split right before every third fault, and merged before as many")
+	backsUp   = flag.Bool("backups", false, "the cluster takes backups, and others go on from moments of its archive and from single disks")
 	planFile  = flag.String("plan", "", "a file with the plan to run, or to shrink, in place of a seed")
 	out       = flag.String("out", "", "a folder for the plan, the log, the history and the result of a run; in a campaign of each that fails")
 	traced    = flag.Bool("trace", false, "the log has every event of the bus, and the nodes' debug lines")
@@ -114,12 +115,18 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 		working.Wait()
 		r.Simulated = w.bus.now()
 		w.checkStores()
+		if p.Shape.Backups {
+			history["backups"].(*backups).succeed(w)
+		}
 	})
 	r.Faults, r.Findings = ran.suffered, ran.findings
 	checked, found := judge(history)
 	r.Checked, r.Findings = checked, append(r.Findings, found...)
 	if checked["records"] == 0 {
 		r.Findings = append(r.Findings, finding{"void", "no operation was checked"})
+	}
+	if p.Shape.Backups && checked["backups"] == 0 {
+		r.Findings = append(r.Findings, finding{"void", "no restore was checked"})
 	}
 	return r, history
 }

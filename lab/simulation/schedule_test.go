@@ -38,7 +38,7 @@ const (
 
 // faultKinds lists them all.
 func faultKinds() []faultKind {
-	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults())
+	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults())
 }
 
 // blow is a fault as it strikes.
@@ -83,11 +83,8 @@ func (w *world) suffer() {
 			continue
 		}
 		kind := kinds[known]
-		w.mu.Lock()
-		failed := len(w.findings) > 0
-		w.mu.Unlock()
-		if failed {
-			break // more faults would only bury it
+		if w.hasFailed() {
+			break
 		}
 		w.pass(f.After)
 		if kind.reach == everywhere {
@@ -113,9 +110,7 @@ func (w *world) suffer() {
 		under.Go(func() {
 			w.say("FAULT %s %s begins", f.Kind, b.m.name)
 			if kind.strike(b) {
-				w.mu.Lock()
-				w.suffered[f.Kind]++
-				w.mu.Unlock()
+				w.count(f.Kind)
 			}
 			w.say("FAULT %s %s ends", f.Kind, b.m.name)
 			<-b.m.struck

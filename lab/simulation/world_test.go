@@ -33,11 +33,17 @@ type world struct {
 	level    slog.Level // of the nodes' logs
 	// healed is closed when the last fault is over and the cluster whole, or known not to be.
 	healed chan struct{}
+	// archive is the folder of backups, on the real disk.
+	archive string
 
 	mu       sync.Mutex
 	findings []finding
 	suffered map[string]int // faults by kind
 	losses   []loss
+	skews    []skew
+	// asked is when faults asked for backups, in true time and by id.
+	asked     map[string]time.Duration
+	survivors []survivor
 	// rushes is until when clients hurry; rush is closed and replaced when they begin to.
 	rushes time.Duration
 	rush   chan struct{}
@@ -80,6 +86,7 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today)) // a bubble begins in 2000
 		w := &world{ctx: t.Context(), plan: p, bus: newBus(nil), log: log, healed: make(chan struct{}), suffered: map[string]int{}, rush: make(chan struct{})}
+		w.archive, w.asked = filepath.Join(dir, "archive"), map[string]time.Duration{}
 		if *traced {
 			w.bus.trace, w.level = log, slog.LevelDebug
 		}
@@ -112,13 +119,19 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 			w.giveUp("the cluster does not form: %v", err)
 		}
 		test(w)
-		var closing sync.WaitGroup
-		for _, m := range w.machines {
-			closing.Go(m.off)
-		}
-		closing.Wait()
+		w.switchOff()
 		time.Sleep(time.Minute) // memberlist's last probes end by themselves; what does not is a leak, and the bubble fails
 	})
+}
+
+// switchOff ends the cluster: the world has no machines afterwards.
+func (w *world) switchOff() {
+	var closing sync.WaitGroup
+	for _, m := range w.machines {
+		closing.Go(m.off)
+	}
+	closing.Wait()
+	w.machines = nil
 }
 
 // others are all machines but one.
@@ -143,6 +156,20 @@ func (w *world) find(kind, format string, arguments ...any) {
 		w.findings = append(w.findings, f)
 		w.say("FINDING %v", f)
 	}
+}
+
+// hasFailed reports whether there is a finding. More faults would only bury it.
+func (w *world) hasFailed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.findings) > 0
+}
+
+// count counts a fault that was carried out.
+func (w *world) count(kind string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.suffered[kind]++
 }
 
 // check notes what the simulator itself could not do.

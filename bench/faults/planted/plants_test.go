@@ -24,6 +24,8 @@ type plant struct {
 	shards int
 	// splits: the simulator looks for it while shards are split and merged.
 	splits bool
+	// backups: the simulator looks for it in clusters that are restored and recovered.
+	backups bool
 }
 
 // plants are the bugs.
@@ -233,6 +235,53 @@ func plants() []plant {
 			edits: []edit{{"cluster/placement/merge.go", "p.Retired = max(p.Retired, id)", ""}},
 			pkg:   "./cluster/placement", test: "^TestTheNumberOfAMergedShardIsNotUsedAgain$",
 			splits: true,
+		},
+		{
+			name: "a cut holds no leader", backups: true, shards: 3,
+			edits: []edit{{"cluster/shard/lease_grants.go", "if g.hold.term == term {", "if false {"}},
+			pkg:   "./cluster", test: "^TestAHold$",
+		},
+		{
+			name: "a cut counts without a proof", backups: true, shards: 3,
+			edits: []edit{{"cluster/shard/hold.go", "if held == 0 {\n\t\t\treturn ErrNotLeader", "if held >= 0 {\n\t\t\treturn nil"}},
+			pkg:   "./cluster", test: "^TestAHold$",
+		},
+		{
+			name: "a restore leaves out the last entry", backups: true,
+			edits: []edit{{"cluster/backup/archive/chain.go", "apply(entries); err", "apply(entries[:min(uint64(len(entries)), to.Index-at.Index-1)]); err"}},
+			pkg:   "./cluster/backup/archive", test: "^TestReplay$",
+		},
+		{
+			name: "uncommitted entries are shipped", backups: true,
+			edits: []edit{{"consensus/log_range.go", "!l.Mark().Is(m))", "m != through && !l.Mark().Is(m))"}},
+			pkg:   "./consensus", test: "^TestReadRange$",
+		},
+		{
+			name: "the log is not held for the archive", backups: true,
+			edits: []edit{{"cluster/shard/hold.go", "return claim.From", "return 0"}},
+			pkg:   "./cluster", test: "^TestScheduledBackups$",
+		},
+		{
+			name: "a restored cluster stays in its era", backups: true,
+			edits: []edit{{"consensus/log_range.go", "g.beginAt(first)", "g.beginAt(c.Machine.AppliedIndex() + 1)"}},
+		},
+		{
+			name: "a restore that is under way leaves no note", backups: true,
+			edits: []edit{{"cluster/folder/restore.go", "restoreNote: raw, ", ""}},
+			pkg:   "./cluster", test: "^TestARestoreGoesOn$",
+		},
+		{
+			name: "a recovered cluster stays in its era", backups: true,
+			edits: []edit{{"consensus/refound.go", "return g.beginAt(first)", "return g.beginAt(max(g.logs.last, g.feed.applied.load()) + 1)"}},
+		},
+		{
+			name: "a recovery drops what the log has behind the state", backups: true,
+			edits: []edit{{"consensus/refound.go", "index <= g.logs.last; index++", "index <= 0; index++"}},
+		},
+		{
+			name: "a copy counts as complete up to an uncommitted entry", backups: true,
+			edits: []edit{{"consensus/refound.go", "index := min(last, committed);", "index := max(last, committed);"}},
+			pkg:   "./consensus", test: "^TestRemains$",
 		},
 		{
 			name:  "a vote is not saved while its term is",

@@ -23,7 +23,7 @@ var simulated = flag.Duration("simulated", 0, "have the simulator look for each 
 const switchName = "VERTEBRA_PLANTED"
 
 // switched returns the texts of a build that has all bugs, each behind a switch: one build takes a minute, and there are
-// thirty. A function that a bug changes begins with a copy of its body in which the change is made.
+// dozens. A function that a bug changes begins with a copy of its body in which the change is made.
 func switched(t *testing.T, all []plant) map[string]string {
 	type insertion struct {
 		at   int
@@ -117,12 +117,12 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			out, _ := run(t, p.name, "-test.run=^TestCampaign$", "-campaign", simulated.String(), "-first", "-storms", "-for=1m",
 				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases),
-				"-shards", strconv.Itoa(p.shards), "-splits="+strconv.FormatBool(p.splits))
+				"-shards", strconv.Itoa(p.shards), "-splits="+strconv.FormatBool(p.splits), "-backups="+strconv.FormatBool(p.backups))
 			first := found.FindStringSubmatch(out)
 			if first == nil {
 				t.Fatalf("not found:\n%s", out)
 			}
-			seed := fmt.Sprint(filepath.Base(first[1]), map[bool]string{true: " with splits"}[p.splits])
+			seed := fmt.Sprint(filepath.Base(first[1]), map[bool]string{true: " with splits"}[p.splits], map[bool]string{true: " with backups"}[p.backups])
 			t.Logf("found with %s %s", seed, first[2])
 			if passes[seed] {
 				return

@@ -1,0 +1,33 @@
+package consensus
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// A log has the entries 3 to 6 of term 1. A range is read only if the log has both of its ends: behind the entry 4 the group
+// may have gone on in term 2, and what this log has there was then never committed.
+func TestReadRange(t *testing.T) {
+	log := newMemoryLog()
+	for index := uint64(3); index <= 6; index++ {
+		must(t, log.Append(index, [][]byte{appendLogEntry(nil, &raft.Log{Index: index, Term: 1, Type: raft.LogNoop})}))
+	}
+	for _, c := range []struct {
+		name           string
+		after, through Mark
+		entries        int
+		err            error
+	}{
+		{"both ends", Mark{Index: 3, Term: 1}, Mark{Index: 5, Term: 1}, 2, nil},
+		{"an end that another leader wrote", Mark{Index: 4, Term: 1}, Mark{Index: 6, Term: 2}, 0, ErrBehind},
+		{"an end that has not come", Mark{Index: 4, Term: 1}, Mark{Index: 7, Term: 1}, 0, ErrBehind},
+		{"a start that is compacted", Mark{Index: 1, Term: 1}, Mark{Index: 5, Term: 1}, 0, ErrCompacted},
+		{"a start of another history", Mark{Index: 3, Term: 2}, Mark{Index: 5, Term: 1}, 0, ErrCompacted},
+	} {
+		if entries, err := ReadRange(log, c.after, c.through, 1<<20); len(entries) != c.entries || !errors.Is(err, c.err) {
+			t.Errorf("%s: %d entries, %v; want %d, %v", c.name, len(entries), err, c.entries, c.err)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"vertebra/cluster"
+	"vertebra/cluster/backup"
+	"vertebra/cluster/backup/archive"
+	"vertebra/lab/labdisk"
+)
+
+// These are not drawn with the other faults: -backups puts them in front of some.
+const (
+	backupAsked  = "backup asked for"
+	archiveAway  = "archive away"
+	cutDelayed   = "cut delayed"
+	majorityLost = "majority lost"
+)
+
+// backupFaults are what happens to a cluster that has an archive, and the end of one.
+func backupFaults() []faultKind {
+	return []faultKind{
+		{name: backupAsked, strike: func(b blow) bool {
+			job := backup.Job{Archive: b.w.archive, Full: b.dice.IntN(2) == 0, Rate: oneOf[int64](b.dice, 0, 64<<10)}
+			return b.operate(2*time.Second, func(ctx context.Context, node *cluster.Node) error {
+				at := trueTime()
+				created, err := node.Backups.Create(ctx, job)
+				b.w.mu.Lock()
+				defer b.w.mu.Unlock()
+				b.w.asked[created.ID] = at // also after an error, which leaves open whether it is taken
+				return err
+			})
+		}},
+		// A file is in the place of the archive's folder, so that nothing can be read or made there.
+		{name: archiveAway, longest: 30 * time.Second, strike: func(b blow) bool {
+			folder, away := b.w.archive, b.w.archive+".away"
+			gone := b.w.atOnce("the archive goes", func() error {
+				if info, err := os.Stat(folder); err != nil || !info.IsDir() {
+					return errors.New("it is away already, or empty")
+				}
+				return errors.Join(os.Rename(folder, away), os.WriteFile(folder, nil, 0o600))
+			})
+			return gone == nil && b.hold(func() {
+				b.w.check(b.w.atOnce("the archive is back", func() error { return errors.Join(os.Remove(folder), os.Rename(away, folder)) }))
+			})
+		}},
+		// One node hears of each cut later than the others, and in time. Clients make several changes meanwhile.
+		{name: cutDelayed, longest: rushLasts, strike: func(b blow) bool {
+			far := []*machine{oneOf(b.dice, b.w.others(b.m)...)}
+			b.w.hurry()
+			return b.hold(b.worsen(far, false, true, conditions{delay: 100*time.Millisecond + upTo(b.dice, 250*time.Millisecond)}))
+		}},
+		// The run goes on, and a copy of the disk waits for its end: for that copy, all that the others do from now on is lost.
+		{name: majorityLost, longest: 10 * time.Second, strike: func(b blow) bool {
+			if b.dice.IntN(2) == 0 { // it falls behind first
+				defer b.worsen(b.w.others(b.m), true, true, conditions{cut: true})()
+				b.hold()
+			}
+			b.w.check(b.w.atOnce("a disk is copied", func() (err error) {
+				b.w.mu.Lock()
+				defer b.w.mu.Unlock()
+				s := survivor{machine: b.m, at: trueTime(), index: fmt.Sprint(b.m.dir, ".survivor-", len(b.w.survivors))}
+				s.disk, err = b.m.disk.AfterCrash(oneOf(b.dice, 0, b.dice.IntN(100)), b.dice.Uint64())
+				b.w.survivors = append(b.w.survivors, s)
+				return errors.Join(err, b.m.copyIndex(s.index))
+			}))
+			return true
+		}},
+	}
+}
+
+// survivor is a machine's disk as it was when all machines lost their power, and the others their disks.
+type survivor struct {
+	machine *machine
+	at      time.Duration // true time
+	disk    *labdisk.Volatile
+	index   string // the folder with its search index, if it had one
+}
+
+// withBackups returns faults with those of backups among them. Each comes right before another, so that this meets what it began.
+func withBackups(seed uint64, s shape, faults []fault) []fault {
+	d, kinds := dice(seed, "backups"), backupFaults()
+	for i := len(faults) - 1; i >= 0; i-- {
+		if d.IntN(2) == 0 {
+			continue
+		}
+		name := oneOf(d, backupAsked, backupAsked, backupAsked, archiveAway, cutDelayed, cutDelayed, majorityLost, majorityLost)
+		kind, next := kinds[slices.IndexFunc(kinds, func(k faultKind) bool { return k.name == name })], &faults[i]
+		f := fault{Kind: name, After: next.After, Lasts: upTo(d, kind.longest).Round(time.Millisecond), Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
+		if name == cutDelayed {
+			f.Machine = 0 // the leader of the control group makes the cuts
+		}
+		if name == majorityLost { // or in the middle of what began just before
+			f.After = oneOf(d, f.After, upTo(d, 400*time.Millisecond).Round(time.Millisecond))
+		} else {
+			next.After = upTo(d, 3*time.Second).Round(time.Millisecond)
+		}
+		faults = slices.Insert(faults, i, f)
+	}
+	return faults
+}
+
+// atOnce does something while all other goroutines wait.
+func (w *world) atOnce(what string, do func() error) error {
+	done := make(chan error, 1)
+	w.bus.after(0, 0, "world", what, func() { done <- do() })
+	return <-done
+}
+
+func (w *world) openArchive() *archive.Archive {
+	a, err := archive.Open(w.archive, nil)
+	if err != nil {
+		w.giveUp("the archive: %v", err)
+	}
+	return a
+}
+
+// noteSkew notes that a clock is wrong from now on, for so long.
+func (w *world) noteSkew(lasts, by time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.skews = append(w.skews, skew{trueTime(), trueTime() + lasts, by})
+}

@@ -1,0 +1,254 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/cluster"
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/shard"
+	"vertebra/lab/labdisk"
+)
+
+// mostRecoveries is from how many of its survivors a run goes on.
+const mostRecoveries = 2
+
+// succeed ends the cluster, and has others go on from it, one at a time and on the same machines: from moments of its archive,
+// and from the disks of survivors.
+func (b *backups) succeed(w *world) {
+	machines, d := w.machines, dice(w.plan.Seed, "successors")
+	w.switchOff()
+	for _, moment := range b.moments(w, d) { // first: a recovered cluster writes to the archive
+		if !w.hasFailed() {
+			b.restore(w, d, machines, moment)
+		}
+	}
+	d.Shuffle(len(w.survivors), func(i, j int) { w.survivors[i], w.survivors[j] = w.survivors[j], w.survivors[i] })
+	for left := mostRecoveries; left > 0 && len(w.survivors) > 0 && !w.hasFailed(); w.survivors = w.survivors[1:] {
+		if b.recover(w, d, machines, w.survivors[0]) {
+			left--
+		}
+	}
+}
+
+// moments chooses what is restored: a backup, two of all cuts, and the first cut that the positions of the writes make look torn.
+// A position may be later than its write, so only the restore tells.
+func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
+	a := w.openArchive()
+	taken, unreadable, err := a.Backups(w.ctx)
+	if err != nil || len(unreadable) > 0 || len(taken) == 0 {
+		w.find("not restored", "the archive has %d backups, and %v cannot be read: %v", len(taken), unreadable, err)
+		return nil
+	}
+	var all []archive.Moment
+	for _, of := range taken {
+		for at := of.Time; !at.IsZero(); {
+			m := archive.Moment{Backup: of}
+			if m.Cut, at, err = a.Cluster(of.Cluster).Around(w.ctx, of, at); err == nil {
+				_, err = cluster.RestoreBytes(w.ctx, a, m)
+			}
+			if err != nil {
+				w.find("not restored", "the cut %s of backup %s: %v", archive.Stamp(m.Cut.Time), of.ID, err)
+				return nil
+			}
+			all = append(all, m)
+		}
+	}
+	for _, want := range []archive.Choice{{Backup: oneOf(d, taken...).ID}, {At: oneOf(d, all...).Cut.Time}, {At: oneOf(d, all...).Cut.Time}} {
+		m, err := a.Find(w.ctx, want)
+		if err != nil || !want.At.IsZero() && m.Cut.Time.After(want.At) {
+			w.find("not restored", "%+v gives the moment %s: %v", want, archive.Stamp(m.Cut.Time), err)
+			return nil
+		}
+		chosen = append(chosen, m)
+	}
+	if at := slices.IndexFunc(all, func(m archive.Moment) bool {
+		has := func(one write) bool {
+			return slices.ContainsFunc(m.Cut.Shards, func(s archive.ShardCut) bool { return s.Shard == uint16(one.Shard) && s.Index >= one.Index })
+		}
+		_, _, found := b.torn(has, func(one write) bool { return one.isBehind(m.Cut) })
+		return found
+	}); at >= 0 {
+		chosen = append(chosen, all[at])
+	}
+	return chosen
+}
+
+// restore restores a moment onto an empty disk of the first machine. Now and then others join it.
+func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment archive.Moment) {
+	m := machines[0]
+	s := successor{Name: fmt.Sprintf("the restore of %s (%s backup %s)", archive.Stamp(moment.Cut.Time), moment.Backup.Kind(), moment.Backup.ID)}
+	if s.Cut = moment.Cut.Time.Sub(today); moment.Cut.Time.Equal(moment.Backup.Time) {
+		s.Asked = w.asked[moment.Backup.ID]
+	}
+	w.say("SUCCESSOR %s", s.Name)
+	m.emptyDisk()
+	err := m.withLossOfPower(d, "power while restoring", func(again bool) error {
+		err := cluster.Restore(w.ctx, cluster.Restoration{
+			Archive: w.openArchive(), Moment: moment, Dir: m.dir, FS: m.bad.FS, NodeID: m.name, DataCentre: w.plan.Shape.centreOf(m.number),
+		})
+		if again && err != nil && (strings.Contains(err.Error(), "already") || strings.Contains(err.Error(), "not empty")) {
+			return nil // the power went after the last step, so the node has to start
+		}
+		return err
+	})
+	if err != nil {
+		w.find("not restored", "%s: %v", s.Name, err)
+		return
+	}
+	w.count("cluster restored")
+	b.goOn(w, s, machines[:oneOf(d, 1, 1, 1, 1, 1, w.plan.Shape.Voters)])
+}
+
+// recover has a cluster go on from a survivor, which others join. It reports false for a disk that lacks a shard.
+func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from survivor) bool {
+	m := from.machine
+	s := successor{Name: fmt.Sprintf("the recovery of %s at %v", m.name, from.at), Lost: from.at, CompleteTo: map[shard.ShardID]time.Duration{}}
+	w.say("SUCCESSOR %s", s.Name)
+	m.emptyDisk()
+	m.insert(from.disk)
+	if _, missing := os.Stat(from.index); missing == nil {
+		w.check(os.Rename(from.index, m.indexPath()))
+	}
+	remains, err := cluster.InspectOn(m.bad.FS, m.dir, nil)
+	if err == nil {
+		w.say("it has %+v", remains.Shards)
+		err = m.withLossOfPower(d, "power while recovering", func(bool) error { return cluster.RecoverOn(w.ctx, m.bad.FS, m.dir, nil, accessFolder) })
+	}
+	if lacks := slices.ContainsFunc(remains.Shards, func(s cluster.ShardRemains) bool { return s.Missing }); lacks && err != nil {
+		w.count("recovery refused")
+		return false
+	} else if lacks || err != nil {
+		w.find("not recovered", "%s, with %+v: %v", s.Name, remains.Shards, err)
+		return false
+	}
+	for _, of := range remains.Shards {
+		s.CompleteTo[of.Shard] = max(of.CompleteTo.Sub(today), 0)
+	}
+	w.count("cluster recovered")
+	others := slices.DeleteFunc(slices.Clone(machines), func(other *machine) bool { return other == m })
+	b.goOn(w, s, append([]*machine{m}, others[:w.plan.Shape.Voters-1]...))
+	return true
+}
+
+// withLossOfPower runs a command on the disk of a machine that is off. Every other time the disk then goes back to what a loss
+// of power at one of the command's syncs had left, and the command is run again.
+func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(again bool) error) error {
+	var mu sync.Mutex
+	var crashed *labdisk.Volatile
+	syncs, each := 0, dice(d.Uint64(), kind)
+	crash := func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if syncs++; each.IntN(syncs) == 0 { // in the end each sync is as likely as any other
+			var err error
+			crashed, err = m.disk.AfterCrash(oneOf(each, 0, each.IntN(100), 100), each.Uint64())
+			m.world.check(err)
+		}
+	}
+	if d.IntN(2) == 0 {
+		m.onSync.Store(&crash)
+	}
+	err := command(false)
+	m.onSync.Store(nil)
+	if err != nil || crashed == nil {
+		return err
+	}
+	m.world.count(kind)
+	m.insert(crashed)
+	return command(true)
+}
+
+// goOn starts a successor on the first of some machines, which the others join empty. It notes what clients find there, and checks
+// the stores.
+func (b *backups) goOn(w *world, s successor, machines []*machine) {
+	defer w.switchOff()
+	for i, m := range machines {
+		if m.Knows, m.joins = 0, true; i > 0 {
+			m.emptyDisk()
+		}
+	}
+	w.machines = machines
+	for _, m := range machines {
+		m.on()
+	}
+	err := w.await(time.Minute, (*cluster.Node).Ready)
+	for _, m := range machines[1:] {
+		if err == nil {
+			err = machines[0].ask(func(ctx context.Context, node *cluster.Node) error { return node.AddNode(ctx, m.name) })
+		}
+	}
+	if err != nil {
+		w.find("successor not ready", "%s: %v", s.Name, err)
+		return
+	}
+	if s.People, err = findPeople(w); err != nil {
+		return
+	}
+	b.Successors = append(b.Successors, s)
+	if len(machines) > 1 {
+		if err := w.await(healedWithin, isWell); err != nil {
+			w.find("not healed", "%s: %v", s.Name, err)
+		}
+	}
+	w.checkStores()
+}
+
+// findPeople reads the people and the mailbox, changes each person once more, and waits for the events of these changes.
+func findPeople(w *world) (map[int]*found, error) {
+	c, owner := w.client("successor", clinician()), w.client("successor's mailbox", http.Header{})
+	defer c.Close()
+	defer owner.Close()
+	people, byNumber, seen := map[int]*found{}, map[string]*found{}, map[string]bool{}
+	for _, p := range backedUpPeople() {
+		a := c.send(httpPort, p.read())
+		if !c.expect(http.StatusOK, "a read", a) {
+			return nil, errFound
+		}
+		people[p.Place] = &found{Version: int(a.Version())}
+		byNumber[p.number()] = people[p.Place]
+	}
+	fetch := func(into func(*found) *[]int) {
+		inbox := "/messageexchange/" + unread + "/inbox"
+		listed := owner.asOwner(unread, call.New(http.MethodGet, inbox+"?max_results=5000"))
+		owner.expect(http.StatusOK, "a list", listed)
+		for _, message := range gjson.GetBytes(listed.Body, "messages").Array() {
+			if seen[message.Str] {
+				continue
+			}
+			seen[message.Str] = true
+			if a := owner.asOwner(unread, call.New(http.MethodGet, inbox+"/"+message.Str)); owner.expect(http.StatusOK, "a download", a) {
+				number, version := changeIn(a.Body)
+				*into(byNumber[number]) = append(*into(byNumber[number]), version)
+			}
+		}
+	}
+	fetch(func(p *found) *[]int { return &p.Events })
+	for _, p := range backedUpPeople() {
+		var err error
+		if people[p.Place].Next, err = c.changeGender(p, people[p.Place].Version); err != nil {
+			return nil, err
+		}
+	}
+	owner.until("the events of a successor", func(*machine) error {
+		fetch(func(p *found) *[]int { return &p.Later })
+		for _, p := range people {
+			if !slices.Contains(p.Later, p.Next.Version) {
+				return errors.New("not all have come")
+			}
+		}
+		return nil
+	})
+	return people, nil
+}
