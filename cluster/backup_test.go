@@ -451,3 +451,18 @@ func TestARestoreGoesOn(t *testing.T) {
 		t.Errorf("none of %d crashes was in the middle", len(disk.crashes))
 	}
 }
+
+// A node that loses power soon after a restore has a log of the new era, and a state that is 2^40 entries before it.
+func TestInspectAcrossEras(t *testing.T) {
+	t.Parallel()
+	location, n := t.TempDir(), startCluster(t, 1, backsUp, func(c *Config) { c.Voters = 1 })[0]
+	populate(t, n, 5)
+	takeBackup(t, n, backup.Job{Archive: location})
+	r, disk := restorationOf(t, openArchive(t, location, nil), archive.Choice{}), storage.NewCrashableMemFS()
+	r.FS = disk
+	populate(t, restoreAlone(t, r), 10)
+	remains, err := InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
+	if err != nil || remains.Shards[0].Last < 1<<eraBits {
+		t.Errorf("%+v, %v", remains, err)
+	}
+}

@@ -240,21 +240,25 @@ func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
 	return entries[0].Commands, nil
 }
 
-// controlIn is what a stopped node knows of nodes and placement: the control group's state, and what its log has behind that.
-func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) {
-	_, last, err := log.Bounds()
-	if err != nil {
-		return control.Entries{}, err
-	}
-	var later []record.Write
-	for index := state.AppliedIndex() + 1; index <= last; index++ {
-		commands, err := loggedCommands(log, index)
-		if err != nil {
-			return control.Entries{}, err
-		}
+// laterSettings are the writes of the cluster's own records that the control group's log has behind its state. The state may
+// still be of the era before the log's.
+func laterSettings(log *storage.Log, state *storage.Shard) (later []record.Write, err error) {
+	first, last, err := log.Bounds()
+	for index := max(first, state.AppliedIndex()+1); index <= last && err == nil; index++ {
+		var commands []record.Command
+		commands, err = loggedCommands(log, index)
 		for _, command := range commands {
 			later = append(later, slices.DeleteFunc(command.Mutation.Writes, func(w record.Write) bool { return w.Key.Table != record.Settings })...)
 		}
+	}
+	return later, err
+}
+
+// controlIn is what a stopped node knows of nodes and placement: the control group's state, and what its log has behind that.
+func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) {
+	later, err := laterSettings(log, state)
+	if err != nil {
+		return control.Entries{}, err
 	}
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 	"vertebra/storage"
-	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
@@ -143,16 +142,10 @@ func clusterIDIn(log *storage.Log, state *storage.Shard) (string, error) {
 	if err != nil || found {
 		return string(stored.Body), err
 	}
-	_, last, err := log.Bounds()
-	for index := state.AppliedIndex() + 1; index <= last && err == nil; index++ {
-		var commands []record.Command
-		commands, err = loggedCommands(log, index)
-		for _, c := range commands {
-			for _, w := range c.Mutation.Writes {
-				if w.Key == control.ClusterIDKey() {
-					return string(w.Body), nil
-				}
-			}
+	later, err := laterSettings(log, state)
+	for _, w := range later {
+		if w.Key == control.ClusterIDKey() {
+			return string(w.Body), err
 		}
 	}
 	return "", err
