@@ -111,7 +111,11 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 			refused++
 		}
 	}
-	if held := r.gauge(t, "vertebra_api_answer_bytes"); held < 40_000 || held > 100_000 {
+	held := 0.0
+	for limit := time.Now().Add(10 * time.Second); held < 40_000 && time.Now().Before(limit); { // refusals may overtake the answers
+		held = r.gauge(t, "vertebra_api_answer_bytes")
+	}
+	if held < 40_000 || held > 100_000 {
 		t.Errorf("%v bytes", held)
 	}
 	client := vertebrav1.NewDemographicsClient(connection)

@@ -35,7 +35,7 @@ type patientClient struct {
 func (c patientClient) ask(node int, method, path, body string, header func() []string) (status int, answered http.Header, answer string) {
 	id, tick := uuid.NewString(), time.NewTicker(100*time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline); node++ {
+	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline) && !c.t.Failed(); node++ {
 		request, err := http.NewRequestWithContext(c.t.Context(), method, c.nodes[node%len(c.nodes)]+path, strings.NewReader(body))
 		if err != nil {
 			break
