@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -19,7 +20,7 @@ type Undone struct {
 func UndoneKinds() []Undone {
 	return []Undone{
 		{record.Demographics, "people", "restrictions"},
-		{record.MergedNumbers, "merges of numbers", ""},
+		{people.NotesTable, "merges of numbers", ""},
 		{record.Preferences, "data preferences", "opt-outs"},
 		{record.Pointers, "pointers", ""},
 		{record.SummaryStates, "summaries and who may see them", ""},

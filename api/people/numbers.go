@@ -72,8 +72,11 @@ type Note struct {
 	Version uint64
 }
 
+// NotesTable has the notes.
+const NotesTable = record.MergedNumbers
+
 func (n Note) key() record.Key {
-	return record.Key{Subject: record.Subject(n.Of), Table: record.MergedNumbers}
+	return record.Key{Subject: record.Subject(n.Of), Table: NotesTable}
 }
 
 // NoteOf reads the note of a number.

@@ -68,7 +68,7 @@ func Grant(r record.Reader, p Permission) (fhir.Decision, error) {
 
 // narrowPermission is what a permission allowed both before and later.
 func narrowPermission(p, later Permission) (Permission, bool) {
-	p.Types, p.Flags = service.Common(p.Types, later.Types), service.Common(p.Flags, later.Flags)
+	p.Types, p.Flags = service.InBoth(p.Types, later.Types), service.InBoth(p.Flags, later.Flags)
 	return p, true
 }
 

@@ -19,7 +19,7 @@ func (s Systems) Protections() map[record.Table]service.Protection {
 }
 
 func narrowApplication(a, later access.Client) (access.Client, bool) {
-	a.Keys, a.Scopes, a.Attributes = service.Common(a.Keys, later.Keys), service.Common(a.Scopes, later.Scopes), service.Common(a.Attributes, later.Attributes)
+	a.Keys, a.Scopes, a.Attributes = service.InBoth(a.Keys, later.Keys), service.InBoth(a.Scopes, later.Scopes), service.InBoth(a.Attributes, later.Attributes)
 	a.Privileged, a.CertificateBound = a.Privileged && later.Privileged, a.CertificateBound || later.CertificateBound
 	if a.KeysURL != later.KeysURL {
 		a.KeysURL = ""
@@ -30,7 +30,7 @@ func narrowApplication(a, later access.Client) (access.Client, bool) {
 // narrowIssuer removes a provider of which nothing is left: without keys or audiences it would be trusted with others.
 func narrowIssuer(was, later access.Issuer) (access.Issuer, bool) {
 	i := was
-	i.Keys, i.Audiences = service.Common(was.Keys, later.Keys), service.Common(was.Audiences, later.Audiences)
+	i.Keys, i.Audiences = service.InBoth(was.Keys, later.Keys), service.InBoth(was.Audiences, later.Audiences)
 	keys := len(i.Keys) > 0 || len(was.Keys)+len(later.Keys) == 0 && was.KeysURL == later.KeysURL
 	audiences := len(i.Audiences) > 0 || len(was.Audiences)+len(later.Audiences) == 0
 	return i, keys && audiences && was.Provider == later.Provider
@@ -43,7 +43,7 @@ func (s Systems) narrowOrganisation(restored record.Reader, later record.Record)
 	}
 	var stay []string
 	m, err := service.Narrowed(func(o, later access.Organisation) (access.Organisation, bool) {
-		o.ASIDs = service.Common(o.ASIDs, later.ASIDs)
+		o.ASIDs = service.InBoth(o.ASIDs, later.ASIDs)
 		stay = o.ASIDs
 		return o, true
 	})(restored, later)

@@ -46,8 +46,8 @@ func Narrowed[T any](narrow func(was, later T) (T, bool)) Protection {
 	}
 }
 
-// Common returns the elements of one list that another has too.
-func Common[S ~[]E, E any](some, others S) S {
+// InBoth returns the elements of one list that another has too.
+func InBoth[S ~[]E, E any](some, others S) S {
 	return slices.DeleteFunc(slices.Clone(some), func(e E) bool {
 		return !slices.ContainsFunc(others, func(other E) bool { return reflect.DeepEqual(e, other) })
 	})
