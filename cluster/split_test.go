@@ -16,6 +16,7 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/control"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -500,4 +501,20 @@ func TestWhatOperatorsAreRefused(t *testing.T) {
 	}
 	whenLed(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
 	until(t, "the shard has one replica", func() bool { return len(holds(nodes[0]))+len(holds(nodes[1])) == 1 })
+}
+
+// A comparison that begins as soon as a split has made a shard waits until the placement names its replicas.
+func TestComparingRightAfterASplit(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1, func(c *Config) { c.Shards, c.Voters = 1, 1 })[0]
+	planned := beginSplit(t, n, 1)
+	until(t, "the shard is made", func() bool { return n.Numbered(ShardID(planned.New)) != nil })
+	err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
+		if c.Err != nil {
+			t.Errorf("shard %d: %v", c.Shard, c.Err)
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
 }

@@ -84,12 +84,28 @@ func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) 
 	}
 }
 
+// awaitReplicas returns the replicas of a shard. One that a split has just made has none until the planner has looked.
+func (g *Control) awaitReplicas(ctx context.Context, s *shard.Shard) []placement.Replica {
+	const pause, patience = 50 * time.Millisecond, 10 * time.Second
+	for waited := time.Duration(0); ; waited += pause {
+		replicas := g.Directory.Load().Placement.ReplicasOf(placement.ShardID(s.ID))
+		if len(replicas) > 0 || s.IsRetired() || waited >= patience {
+			return replicas
+		}
+		select {
+		case <-g.Clock.Base.After(pause):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
 // compareShard compares one shard. again says that it must be begun anew, at a later
 // index. Replicas that are silent are left out, and named at the end.
 func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, report func(Comparison)) (again bool) {
 	c := Comparison{Shard: placement.ShardID(s.ID)}
 	var silent []string
-	for _, r := range g.Directory.Load().Placement.ReplicasOf(c.Shard) {
+	for _, r := range g.awaitReplicas(ctx, s) {
 		switch {
 		case g.Connections.Alive(r.Server):
 			c.Replicas = append(c.Replicas, r.Server)
