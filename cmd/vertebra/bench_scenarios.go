@@ -305,7 +305,8 @@ func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.
 	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases
 	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
-		c.Subjects, c.Life = 2*faultlab.Writers, 16*time.Second
+		// Every former name stays searchable, so a person who was renamed often is dear to change.
+		c.Subjects, c.Life = max(2*faultlab.Writers, 3*c.Writes), 2*time.Minute
 	}
 	if err := faultlab.WriteHead(p.stdout); err != nil {
 		return nil, err
