@@ -122,8 +122,13 @@ func (s *SnapshotSources) Servers() (servers []string) {
 	if leader := s.Replica.Shard.Leader(); leader != "" && leader != s.Replica.Server {
 		servers = append(servers, leader) // a replica whose placement is not known here yet
 	}
-	if len(servers) == 0 { // nor who leads: the control group's own state is what is missing, and somebody who is there has it
-		servers = s.Replica.Host.Peers.Others()
+	// A node that lacks the control group's state may know of no server, or only of those that have been replaced. All nodes have it.
+	if len(servers) == 0 || s.Replica.ID == 0 {
+		for _, other := range s.Replica.Host.Peers.Others() {
+			if !slices.Contains(servers, other) {
+				servers = append(servers, other)
+			}
+		}
 	}
 	loads := s.Replica.Host.Peers.Loads()
 	worse := func(server string) int {
