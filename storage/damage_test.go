@@ -8,7 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -248,5 +250,35 @@ func TestDamageInALongListOfTables(t *testing.T) {
 	var d *DamageError
 	if _, err := Open("data", Options{FS: fs}); !errors.As(err, &d) || d.File != name {
 		t.Fatalf("opened with %v", err)
+	}
+}
+
+// TestDamageTakesNoCore: the database reads the properties of its tables in the background, until it has them all.
+func TestDamageTakesNoCore(t *testing.T) {
+	r := openReplica(t, NewCrashableMemFS())
+	r.close(t)
+	table := fileOf(t, r.fs, "data/state", "", ".sst")
+	content, err := ReadFile(r.fs, table)
+	must(t, err)
+	damageFile(t, r.fs, table, len(content)-250, false)
+	const tries = 10
+	met, began := make(chan struct{}, tries), time.Now()
+	db, err := pebble.Open("data/state", stateOptions(Options{FS: r.fs, Events: Events{BackgroundError: func(error) {
+		select {
+		case met <- struct{}{}:
+		default:
+		}
+	}}}, nil))
+	must(t, err)
+	defer db.Close()
+	for range tries {
+		select {
+		case <-met:
+		case <-time.After(time.Minute):
+			t.Fatal("the damage is not met")
+		}
+	}
+	if took := time.Since(began); took < (tries-1)*damagePause {
+		t.Errorf("%d tries in %v", tries, took)
 	}
 }

@@ -68,7 +68,7 @@ func (l databaseLogger) Fatalf(format string, args ...any) {
 	panic(err)
 }
 
-func newEventListener(e Events) *pebble.EventListener {
+func newEventListener(e Events, log databaseLogger) *pebble.EventListener {
 	// Without this one pebble ends the process, and prints the keys that a damaged table begins
 	// and ends with. Who reads of it gets an error as well.
 	l := &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
@@ -79,8 +79,18 @@ func newEventListener(e Events) *pebble.EventListener {
 		l.WriteStallBegin = func(pebble.WriteStallBeginInfo) { e.WriteStall(true) }
 		l.WriteStallEnd = func() { e.WriteStall(false) }
 	}
-	if e.BackgroundError != nil {
-		l.BackgroundError = func(err error) { e.BackgroundError(noSpace(err)) }
+	l.BackgroundError = func(err error) {
+		if e.BackgroundError != nil {
+			e.BackgroundError(noSpace(err))
+		} else {
+			log.Errorf("background error: %s", err)
+		}
+		if pebble.IsCorruptionError(err) {
+			time.Sleep(damagePause)
+		}
 	}
 	return l
 }
+
+// damagePause holds up background work that has met damage. Pebble tries again at once, which takes a core until the store is closed.
+const damagePause = 10 * time.Millisecond

@@ -223,14 +223,15 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	log := databaseLogger{logger: o.Logger, fatal: o.Events.Fatal, errors: &errorPace{}}
 	return &pebble.Options{
 		FS: o.FS, Cache: cache, ReadOnly: o.ReadOnly,
 		FormatMajorVersion:          formats[0].of, // AllKnow raises it
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       24,
-		Logger:                      databaseLogger{logger: o.Logger, fatal: o.Events.Fatal, errors: &errorPace{}},
-		EventListener:               newEventListener(o.Events),
+		Logger:                      log,
+		EventListener:               newEventListener(o.Events, log),
 	}
 }
 
