@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -54,6 +55,20 @@ func (c *crashing) Rename(from, to string) error {
 func (c *crashing) Remove(name string) error {
 	c.crash()
 	return c.CrashableFS.Remove(name)
+}
+
+// Link implements storage.FS. Pebble's takes the lock against clones twice, so a clone in between would wait for ever. So does Lock.
+func (c *crashing) Link(from, to string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.CrashableFS.Link(from, to)
+}
+
+// Lock implements storage.FS.
+func (c *crashing) Lock(name string) (io.Closer, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.CrashableFS.Lock(name)
 }
 
 func (c *crashing) crash() {
