@@ -50,6 +50,28 @@ func closeWhileApplyIsSlow(t *testing.T, names []string, cutOff bool) {
 	proposing.Wait()
 }
 
+// A transfer of leadership waits in a channel of raft while the loop is in an append, and the group is closed.
+func TestClosingDuringATransferLeavesNothing(t *testing.T) {
+	for range 20 { // raft sees its end or the transfer first
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t, Limits{}, "a", "b", "c")
+			a := n.lead("a")
+			n.settle()
+			a.log.slow(50 * time.Millisecond)
+			var changing sync.WaitGroup
+			changing.Go(func() { _ = a.group.Demote(t.Context(), "c", 0) })
+			synctest.Wait()
+			changing.Go(func() { _ = a.group.Transfer(t.Context(), "b") })
+			synctest.Wait()
+			if err := a.group.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			changing.Wait()
+			n.close()
+		})
+	}
+}
+
 // TestAFollowerHoldsAFewEntriesToApply: what it has not applied yet is in its log, and not in memory.
 func TestAFollowerHoldsAFewEntriesToApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

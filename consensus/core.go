@@ -23,7 +23,7 @@ type core struct {
 	ctx    context.Context // ends when the group begins to close: nothing new is begun
 	cancel context.CancelFunc
 	dead   chan struct{}  // closed when raft has stopped: nothing more is answered
-	lanes  sync.WaitGroup // goroutines that wait for raft to answer an entry
+	lanes  sync.WaitGroup // goroutines that wait for raft to answer an entry or a change of the group
 	tasks  sync.WaitGroup // the others
 
 	ending  sync.Mutex
@@ -43,6 +43,18 @@ func (c *core) over() error {
 		return ErrClosed
 	}
 	return nil
+}
+
+// beginLane runs something that waits for an answer of raft, and reports false if the group takes nothing more. Raft is
+// not stopped before it has returned: it would never answer.
+func (c *core) beginLane(wait func()) bool {
+	c.ending.Lock()
+	defer c.ending.Unlock()
+	if c.failure != nil || c.closer != nil {
+		return false
+	}
+	c.lanes.Go(wait)
+	return true
 }
 
 // fail ends the group's work for good, once: see the package's contract. Called

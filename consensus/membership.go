@@ -111,11 +111,10 @@ func (m *membership) Transfer(ctx context.Context, id string) error {
 // change makes one change of the group and waits for it, but not longer than the
 // context: then its outcome is unknown.
 func (m *membership) change(ctx context.Context, begin func(limit time.Duration) raft.Future) error {
-	if !m.IsLeader() || m.over() != nil {
+	result := make(chan error, 1)
+	if !m.IsLeader() || !m.beginLane(func() { result <- begin(m.config.ElectionTimeout).Error() }) {
 		return m.refusal()
 	}
-	result := make(chan error, 1)
-	go func() { result <- begin(m.config.ElectionTimeout).Error() }()
 	var err error
 	select {
 	case err = <-result:
