@@ -223,6 +223,34 @@ func TestDeliveriesWaitForNoLine(t *testing.T) {
 	}
 }
 
+// Changes that make no delivery are one log entry each, and the cursor's record still follows them.
+func TestTheCursorMovesSeldomBehindEventsForNobody(t *testing.T) {
+	t.Parallel()
+	n, _ := postNode(t)
+	cursor := record.Key{Subject: n.ShardOf("s").Claim().Own("cursor"), Table: record.OutboxCursors}
+	moves := func() uint64 {
+		v, err := n.View(t.Context(), cursor.Subject, Freshness{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		found, _, err := v.Get(cursor)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return found.Version
+	}
+	began := time.Now()
+	for range 50 {
+		tell(t, n, "s", "for nobody")
+		delivered(t, n)
+	}
+	until(t, "the cursor's record has moved", func() bool { return moves() > 0 })
+	if moved := moves(); moved > uint64(time.Since(began)/time.Second) {
+		t.Errorf("%d moves in %v", moved, time.Since(began))
+	}
+}
+
 // Delivered waits for what deliveries cause.
 func TestDeliveriesMakeEvents(t *testing.T) {
 	t.Parallel()

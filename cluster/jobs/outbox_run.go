@@ -24,7 +24,8 @@ import (
 //
 // The cursor's record moves last, while the next round delivers: it is one round behind at
 // most. What is done again after the leader was lost repeats deliveries, which the
-// targets' marks tell.
+// targets' marks tell. Behind events that made no delivery it moves once in cursorEvery: a
+// new leader matches those again.
 type OutboxRun struct {
 	Jobs    *jobs
 	term    uint64
@@ -37,7 +38,9 @@ type OutboxRun struct {
 	// what comes behind them would be given first: their target would take them for given.
 	waits uint64
 	// moving says what came of the move that is under way; nil when none is.
-	moving  chan error
+	moving chan error
+	// unsaved is since when the cursor is ahead of its record, with no move begun; zero while it is not.
+	unsaved time.Time
 	trimmed time.Time
 	down    downShards
 }
@@ -48,6 +51,10 @@ type downShards struct {
 	mu    sync.Mutex
 	until map[shard.ShardID]time.Time
 }
+
+// cursorEvery is how long the cursor's record may stay behind events that made no delivery. Moving it each time would be
+// a second log entry for every lone change.
+const cursorEvery = time.Second
 
 // downTime is for how long a shard is not tried again.
 const downTime = time.Second
@@ -107,7 +114,7 @@ func (o *OutboxRun) rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-// sleep returns when there are events, leadership has changed, or it is time to trim.
+// sleep returns when there are events, leadership has changed, or it is time to trim or to move the cursor's record.
 func (o *OutboxRun) sleep(ctx context.Context) {
 	clock := o.Jobs.Clock.Base
 	if o.trimmed.IsZero() {
@@ -119,9 +126,11 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 			o.Jobs.Host.Log.Warn("events are not trimmed now", "shard", o.Jobs.ID, "error", err)
 		}
 	}
-	var trim <-chan time.Time
-	if o.cursor.Index > 0 || o.Jobs.claim().Generation > 0 {
-		trim = clock.After(trimEvery)
+	var due <-chan time.Time
+	if !o.unsaved.IsZero() {
+		due = clock.After(cursorEvery - clock.Now().Sub(o.unsaved))
+	} else if o.cursor.Index > 0 || o.Jobs.claim().Generation > 0 {
+		due = clock.After(trimEvery)
 	}
 	select {
 	case <-o.Jobs.outbox.nudged:
@@ -130,7 +139,7 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 			o.fail(err)
 			o.rest(ctx, outboxFirst)
 		}
-	case <-trim:
+	case <-due:
 	case <-ctx.Done():
 	}
 }
@@ -165,8 +174,11 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 		}
 	}
 	events, more, err := o.read(view)
-	if err != nil || len(events) == 0 {
+	if err != nil {
 		return false, at, err
+	}
+	if len(events) == 0 {
+		return false, at, o.save(ctx, false)
 	}
 	o.Jobs.outbox.behind.Store(max(1, o.Jobs.Clock.Now().UnixMicro()-events[0].Time))
 	defer func() {
@@ -187,21 +199,31 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if err := o.deliver(ctx, lines); err != nil {
 		return false, at, err
 	}
-	return more, at, o.advance(ctx, events[matched-1].EventID)
+	return more, at, o.advance(ctx, events[matched-1].EventID, len(lines) > 0)
 }
 
-// advance goes on behind an event, and begins to move the cursor's record there. The move
-// before has had a round's time: it is waited for.
-func (o *OutboxRun) advance(ctx context.Context, to EventID) error {
-	if err := o.Moved(); err != nil {
-		return err
-	}
+// advance goes on behind an event. The cursor's record follows at once if anything was delivered.
+func (o *OutboxRun) advance(ctx context.Context, to EventID, delivered bool) error {
 	if shard.Asserts {
 		shard.Assert(to.after(o.cursor), "the outbox's cursor only moves forward")
 	}
-	o.cursor = to
-	moving := make(chan error, 1)
-	o.moving = moving
+	if o.cursor = to; o.unsaved.IsZero() {
+		o.unsaved = o.Jobs.Clock.Base.Now()
+	}
+	return o.save(ctx, delivered)
+}
+
+// save begins to move the cursor's record to the cursor, now or if that is due. The move
+// before has had a round's time: it is waited for.
+func (o *OutboxRun) save(ctx context.Context, now bool) error {
+	if o.unsaved.IsZero() || !now && o.Jobs.Clock.Base.Now().Sub(o.unsaved) < cursorEvery {
+		return nil
+	}
+	if err := o.Moved(); err != nil {
+		return err
+	}
+	moving, to := make(chan error, 1), o.cursor
+	o.moving, o.unsaved = moving, time.Time{}
 	go func() { moving <- o.move(ctx, to) }()
 	return nil
 }
@@ -230,7 +252,7 @@ func (o *OutboxRun) Recall(view *shard.View) error {
 	if o.cursor, err = cutPlace(found.Body); found.Version == 0 {
 		o.cursor.Index = view.State().Bounds().Home().Since // all events before a split were given or queued
 	}
-	o.cursor.Shard, o.version, o.Known = o.Jobs.ID, found.Version, err == nil
+	o.cursor.Shard, o.version, o.Known, o.unsaved = o.Jobs.ID, found.Version, err == nil, time.Time{}
 	return err
 }
 
