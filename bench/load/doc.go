@@ -6,7 +6,7 @@
 //   - When Run returns without an error, the server has answered every line: it was taken,
 //     or reported as bad.
 //   - Lines about one person take effect in the order of the input. Lines about different
-//     people may take effect in any order.
+//     people may take effect in any order, and so may different pointers and vaccinations.
 //   - What the server cannot take now (unavailable, overloaded, a broken stream) is tried
 //     again with the same batch ids, until Options.Patience passes without progress. This
 //     is safe: a put equal to what is stored changes nothing.

@@ -21,7 +21,7 @@ type line struct {
 	end int64
 	// text is the line without newline; nil when it has a fault or is blank.
 	text []byte
-	// subject is whom, or which pointer, the line is about, "" when that cannot be seen from here.
+	// subject is whom, or which pointer or vaccination, the line is about, "" when that cannot be seen from here.
 	subject string
 	// fault says why the line cannot be sent at all.
 	fault string
@@ -125,7 +125,7 @@ func faultOf(text []byte) string {
 
 // subjectOf returns the id of the Patient, or the NHS number of one from a server with other ids, which may stand in an envelope with what
 // is not FHIR, or the number of the Patient in a Bundle. Of a DocumentReference it is the
-// pointer's own id: it may come before or after anything else about its person. It only
+// pointer's own id, and of an Immunization its identifier: they may come before or after anything else about their person. It only
 // keeps lines about one subject in order: the server decides whom a line is about.
 func subjectOf(text []byte) string {
 	if id := gjson.GetBytes(text, "resource.id"); id.Exists() {
@@ -135,7 +135,8 @@ func subjectOf(text []byte) string {
 	case "DocumentReference":
 		return "pointer/" + gjson.GetBytes(text, "id").String()
 	case "Immunization":
-		return gjson.GetBytes(text, `contained.#(resourceType=="Patient").identifier.0.value`).String()
+		identifier := gjson.GetBytes(text, "identifier.0")
+		return "vaccination/" + identifier.Get("system").String() + "|" + identifier.Get("value").String()
 	case "Bundle":
 		return gjson.GetBytes(text, `entry.#(resource.resourceType=="Patient").resource.identifier.#(system=="https://fhir.nhs.uk/Id/nhs-number").value`).String()
 	}

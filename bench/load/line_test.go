@@ -72,13 +72,14 @@ func FuzzLine(f *testing.F) {
 	})
 }
 
-// TestSubjects: lines about one subject are kept in order; a person's pointers are
+// TestSubjects: lines about one subject are kept in order; a person's pointers and vaccinations are
 // subjects of their own, or a file that has them together would be sent line by line.
 func TestSubjects(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"resourceType":"Patient","id":"9000000009"}`:                                                    "9000000009",
 		`{"resource":{"resourceType":"Patient","id":"9000000009"},"pds":{}}`:                              "9000000009",
 		`{"resourceType":"DocumentReference","id":"X-1","subject":{"identifier":{"value":"9000000009"}}}`: "pointer/X-1",
+		`{"resourceType":"Immunization","identifier":[{"system":"s","value":"1"}]}`:                       "vaccination/s|1",
 		`{"resourceType":"Bundle","id":"b","entry":[{"resource":{"resourceType":"Patient","identifier":[{"system":` +
 			`"https://fhir.nhs.uk/Id/nhs-number","value":"9000000009"}]}}]}`: "9000000009",
 	} {
