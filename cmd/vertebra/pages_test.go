@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/base64"
 	"html"
 	"io"
 	"net/http"
@@ -231,6 +232,25 @@ func TestPagesOfASandbox(t *testing.T) {
 		find(t, "9995000016").sees(200, "Gender was", "now unknown", "pds-record-change", "A83008 Is told at A83008OT001", "vaccinations-1")
 		find(t, "9995000008").sees(200, "No subscription names this person")
 		find(t, "9995000032").sees(200, "They are for operators", "!The oldest version")
+	})
+
+	t.Run("referrals and data quality", func(t *testing.T) {
+		find(t, "9995000059").sees(200, "None open, as far as", "To check with the person: No home address; No full birth date;")
+		message, err := os.ReadFile("../../api/referrals/testdata/referral.json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		encode := base64.StdEncoding.EncodeToString
+		player.goOn(t, `> POST //booking-and-referral/FHIR/R4/$process-message
+> Authorization: as app:bars:X27
+> Content-Type: application/fhir+json
+> X-Correlation-ID: 11c46f5f-cdef-4865-94b2-0ee0edcc26da
+> NHSD-End-User-Organisation: `+encode([]byte(`{"identifier":[{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"X27"}]}`))+`
+> NHSD-Target-Identifier: `+encode([]byte(`{"system":"https://fhir.nhs.uk/Id/dos-service-id","value":"2000099991"}`))+`
+| `+strings.NewReplacer("\n", "", "9990000018", "9995000059").Replace(string(message))+`
+< 200`)
+		find(t, "9995000059").sees(200, "Referral active 20-Nov-2026").runCommands(8)
+		newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000059").sees(200, "Referral active 20-Nov-2026", "To check: No home address")
 	})
 
 	t.Run("versions", func(t *testing.T) {

@@ -36,6 +36,8 @@ type personPage struct {
 	Prescriptions panel[prescription]
 	Pointers      panel[pointer]
 	Vaccinations  panel[vaccination]
+	Referrals     panel[referral]
+	Issues        panel[string]
 	Accesses      accesses
 	Timeline      []moment
 	operatorPanels
@@ -103,6 +105,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		p.Accesses = readAccesses(client, numberSystem+asked, v.Now())
 		if !p.Restricted() {
 			p.Vaccinations = panelOf(client.Do(findVaccinations(subject)), "Immunization", readVaccination)
+			p.Referrals, p.Issues = ownReferrals(client, subject), readIssues(client.Do(findIssues(p.Number())))
 		}
 	case p.Restricted():
 		p.Summary = readSummary(client, client.Do(findSummary(subject)), ground, true)
@@ -111,17 +114,18 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 			web.Request{Target: "/electronic-prescriptions/FHIR/R4/Task" + query("patient:identifier", subject)},
 			web.Request{Target: "/record-locator/consumer/FHIR/R4/DocumentReference" + query("subject:identifier", subject),
 				Header: map[string]string{organisationHeader: s.Organisation}},
-			findVaccinations(subject))
+			findVaccinations(subject), findIssues(p.Number()))
 		p.Summary = readSummary(client, answers[0], ground, false)
 		p.Prescriptions = panelOf(answers[1], "Task", readPrescription)
 		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
+		p.Referrals, p.Issues = pointedReferrals(client, p.Pointers, p.Number()), readIssues(answers[4])
 		if v.Operator != nil {
 			p.operatorPanels = v.readOperatorPanels(r, p.Number())
 		}
 		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	}
-	p.Timeline = p.timeline()
+	p.Read, p.Timeline = append(p.Read, p.Issues.Calls...), p.timeline()
 	page := v.page(r, "A person’s record", findPath, p)
 	page.Every, page.Rest = updateEvery, updateRest
 	if p.Sandbox {
@@ -157,7 +161,7 @@ func (p personPage) timeline() (all []moment) {
 			all = append(all, moment{at, what, detail})
 		}
 	}
-	add(p.Get("deceasedDateTime").Str, "Died", "")
+	add(p.Get("deceasedDateTime").Str, "Died", web.Concept(web.Extension(web.Extension(p.Result, "DeathNotificationStatus"), "deathNotificationStatus").Get("valueCodeableConcept")))
 	for _, one := range p.Prescriptions.Items {
 		add(one.Dispensed, "Dispensed", web.Join(", ", one.Medicines(), one.Pharmacy))
 		add(one.Written, "Prescribed", one.Medicines())

@@ -1,0 +1,28 @@
+package recordview
+
+import (
+	"cmp"
+
+	"vertebra/api/web"
+)
+
+// issueWords say the codes of data quality as a person at a desk would.
+var issueWords = map[string]string{
+	"no-birth-date": "No full birth date", "default-birth-date": "The birth date looks like a default", "placeholder-name": "The name looks like a placeholder",
+	"no-address": "No home address", "no-postcode": "No postcode", "pseudo-postcode": "The postcode stands for none", "no-mobile": "No mobile number",
+	"no-email": "No email address", "bad-phone": "A phone number is too short or too long", "no-practice": "No practice", "implausible-age": "Older than 115",
+	"possible-duplicate": "Another record may be of the same person", "unconfirmed": "Not confirmed for three years",
+}
+
+func findIssues(number string) web.Request {
+	return web.Request{Target: "/data-quality/v1/Patient/" + number}
+}
+
+// readIssues says what is wrong with the details.
+func readIssues(answer web.Answer) panel[string] {
+	p := panel[string]{Calls: []web.Answer{answer}}
+	for _, code := range web.Texts(answer.Get("issues.#.code")) {
+		p.Items = append(p.Items, cmp.Or(issueWords[code], code))
+	}
+	return p
+}

@@ -1,0 +1,70 @@
+package recordview
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/web"
+)
+
+const referralsPath = "/booking-and-referral/FHIR/R4"
+
+// referral is a ServiceRequest or an Appointment. Date is that of the booked time, or when the referral was last changed.
+type referral struct{ Kind, Status, Date, Detail string }
+
+func readReferral(r gjson.Result) referral {
+	if r.Get("resourceType").Str == "Appointment" {
+		return referral{"Booking", r.Get("status").Str, r.Get("start").Str, r.Get("description").Str}
+	}
+	return referral{"Referral", r.Get("status").Str, cmp.Or(r.Get("authoredOn").Str, r.Get("meta.lastUpdated").Str),
+		web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...)}
+}
+
+func askReferrals(target string) web.Request {
+	return web.Request{Target: referralsPath + target, Header: map[string]string{"X-Correlation-ID": uuid.NewString()}}
+}
+
+// ownReferrals are all of a patient's.
+func ownReferrals(client web.Client, subject string) (p panel[referral]) {
+	for _, kind := range []string{"ServiceRequest", "Appointment"} {
+		one := panelOf(client.Do(askReferrals("/"+kind+query("patient:identifier", subject))), kind, readReferral)
+		if p.Calls, p.Items = append(p.Calls, one.Calls...), append(p.Items, one.Items...); p.Failed() != nil {
+			break
+		}
+	}
+	return p
+}
+
+// referralAddress finds what is asked for in a pointer's address. The rest of it is its author's text, and is never called.
+var referralAddress = regexp.MustCompile(referralsPath + `(/(?:ServiceRequest|Appointment)/[0-9a-f-]{36})$`)
+
+// mostReferrals bounds the calls of one page.
+const mostReferrals = 20
+
+// pointedReferrals are the open ones that a person's pointers lead to: a healthcare worker cannot search for them.
+func pointedReferrals(client web.Client, pointers panel[pointer], number string) panel[referral] {
+	p := panel[referral]{Calls: slices.Clone(pointers.Calls)}
+	var requests []web.Request
+	for _, one := range pointers.Items {
+		if found := referralAddress.FindStringSubmatch(strings.Join(one.Addresses, "\n")); found != nil && len(requests) < mostReferrals {
+			requests = append(requests, askReferrals(found[1]))
+		}
+	}
+	var failed []web.Answer
+	for _, answer := range client.DoAll(requests...) {
+		about := web.Texts(answer.Get("[subject.reference,participant.#.actor.reference]|@flatten"))
+		switch {
+		case answer.Status >= 500:
+			failed = append(failed, answer)
+		case answer.OK() && slices.Contains(about, "Patient/"+number): // anybody's pointer may name another person's
+			p.Calls, p.Items = append(p.Calls, answer), append(p.Items, readReferral(gjson.ParseBytes(answer.Body)))
+		}
+	}
+	p.Calls = append(p.Calls, failed...)
+	return p
+}
