@@ -128,7 +128,15 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 	}
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
-		if _, err := c.Steps().Decide(ctx, key.Subject, record.RequestID{}, rule); !errors.Is(err, errHeld) {
+		// A look comes first. Decisions about one slot queue, and those who cannot have it would hold up the one who has.
+		err := c.current(ctx, key.Subject, func(r record.Reader) error {
+			_, err := rule(r)
+			return err
+		})
+		if err == nil {
+			_, err = c.Steps().Decide(ctx, key.Subject, record.RequestID{}, rule)
+		}
+		if !errors.Is(err, errHeld) {
 			return id, err
 		}
 		if time.Since(began)+pause > holdWait || service.Pause(ctx, pause) != nil {
