@@ -26,6 +26,8 @@ type answer struct {
 	// answer says that it is, or call.NoAge.
 	version uint64
 	age     time.Duration
+	// location is where what was made can be read.
+	location string
 	// everything is what a stream's result holds.
 	everything *vertebrav1.Held
 }

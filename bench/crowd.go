@@ -47,7 +47,9 @@ type Crowd struct {
 	changes bool
 	// loaded counts the people loaded by this run, beyond those held before.
 	loaded atomic.Uint64
-	street *street
+	// registered counts the deaths.
+	registered atomic.Uint64
+	street     *street
 }
 
 type acknowledged struct{ version, at atomic.Int64 }
@@ -75,7 +77,7 @@ func newStreet(series prescribing.Series, signer *prescribing.Signer) *street {
 
 // NewCrowd connects the clients of a mix. Nothing travels before they are driven.
 func NewCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder) (*Crowd, error) {
-	if s.Mix.has(opUpdate) && s.People < changedOf*s.Clients {
+	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters, opBook, opCancelBooking) && s.People < changedOf*s.Clients {
 		return nil, fmt.Errorf("bench: there have to be %d people for %d clients to change them", changedOf*s.Clients, s.Clients)
 	}
 	signer, err := prescribing.NewSigner(time.Now())
@@ -151,6 +153,7 @@ type member struct {
 
 	// versions are of the people that only this client changes.
 	versions map[int]ownKnowledge
+	open     errands
 
 	// now is the operation that was drawn, counter counts it.
 	now     operation

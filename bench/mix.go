@@ -2,6 +2,8 @@ package bench
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"vertebra/bench/outcome"
@@ -42,6 +44,8 @@ func Mixes() []Mix {
 		{"records", "pointers and summaries", []Share{
 			{"pointer-search", 40}, {"summary-get", 30}, {opEverything, 29}, {"summary-upload", 1}}, false},
 		{SpineDay, "a national spine's day: its peak is the rate", spineShares(), true},
+		{"care", "vaccinations, deaths, data quality, referrals and bookings, each operation as often, beside point reads", careShares(1, Share{opRead, 1}), false},
+		{"whole-spine", "the spine day, and one message in thirty of those of care", careShares(20, spineShares()...), true},
 	}
 }
 
@@ -69,6 +73,14 @@ func spineShares() []Share {
 	}
 }
 
+// careShares are some shares, and every operation of careOperations with one weight.
+func careShares(weight int, beside ...Share) []Share {
+	for _, name := range slices.Sorted(maps.Keys(careOperations())) {
+		beside = append(beside, Share{name, weight})
+	}
+	return beside
+}
+
 // The names of operations that are not those of a Workload.
 const (
 	opRead       = "patient-read"
@@ -85,10 +97,13 @@ const (
 // kindOf says what an operation is to its caller.
 func kindOf(operation string) outcome.Kind {
 	switch operation {
-	case opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload":
+	case opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
+		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking:
 		return outcome.KindWrite
+	case "pointer-search", opTrack, opVaccinations, opPracticeIssues, opReferrals, opEncounters, opSlots:
+		return outcome.KindSearch
 	}
-	if strings.HasPrefix(operation, "trace-") || operation == "pointer-search" || operation == opTrack {
+	if strings.HasPrefix(operation, "trace-") {
 		return outcome.KindSearch
 	}
 	return outcome.KindRead
@@ -136,6 +151,9 @@ func (m Mix) has(operations ...string) bool {
 func (m Mix) NeedsRecords() bool {
 	return m.has(opEverything, "pointer-search", "summary-get", "summary-upload")
 }
+
+// NeedsVaccinations reports whether each person must have care.VaccinationsEach.
+func (m Mix) NeedsVaccinations() bool { return m.has(opVaccinations) }
 
 // NeedsMailbox reports whether there must be a subscriber with a mailbox.
 func (m Mix) NeedsMailbox() bool { return m.has(opInbox) }

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -43,6 +44,7 @@ func operations() map[string]drawing {
 		opOrder: (*member).drawOrder, opRelease: (*member).drawRelease, opNotify: (*member).drawNotify, opTrack: (*member).drawTrack,
 		opInbox: (*member).drawInbox,
 	}
+	maps.Copy(all, careOperations())
 	for _, w := range slices.Concat(Workloads(), RecordWorkloads()) {
 		if w.trace != nil || w.record != 0 && w.record != askAll {
 			all[w.Name] = w.draw
@@ -152,7 +154,7 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	known, ok := m.versions[place]
 	if !ok {
 		if known, err = m.lookUp(ctx, number); err != nil {
-			return operation{send: func(context.Context) ([]answer, error) { return nil, err }, parts: 1}, nil
+			return failing(err), nil
 		}
 	}
 	next := ownKnowledge{known.version + 1, "male"}
@@ -177,6 +179,11 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	}
 	o.send, err = m.patch(number, known.version, body)
 	return o, err
+}
+
+// failing is an operation that could not be prepared.
+func failing(err error) operation {
+	return operation{send: func(context.Context) ([]answer, error) { return nil, err }, parts: 1}
 }
 
 // lookUp reads what is to be changed.
@@ -242,10 +249,14 @@ func (m *member) drawPut(context.Context) (operation, error) {
 	return operation{parts: count, send: send, judge: func(_ int, a answer) verdict { return verdict{fault: a.fault} }}, err
 }
 
-// message sends a FHIR message about prescriptions. right judges an answer, nil takes any; settled, if not nil, hears a
-// right one.
+// message sends a FHIR message about prescriptions.
 func (m *member) message(method, path string, body []byte, right func(a answer) bool, settled func(a answer)) operation {
-	o := m.request(call.Request{Method: method, Path: path, Body: body, Header: prescribing.Caller()})
+	return m.judged(call.Request{Method: method, Path: path, Body: body, Header: prescribing.Caller()}, right, settled)
+}
+
+// judged is a call over HTTP. right judges an answer, nil takes any; settled, if not nil, hears a right one.
+func (m *member) judged(r call.Request, right func(a answer) bool, settled func(a answer)) operation {
+	o := m.request(r)
 	o.judge = func(_ int, a answer) verdict {
 		if a.fault == "" && right != nil && !right(a) {
 			return verdict{fault: faultOther}
@@ -339,7 +350,7 @@ func (m *member) drawTrack(ctx context.Context) (operation, error) {
 
 // instead draws another operation, which counts as what it is.
 func (m *member) instead(ctx context.Context, name string, draw drawing) (operation, error) {
-	m.counter = m.crowd.recorder.Counter(name, kindOf(name), m.target.DataCentre)
+	m.countAs(name)
 	return draw(m, ctx)
 }
 

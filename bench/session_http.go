@@ -52,10 +52,10 @@ func (s *httpSession) send(ctx context.Context, r call.Request) (answer, error) 
 	if err != nil {
 		return answer{}, err
 	}
-	if a.Status != http.StatusOK && a.Status != http.StatusCreated {
+	if a.Status != http.StatusOK && a.Status != http.StatusCreated && a.Status != http.StatusNoContent {
 		return answer{fault: faultOfStatus(a.Status), code: a.Code()}, nil
 	}
-	return answer{body: a.Body, version: a.Version(), age: a.Age()}, nil
+	return answer{body: a.Body, version: a.Version(), age: a.Age(), location: a.Header.Get("Location")}, nil
 }
 
 // cacheControl asks for what is no older than MaxAge, in whole seconds.

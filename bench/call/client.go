@@ -20,7 +20,7 @@ import (
 // Demographics is where the FHIR services about people answer.
 const Demographics = "/personal-demographics/FHIR/R4"
 
-// maxAnswerBytes bounds an answer: fifty people.
+// maxAnswerBytes bounds a usual answer: fifty people.
 const maxAnswerBytes = 8 << 20
 
 // Request is one request.
@@ -104,9 +104,11 @@ type Client struct {
 	// Header identifies the caller. A request's own header goes before it.
 	Header http.Header
 	// Reuse has all answers share a buffer: a body is good until the next call then, and one goroutine calls.
-	Reuse  bool
-	http   http.Client
-	buffer bytes.Buffer
+	Reuse bool
+	// MaxAnswer is how many bytes of an answer are read.
+	MaxAnswer int64
+	http      http.Client
+	buffer    bytes.Buffer
 }
 
 // mostIdle connections to a node are kept: a caller has no more goroutines.
@@ -114,7 +116,7 @@ const mostIdle = 8
 
 // NewClient returns a client. It waits so long for an answer, or with 0 as long as the context lets it.
 func NewClient(who http.Header, patience time.Duration) *Client {
-	return &Client{Header: who, http: http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: mostIdle, DisableCompression: true}}}
+	return &Client{Header: who, MaxAnswer: maxAnswerBytes, http: http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: mostIdle, DisableCompression: true}}}
 }
 
 // DialBy has the client connect by a function instead of TCP. It is called before the first request.
@@ -150,7 +152,7 @@ func (c *Client) Send(ctx context.Context, address string, r Request) (Answer, e
 		buffer = &bytes.Buffer{}
 	}
 	buffer.Reset()
-	if _, err := buffer.ReadFrom(io.LimitReader(response.Body, maxAnswerBytes)); err != nil {
+	if _, err := buffer.ReadFrom(io.LimitReader(response.Body, c.MaxAnswer)); err != nil {
 		return Answer{}, fmt.Errorf("bench: answer cut off: %w", err)
 	}
 	return Answer{Status: response.StatusCode, Header: response.Header, Body: buffer.Bytes()}, nil

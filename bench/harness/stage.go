@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"vertebra/bench"
+	"vertebra/bench/care"
 	"vertebra/bench/drive"
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/outcome"
+	"vertebra/bench/people"
 )
 
 // Stage is a system with people in it and clients in front of it.
@@ -49,6 +51,9 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	s.began, s.progress = time.Now(), time.Tick(progressEvery)
 	s.recorder = outcome.NewRecorder(s.began)
 	if s.crowd, err = bench.NewCrowd(targets, p.Crowd, s.recorder); err != nil {
+		return s, err
+	}
+	if err := s.crowd.OpenServices(ctx, targets[0]); err != nil {
 		return s, err
 	}
 	s.run = outcome.Run{Environment: p.Environment, Settings: p.settings("vertebra", targets)}
@@ -137,18 +142,23 @@ func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) er
 // writeLines writes all people, and their records when the mix needs them: people first,
 // since a record needs its person.
 func writeLines(w io.Writer, c bench.CrowdSettings) error {
-	if err := writePeople(w, c.Seed, 0, c.People); err != nil || !c.Mix.NeedsRecords() {
+	if err := writePeople(w, c.Seed, 0, c.People); err != nil {
 		return err
 	}
-	buffered, records := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed)
+	buffered, records, generator := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed), people.New(c.Seed)
 	var line []byte
 	for i := range c.People {
-		var err error
-		if line, err = records.AppendPointers(line[:0], i); err != nil {
-			return err
+		if line = line[:0]; c.Mix.NeedsRecords() {
+			var err error
+			if line, err = records.AppendPointers(line, i); err != nil {
+				return err
+			}
+			if records.HasSummary(i) {
+				line = records.AppendSummary(line, i)
+			}
 		}
-		if records.HasSummary(i) {
-			line = records.AppendSummary(line, i)
+		if c.Mix.NeedsVaccinations() {
+			line = care.AppendVaccinations(line, generator.Person(i), care.VaccinationsEach)
 		}
 		if _, err := buffered.Write(line); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"vertebra/bench/care"
 	"vertebra/bench/people"
 )
 
@@ -20,6 +21,9 @@ type personMaker func(i int, line []byte) []byte
 // maxPatients is how many people have a number of their own.
 const maxPatients = people.MaxPeople
 
+// maxVaccinations bounds those of a made-up person.
+const maxVaccinations = 100
+
 // madeUpPeople returns what makes up the people of a seed.
 func madeUpPeople(seed uint64) personMaker {
 	generator := people.New(seed)
@@ -27,16 +31,28 @@ func madeUpPeople(seed uint64) personMaker {
 }
 
 func generateCommand(p *program) *cobra.Command {
-	var patients int
+	var patients, vaccinations int
 	var seed uint64
 	var out string
 	cmd := command("generate", "Make up people, as NDJSON that load takes; the same seed makes the same people", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if patients < 1 || patients > maxPatients {
 			return misuse(&settingError{"patients", fmt.Sprintf("%d is not between 1 and %d", patients, maxPatients)})
 		}
-		return p.writeTo(out, func(w io.Writer) error { return writePeople(ctx, w, p.people(seed), patients) })
+		if vaccinations < 0 || vaccinations > maxVaccinations {
+			return misuse(&settingError{"vaccinations", fmt.Sprintf("%d is not between 0 and %d", vaccinations, maxVaccinations)})
+		}
+		return p.writeTo(out, func(w io.Writer) error {
+			if err := writePeople(ctx, w, p.people(seed), patients); err != nil || vaccinations == 0 {
+				return err
+			}
+			generator := people.New(seed)
+			return writeRecords(ctx, w, patients, func(dst []byte, i int) ([]byte, error) {
+				return care.AppendVaccinations(dst, generator.Person(i), vaccinations), nil
+			})
+		})
 	})
 	cmd.Flags().IntVar(&patients, "patients", 1000, "how many people")
+	cmd.Flags().IntVar(&vaccinations, "vaccinations", 0, "how many vaccinations each has; their lines follow the people")
 	cmd.Flags().Uint64Var(&seed, "seed", 1, "seed; the same one makes the same people")
 	cmd.Flags().StringVar(&out, "out", "", "file to write; empty is standard output")
 	return cmd

@@ -1,0 +1,51 @@
+package care
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"time"
+
+	"vertebra/bench/call"
+)
+
+// DeathsPath is where registrations are sent.
+const DeathsPath = "/civil-registration/v1/deaths"
+
+// Death is a registration. Number, Gender and Postcode may be empty.
+type Death struct {
+	Registration                                       uint64
+	Number, Family, Given, Gender, BirthDate, Postcode string
+	// Died is the day, and Registered the time of the first event.
+	Died       string
+	Registered time.Time
+}
+
+// registrars is how many applications share the registrations: each may send only so many a second.
+const registrars = 64
+
+// Register is the first event.
+func (d Death) Register() call.Request {
+	return d.event("deathRegistered", fmt.Sprintf(`"deathRegistrationTime":%q`, d.Registered.UTC().Format(time.RFC3339)))
+}
+
+// Cancel takes the registration back, a second later.
+func (d Death) Cancel() call.Request {
+	return d.event("deathRegistrationUpdated",
+		fmt.Sprintf(`"deathRegistrationUpdateReason":"cancelled","recordUpdateTime":%q`, d.Registered.Add(time.Second).UTC().Format(time.RFC3339)))
+}
+
+func (d Death) event(kind, when string) call.Request {
+	sex, more := cmp.Or(map[string]string{"male": "Male", "female": "Female"}[d.Gender], "Indeterminate"), ""
+	if d.Number != "" {
+		more = fmt.Sprintf(`,"nhsNumber":%q`, d.Number)
+	}
+	if d.Postcode != "" {
+		more += fmt.Sprintf(`,"address":[{"postalCode":%q}]`, d.Postcode)
+	}
+	return request(fmt.Sprint("registrar-", d.Registration%registrars), "deaths:register", http.MethodPost, DeathsPath,
+		`{"jti":"%[1]s-%[2]d","events":{"https://vocab.account.gov.uk/v1/%[1]s":{"deathRegistration":"urn:fdc:gro.gov.uk:2023:death:%[2]d",%[3]s,`+
+			`"deathDate":{"value":%[4]q},"subject":{"name":[{"nameParts":[{"type":"GivenName","value":%[5]q},{"type":"FamilyName","value":%[6]q}]}],`+
+			`"sex":[%[7]q],"birthDate":[{"value":%[8]q}]%[9]s}}}}`,
+		kind, d.Registration, when, d.Died, d.Given, d.Family, sex, d.BirthDate, more)
+}

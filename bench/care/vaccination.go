@@ -1,0 +1,78 @@
+package care
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"vertebra/bench/call"
+	"vertebra/bench/people"
+)
+
+const vaccinationsPath = "/immunisation-fhir-api/FHIR/R4/Immunization"
+
+// Vaccination is one dose of a person.
+type Vaccination struct {
+	Number string
+	// Identifier is the supplier's, and no two doses have the same.
+	Identifier string
+	// Nth gives the vaccine and the day.
+	Nth int
+}
+
+// VaccinationsEach is how many a person has where a measurement needs them.
+const VaccinationsEach = 10
+
+// AppendVaccinations appends the lines that load the first doses of a person.
+func AppendVaccinations(dst []byte, p people.Person, doses int) []byte {
+	for nth := 0; nth < doses && p.Live; nth++ {
+		dst = append(Vaccination{string(p.Number), fmt.Sprint(p.Number, "-", nth), nth}.append(dst, "", 1), '\n')
+	}
+	return dst
+}
+
+// append appends the Immunization. Its contained Patient is the same for everybody but for the number: the service does not
+// compare it with the person's record.
+func (v Vaccination) append(dst []byte, id string, dose int) []byte {
+	vaccines := [...]struct{ procedure, disease string }{{"822851000000102", "6142004"}, {"1324681000000101", "840539006"}}
+	vaccine, day := vaccines[v.Nth%len(vaccines)], fmt.Sprintf("%d-10-%02d", 2025-v.Nth/2%20, 1+v.Nth%28)
+	if id != "" {
+		id = fmt.Sprintf(`"id":%q,`, id)
+	}
+	return fmt.Appendf(dst, `{"resourceType":"Immunization",%s"contained":[{"resourceType":"Patient","id":"pat","identifier":[{"system":%q,"value":%q}],`+
+		`"name":[{"family":"Bench","given":["Ada"]}],"gender":"unknown","birthDate":"1980-01-01","address":[{"postalCode":"LS1 4AP"}]}],`+
+		`"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-VaccinationProcedure","valueCodeableConcept":{"coding":[{"system":"http://snomed.info/sct","code":%q}]}}],`+
+		`"identifier":[{"system":"https://bench.example/vaccinations","value":%q}],"status":"completed",`+
+		`"vaccineCode":{"coding":[{"system":"http://terminology.hl7.org/CodeSystem/v3-NullFlavor","code":"UNK"}]},"patient":{"reference":"#pat"},`+
+		`"occurrenceDateTime":"%[6]sT10:20:00+00:00","recorded":%[6]q,"primarySource":true,"lotNumber":"L%[7]d","location":{"identifier":{"system":%[8]q,"value":%[9]q}},`+
+		`"performer":[{"actor":{"type":"Organization","identifier":{"system":%[8]q,"value":%[9]q}}}],`+
+		`"protocolApplied":[{"targetDisease":[{"coding":[{"system":"http://snomed.info/sct","code":%[10]q}]}],"doseNumberPositiveInt":%[11]d}]}`,
+		id, numberSystem, v.Number, vaccine.procedure, v.Identifier, day, v.Nth, odsSystem, Organisation, vaccine.disease, dose)
+}
+
+func vaccinator(method, path, format string, arguments ...any) call.Request {
+	return request("vaccinator", "urn:nhsd:apim:app:level3:immunisation-fhir-api imms:*.CRUDS", method, vaccinationsPath+path, format, arguments...)
+}
+
+// Record is answered with the id at the end of its Location.
+func (v Vaccination) Record() call.Request {
+	return vaccinator(http.MethodPost, "", "%s", v.append(nil, "", 1))
+}
+
+// Correct makes the first version of a record a second dose.
+func (v Vaccination) Correct(id string) call.Request {
+	r := vaccinator(http.MethodPut, "/"+id, "%s", v.append(nil, id, 2))
+	r.Header.Set("E-Tag", "1")
+	return r
+}
+
+// ReadVaccination reads one record.
+func ReadVaccination(id string) call.Request { return vaccinator(http.MethodGet, "/"+id, "") }
+
+// DeleteVaccination deletes one record.
+func DeleteVaccination(id string) call.Request { return vaccinator(http.MethodDelete, "/"+id, "") }
+
+// Vaccinations searches for all of a person.
+func Vaccinations(number string) call.Request {
+	return vaccinator(http.MethodGet, "?"+url.Values{"patient.identifier": {numberSystem + "|" + number}, "-immunization.target": {"FLU,COVID"}}.Encode(), "")
+}

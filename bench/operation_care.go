@@ -1,0 +1,285 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/bench/care"
+	"vertebra/bench/people"
+)
+
+// The operations of vaccinations, deaths, data quality, referrals and bookings.
+const (
+	opVaccinations       = "vaccination-search"
+	opVaccinate          = "vaccination-record"
+	opReadVaccination    = "vaccination-read"
+	opCorrectVaccination = "vaccination-correct"
+	opDeleteVaccination  = "vaccination-delete"
+	opRegisterDeath      = "death-register"
+	opCancelDeath        = "death-cancel"
+	opIssues             = "quality-read"
+	opConfirm            = "quality-confirm"
+	opPracticeIssues     = "quality-list"
+	opRefer              = "referral-send"
+	opRevoke             = "referral-revoke"
+	opReferrals          = "referral-search"
+	opEncounters         = "encounter-search"
+	opSlots              = "slot-search"
+	opBook               = "booking-make"
+	opCancelBooking      = "booking-cancel"
+)
+
+// careOperations are those operations by name. A client has one vaccination, death, referral and booking open at most. An operation
+// that is drawn out of its turn is replaced by the one that is due, and counts as that.
+func careOperations() map[string]drawing {
+	return map[string]drawing{
+		opVaccinations: (*member).drawVaccinations, opVaccinate: (*member).drawVaccinate, opReadVaccination: (*member).drawReadVaccination,
+		opCorrectVaccination: (*member).drawCorrectVaccination, opDeleteVaccination: (*member).drawDeleteVaccination,
+		opRegisterDeath: (*member).drawDeath, opCancelDeath: (*member).drawDeath,
+		opIssues: (*member).drawIssues, opConfirm: (*member).drawConfirm, opPracticeIssues: (*member).drawPracticeIssues,
+		opRefer: (*member).drawReferral, opRevoke: (*member).drawReferral, opReferrals: searchAtService("ServiceRequest"), opEncounters: searchAtService("Encounter"),
+		opSlots: (*member).drawSlots, opBook: (*member).drawBooking, opCancelBooking: (*member).drawBooking,
+	}
+}
+
+// errands are what a client has begun and not ended. Each id is empty while there is none.
+type errands struct {
+	vaccination   care.Vaccination
+	vaccinationID string
+	corrected     bool
+
+	death *care.Death
+
+	referral   care.Referral
+	referralID string
+
+	// slots are booked in turn: one that was just cancelled may take a second to be free.
+	slots     []care.Slot
+	bookings  int
+	bookingID string
+}
+
+// slotsEach is how many slots a client offers.
+const slotsEach = 20
+
+// services are the two between which a run refers. Each run has its own, so that what an earlier one left open is in nobody's way.
+func (c *Crowd) services() (from, to care.Service) {
+	name := fmt.Sprintf("B%08X", uint32(c.settings.Nonce))
+	return care.Service{Number: name + "-1", Mailbox: name}, care.Service{Number: name + "-2", Mailbox: name}
+}
+
+// OpenServices registers the services that the mix refers and books at, if it does. It needs the node's admin port.
+func (c *Crowd) OpenServices(ctx context.Context, t Target) error {
+	if !c.settings.Mix.has(opRefer, opRevoke, opReferrals, opEncounters, opSlots, opBook, opCancelBooking) {
+		return nil
+	}
+	from, to := c.services()
+	client := call.NewClient(http.Header{}, askTimeout)
+	defer client.Close()
+	send := func(address string, r call.Request) error {
+		a, err := client.Send(ctx, address, r)
+		if err == nil && a.Status/100 != 2 {
+			err = fmt.Errorf("status %d %.300s", a.Status, a.Body)
+		}
+		return err
+	}
+	mailbox := call.New(http.MethodPost, "/admin/v1/mailboxes")
+	mailbox.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":%q,"password":%q,"shared_key":%q}`, to.Mailbox, care.Organisation, uuid.NewString(), uuid.NewString())
+	if err := send(t.Admin, mailbox); err != nil {
+		return fmt.Errorf("bench: making a mailbox at the admin port: %w", err)
+	}
+	for _, r := range append(from.Register(), to.Register()...) {
+		if err := send(t.HTTP, r); err != nil {
+			return fmt.Errorf("bench: registering a service: %w", err)
+		}
+	}
+	return nil
+}
+
+// expecting is a request whose answer has a value at a path. then, if not nil, hears such an answer.
+func (m *member) expecting(r call.Request, at, want string, then func(answer)) operation {
+	return m.judged(r, func(a answer) bool { return gjson.GetBytes(a.body, at).String() == want }, then)
+}
+
+// countAs has the operation that is drawn counted under a name.
+func (m *member) countAs(name string) {
+	m.counter = m.crowd.recorder.Counter(name, kindOf(name), m.target.DataCentre)
+}
+
+// living draws a person who has not died, from the places that next names.
+func (m *member) living(next func() int) (place int, p people.Person, err error) {
+	for range maxDraws {
+		if place, p, err = m.crowd.people.draw(next); err != nil || !gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
+			return place, p, err
+		}
+	}
+	return 0, p, errNobody
+}
+
+// referred draws a person whom this client alone refers and books, and whom nobody changes.
+func (m *member) referred() (people.Person, error) {
+	_, p, err := m.living(func() int { return min(m.mine(m.place())+1, m.crowd.people.count-1) })
+	return p, err
+}
+
+func (m *member) drawVaccinations(context.Context) (operation, error) {
+	_, p, err := m.anyone()
+	return m.judged(care.Vaccinations(string(p.Number)), func(a answer) bool { return gjson.GetBytes(a.body, "total").Int() >= care.VaccinationsEach }, nil), err
+}
+
+func (m *member) drawVaccinate(context.Context) (operation, error) {
+	_, p, err := m.anyone()
+	v := care.Vaccination{Number: string(p.Number), Identifier: uuid.NewString(), Nth: m.dice.IntN(care.VaccinationsEach)}
+	return m.judged(v.Record(), func(a answer) bool { return a.location != "" }, func(a answer) {
+		m.open.vaccination, m.open.vaccinationID, m.open.corrected = v, path.Base(a.location), false
+	}), err
+}
+
+func (m *member) drawReadVaccination(ctx context.Context) (operation, error) {
+	if m.open.vaccinationID == "" {
+		return m.instead(ctx, opVaccinate, (*member).drawVaccinate)
+	}
+	return m.expecting(care.ReadVaccination(m.open.vaccinationID), "identifier.0.value", m.open.vaccination.Identifier, nil), nil
+}
+
+func (m *member) drawCorrectVaccination(ctx context.Context) (operation, error) {
+	if m.open.vaccinationID == "" || m.open.corrected {
+		return m.instead(ctx, opVaccinate, (*member).drawVaccinate)
+	}
+	m.open.corrected = true
+	return m.judged(m.open.vaccination.Correct(m.open.vaccinationID), func(a answer) bool { return a.version == 2 }, nil), nil
+}
+
+func (m *member) drawDeleteVaccination(ctx context.Context) (operation, error) {
+	id := m.open.vaccinationID
+	if id == "" {
+		return m.instead(ctx, opVaccinate, (*member).drawVaccinate)
+	}
+	m.open.vaccinationID = ""
+	return m.request(care.DeleteVaccination(id)), nil
+}
+
+// drawDeath registers the death of a person whom this client alone changes, or takes the last one back.
+func (m *member) drawDeath(context.Context) (operation, error) {
+	clear(m.versions) // one of them changes
+	if last := m.open.death; last != nil {
+		m.open.death = nil
+		m.countAs(opCancelDeath)
+		return m.expecting(last.Cancel(), "status", "cancelled", nil), nil
+	}
+	m.countAs(opRegisterDeath)
+	_, p, err := m.living(func() int { return m.mine(m.place()) })
+	if err != nil {
+		return operation{}, err
+	}
+	now := time.Now()
+	m.open.death = &care.Death{Registration: m.crowd.settings.Nonce%1e17 + m.crowd.registered.Add(1), Number: string(p.Number),
+		Family: p.Family, Given: p.Given[0], BirthDate: p.BirthDate, Died: now.AddDate(0, 0, -1).Format(time.DateOnly), Registered: now}
+	return m.judged(m.open.death.Register(), func(a answer) bool {
+		// An earlier run on the same node has left its last deaths standing.
+		return gjson.GetBytes(a.body, "status").Str == "matched" || gjson.GetBytes(a.body, "reason").Str == "already-registered"
+	}, nil), nil
+}
+
+const qualityPath = "/data-quality/v1"
+
+func (m *member) drawIssues(context.Context) (operation, error) {
+	_, p, err := m.anyone()
+	return m.expecting(call.New(http.MethodGet, qualityPath+"/Patient/"+string(p.Number)), "nhsNumber", string(p.Number), nil), err
+}
+
+func (m *member) drawConfirm(context.Context) (operation, error) {
+	p, err := m.referred()
+	return m.request(call.New(http.MethodPost, qualityPath+"/Patient/"+string(p.Number)+"/confirmation")), err
+}
+
+// drawPracticeIssues asks for the first page of a practice's list, as a clinician there.
+func (m *member) drawPracticeIssues(context.Context) (operation, error) {
+	for range maxDraws {
+		_, p, err := m.anyone()
+		if practice := gjson.GetBytes(p.Resource, "generalPractitioner.0.identifier.value").Str; practice != "" || err != nil {
+			r := call.New(http.MethodGet, qualityPath+"/issues?limit=50&practice="+practice)
+			r.Header.Set("Nhsd-End-User-Organisation-Ods", practice)
+			return m.expecting(r, "practice", practice, nil), err
+		}
+	}
+	return operation{}, errNobody
+}
+
+// drawReferral sends a referral, or revokes the last one.
+func (m *member) drawReferral(context.Context) (operation, error) {
+	if id := m.open.referralID; id != "" {
+		m.open.referralID = ""
+		m.countAs(opRevoke)
+		return m.expecting(m.open.referral.Revoke(id), "entry.1.resource.status", "revoked", nil), nil
+	}
+	m.countAs(opRefer)
+	p, err := m.referred()
+	from, to := m.crowd.services()
+	m.open.referral = care.Referral{Number: string(p.Number), From: from, To: to}
+	return m.expecting(m.open.referral.Send(), "entry.1.resource.status", "active", func(a answer) {
+		m.open.referralID = gjson.GetBytes(a.body, care.FocusID).Str
+	}), err
+}
+
+// searchAtService searches for the resources of the person whom the client has referred last, who has some.
+func searchAtService(resourceType string) drawing {
+	return func(m *member, ctx context.Context) (operation, error) {
+		if m.open.referralID == "" {
+			return m.drawReferral(ctx)
+		}
+		return m.expecting(m.open.referral.To.Of(m.open.referral.Number, resourceType), "entry.0.resource.resourceType", resourceType, nil), nil
+	}
+}
+
+// offer makes the client's slots, at a time of their own, unless it has them. That is not timed.
+func (m *member) offer(ctx context.Context) error {
+	if m.open.slots != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	_, to := m.crowd.services()
+	slot := care.Slot{Service: to, Start: time.Now().Truncate(time.Hour).AddDate(0, 0, 7).Add(time.Duration(m.number) * time.Minute)}
+	a, err := m.httpClient().send(ctx, slot.Offer(slotsEach))
+	for _, id := range gjson.GetBytes(a.body, "entry.#.resource.id").Array() {
+		slot.ID = id.Str
+		m.open.slots = append(m.open.slots, slot)
+	}
+	if err == nil && m.open.slots == nil {
+		err = fmt.Errorf("bench: %s", a.fault)
+	}
+	return err
+}
+
+func (m *member) drawSlots(ctx context.Context) (operation, error) {
+	if err := m.offer(ctx); err != nil {
+		return failing(err), nil
+	}
+	return m.judged(m.open.slots[0].Search("free,busy"), func(a answer) bool { return gjson.GetBytes(a.body, "total").Int() >= slotsEach }, nil), nil
+}
+
+// drawBooking books the client's next slot, or cancels the last booking.
+func (m *member) drawBooking(ctx context.Context) (operation, error) {
+	if err := m.offer(ctx); err != nil {
+		return failing(err), nil
+	}
+	if id := m.open.bookingID; id != "" {
+		m.open.bookingID = ""
+		m.countAs(opCancelBooking)
+		return m.expecting(m.open.slots[0].Cancel(id), "status", "cancelled", nil), nil
+	}
+	m.countAs(opBook)
+	p, err := m.referred()
+	m.open.bookings++
+	return m.expecting(m.open.slots[m.open.bookings%len(m.open.slots)].Book(string(p.Number)), "status", "booked", func(a answer) {
+		m.open.bookingID = gjson.GetBytes(a.body, "id").Str
+	}), err
+}
