@@ -51,7 +51,8 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 	flags.StringSlice("workload", nil, "only these workloads, by name; none runs none")
 	flags.Int("fresh", 0, "how many people to rename and trace at once")
 	cmd.RunE = configured(p, (*benchSettings).validate, p.runBench)
-	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(), p.benchRecordsCommand())
+	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
+		p.benchRecordsCommand(), p.benchMatchingCommand())
 	for _, one := range p.scenarios() {
 		cmd.AddCommand(p.scenarioCommand(one))
 	}
@@ -78,12 +79,9 @@ const noWorkload = "none"
 func (s *benchSettings) validate() ([]bench.Workload, error) {
 	var f faults
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"grpc", s.GRPC}, {"admin", s.Admin}} {
-		if a.name == "admin" && a.value == "" {
-			continue
+		if a.name != "admin" || a.value != "" {
+			f.checkLoopback(a)
 		}
-		err := checkAddress(a.value)
-		f.check(err == nil, a.name, "%v", err)
-		f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command has no TLS, and people do not travel without", a.value)
 	}
 	f.check(s.Patients >= 1 && s.Patients <= maxPatients, "patients", "%d is not between 1 and %d", s.Patients, maxPatients)
 	f.check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
@@ -96,6 +94,13 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 	workloads, err := bench.Select(s.Workload)
 	f.check(err == nil, "workload", "%v", err)
 	return workloads, errors.Join(f...)
+}
+
+// checkLoopback is for the address of a node that is measured.
+func (f *faults) checkLoopback(a namedAddress) {
+	err := checkAddress(a.value)
+	f.check(err == nil, a.name, "%v", err)
+	f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command has no TLS, and people do not travel without", a.value)
 }
 
 // runBench measures a node that holds the people it is asked for.

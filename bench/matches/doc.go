@@ -1,0 +1,65 @@
+// Package matches measures how well and how fast a running node finds whom some details mean: in registrations of deaths, and in
+// batch traces. The details are those of made-up people, with the mistakes that people make, so each match can be called right or wrong.
+//
+// The node believes a gateway's headers. Deaths change it: they stay registered. Only people whose place leaves 2 or 3 when divided
+// by four die, so that the mixes of package bench can still be run.
+package matches
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"vertebra/bench/call"
+	"vertebra/bench/people"
+)
+
+// Node is one that holds the first People of a generator.
+type Node struct {
+	// HTTP and Admin are host:port.
+	HTTP, Admin string
+	Generator   *people.Generator
+	People      int
+	// Nonce tells what this run makes from what others made.
+	Nonce uint64
+}
+
+// patience is how long one call may take.
+const patience = time.Minute
+
+// mistyped has a letter too few, too many or another one, or two neighbours exchanged.
+func mistyped(dice *rand.Rand, name string) string {
+	letters := []rune(name)
+	at, other := dice.IntN(len(letters)), rune('a'+dice.IntN(26))
+	switch kind := dice.IntN(4); {
+	case kind == 0 && len(letters) > 2:
+		letters = slices.Delete(letters, at, at+1)
+	case kind == 1:
+		letters = slices.Insert(letters, at, other)
+	case kind == 2 && at > 0:
+		letters[at-1], letters[at] = letters[at], letters[at-1]
+	default:
+		letters[at] = other
+	}
+	return string(letters)
+}
+
+// quantile sorts the times.
+func quantile(times []time.Duration, q float64) time.Duration {
+	if len(times) == 0 {
+		return 0
+	}
+	slices.Sort(times)
+	return times[int(q*float64(len(times)-1))].Round(10 * time.Microsecond)
+}
+
+// ask sends a request that has to succeed.
+func ask(ctx context.Context, c *call.Client, address string, r call.Request) (call.Answer, error) {
+	a, err := c.Send(ctx, address, r)
+	if err == nil && a.Status/100 != 2 {
+		err = fmt.Errorf("a %s was answered %d %s", r.Method, a.Status, a.Code())
+	}
+	return a, err
+}

@@ -1,0 +1,184 @@
+package matches
+
+import (
+	"bytes"
+	"context"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/bench/meter"
+)
+
+// Traced is what came of one file.
+type Traced struct {
+	// By says what its rows have: the number, or a misspelt name.
+	By string
+	// Of the Rows, Right and Wrong ones were matched.
+	Rows, Right, Wrong int
+	Took               time.Duration
+	// Idle and Busy are the p99 of reads before the file and meanwhile.
+	Idle, Busy time.Duration
+	// Grown is the most bytes by which the node's memory was above what it had before.
+	Grown int64
+}
+
+// String is a line of the report.
+func (t Traced) String() string {
+	return fmt.Sprintf("by %-13s %d rows, %d found, %d wrongly; %.0f rows/s; reads' p99 %v, before %v; memory grew by %d MiB",
+		t.By, t.Rows, t.Right, t.Wrong, float64(t.Rows)/t.Took.Seconds(), t.Busy, t.Idle, t.Grown>>20)
+}
+
+const (
+	// traceService is the mailbox that takes files.
+	traceService = "X26HC037"
+	// readEvery is the pace of the client that reads meanwhile.
+	readEvery = 5 * time.Millisecond
+	// chunkBytes bounds a chunk of a reply.
+	chunkBytes = 100 << 20
+)
+
+// tracer is an organisation that sends files, and a clinician who reads meanwhile.
+type tracer struct {
+	Node
+	mailbox          call.Mailbox
+	owner, clinician *call.Client
+	dice             *rand.Rand
+}
+
+// BatchTraces sends a file of so many rows with numbers, and one with misspelt names, and tells of each.
+func BatchTraces(ctx context.Context, n Node, rows int, tell func(Traced)) error {
+	t := &tracer{
+		Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 30)),
+		mailbox:   call.Mailbox{ID: fmt.Sprintf("T%08X", uint32(n.Nonce)), Password: uuid.NewString(), Key: uuid.NewString()},
+		owner:     call.NewClient(nil, patience),
+		clinician: call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}}, patience),
+	}
+	t.owner.MaxAnswer = chunkBytes
+	defer t.owner.Close()
+	defer t.clinician.Close()
+	for _, id := range []string{t.mailbox.ID, traceService} {
+		r := call.New(http.MethodPost, "/admin/v1/mailboxes")
+		r.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q,"service":%t}`, id, t.mailbox.Password, t.mailbox.Key, id == traceService)
+		if a, err := ask(ctx, t.owner, n.Admin, r); err != nil && a.Status != http.StatusConflict { // the service's may be there
+			return fmt.Errorf("making a mailbox: %w", err)
+		}
+	}
+	for _, by := range []string{"number", "misspelt name"} {
+		result, err := t.trace(ctx, by, rows)
+		if err != nil {
+			return fmt.Errorf("by %s: %w", by, err)
+		}
+		tell(result)
+	}
+	return nil
+}
+
+// file has the people in their order, and again from the first if there are too few.
+func (t *tracer) file(by string, rows int) []byte {
+	file := fmt.Appendf(nil, "MPTREQ_20261104093000,SPINE_MPTPHASE4_TRACE,20261104093000,%d\n", rows)
+	for i := range rows {
+		p := t.Generator.Person(i % t.People)
+		if by != "number" {
+			p.Number, p.Family = "", mistyped(t.dice, p.Family)
+		}
+		gender := map[string]int{"male": 1, "female": 2}[p.Gender]
+		file = fmt.Appendf(file, "%d,%s,%s,%s,,%d,%s,,,,,,,,%s\n", i, string(p.Number), p.Family, p.Given[0], gender, strings.ReplaceAll(p.BirthDate, "-", ""), p.Postcode)
+	}
+	return file
+}
+
+func (t *tracer) trace(ctx context.Context, by string, rows int) (Traced, error) {
+	result, file := Traced{By: by, Rows: rows}, t.file(by, rows)
+	quiet := time.Now().Add(min(time.Duration(rows)*100*time.Microsecond, 20*time.Second))
+	idle, before, err := t.watch(ctx, func() (bool, error) { return time.Now().After(quiet), nil })
+	if err != nil {
+		return result, err
+	}
+	send := call.New(http.MethodPost, "/outbox")
+	send.Body, send.Header = file, http.Header{
+		"Mex-To": {traceService}, "Mex-Workflowid": {"SPINE_MPTPHASE4_TRACE"}, "Mex-Localid": {by}, "Mex-Subject": {by}, "Content-Type": {"application/octet-stream"},
+	}
+	if _, err := t.asOwner(ctx, send); err != nil {
+		return result, err
+	}
+	began, reply := time.Now(), ""
+	busy, most, err := t.watch(ctx, func() (bool, error) {
+		inbox, err := t.asOwner(ctx, call.New(http.MethodGet, "/inbox"))
+		if reply = gjson.GetBytes(inbox.Body, "messages.0").Str; err == nil && time.Since(began) > 2*time.Minute+time.Duration(rows)*20*time.Millisecond {
+			err = errors.New("no reply has come")
+		}
+		return reply != "", err
+	})
+	if err != nil {
+		return result, err
+	}
+	result.Took, result.Idle, result.Busy, result.Grown = time.Since(began), idle, busy, max(most-before, 0)
+	return result, t.judge(ctx, reply, &result)
+}
+
+// watch reads people at a steady pace until done, which is asked four times a second. It returns their p99, and the most memory that
+// the node has had.
+func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time.Duration, memory int64, err error) {
+	var times []time.Duration
+	for pace := time.Tick(readEvery); ; <-pace {
+		read := call.New(http.MethodGet, call.Demographics+"/Patient/"+string(t.Generator.Number(t.dice.IntN(t.People))))
+		began := time.Now()
+		if a, err := t.clinician.Send(ctx, t.HTTP, read); err != nil || !a.Settled() {
+			return 0, 0, errors.Join(err, fmt.Errorf("a read was answered %d", a.Status))
+		}
+		if times = append(times, time.Since(began)); len(times)%200 == 1 {
+			figures, _ := meter.ReadFigures(ctx, t.Admin) // one that is missed leaves the others
+			memory = max(memory, int64(figures["process_resident_memory_bytes"]))
+		}
+		if len(times)%50 == 0 {
+			if over, err := done(); over || err != nil {
+				return quantile(times, 0.99), memory, err
+			}
+		}
+	}
+}
+
+// judge downloads a reply, and counts its matches.
+func (t *tracer) judge(ctx context.Context, message string, result *Traced) error {
+	var text []byte
+	for chunk, more := 1, true; more; chunk++ {
+		a, err := t.asOwner(ctx, call.New(http.MethodGet, fmt.Sprint("/inbox/", message, "/", chunk)))
+		if err != nil {
+			return err
+		}
+		text, more = append(text, a.Body...), a.Status == http.StatusPartialContent
+	}
+	header, text, _ := bytes.Cut(text, []byte("\n"))
+	rows := csv.NewReader(bytes.NewReader(text))
+	const matchedNumber = 25 // the column
+	for i := range result.Rows {
+		row, err := rows.Read()
+		if err != nil || len(row) <= matchedNumber || row[0] != fmt.Sprint(i) {
+			return fmt.Errorf("the reply %.80q lacks row %d", header, i)
+		}
+		if p := t.Generator.Person(i % t.People); row[matchedNumber] == string(p.Number) {
+			result.Right++
+		} else if row[matchedNumber] != "" && p.Live {
+			result.Wrong++
+		}
+	}
+	_, err := t.asOwner(ctx, call.New(http.MethodPut, "/inbox/"+message+"/status/acknowledged"))
+	return err
+}
+
+// asOwner sends a request whose path is below the mailbox's.
+func (t *tracer) asOwner(ctx context.Context, r call.Request) (call.Answer, error) {
+	r.Path = "/messageexchange/" + t.mailbox.ID + r.Path
+	maps.Copy(r.Header, t.mailbox.Owner())
+	return ask(ctx, t.owner, t.HTTP, r)
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// One node is loaded as the docs say. Every operation of the mix care is answered rightly, before and after people have died. Batch traces
+// and deaths find nearly all of the people, and no others.
+func TestBenchOfCareAndMatching(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	node := startProcess(t, builtBinary(t), "serve", "--node-id", "n1", "--dc", "leeds", "--access", "gateway", "--shards", "2",
+		"--data", filepath.Join(dir, "data"), "--bootstrap-expect", "1", "--peer", "127.0.0.1:0", "--gossip", "127.0.0.1:0")
+	run := func(args ...string) string {
+		t.Helper()
+		p := newTestProgram()
+		p.people = madeUpPeople
+		if status := p.run(t.Context(), args); status != 0 {
+			t.Fatalf("%v: status %d: %s%s", args, status, p.out.String(), p.err.String())
+		}
+		return p.out.String()
+	}
+	file := filepath.Join(dir, "people.ndjson")
+	run("generate", "--patients", "500", "--vaccinations", "10", "--out", file)
+	run("load", file, "--grpc", node.grpc, "--application", "loader")
+	care := []string{"bench", "run", "--workload", "care", "--http", node.http, "--grpc", node.grpc, "--admin", node.admin,
+		"--people", "500", "--clients", "2", "--warm-up", "0s", "--turns", "1", "--measure", "2s"}
+	run(care...)
+
+	report := run("bench", "matching", "--http", node.http, "--admin", node.admin, "--patients", "500", "--registrations", "100", "--rows", "500")
+	traces := regexp.MustCompile(`500 rows, (\d+) found, 0 wrongly`).FindAllStringSubmatch(report, -1)
+	for _, trace := range traces {
+		if found, _ := strconv.Atoi(trace[1]); found < 400 {
+			t.Error(trace[0])
+		}
+	}
+	numbered := regexp.MustCompile(`(?m)^(no mistake|a typo in a name|day and month swapped|an old address) .* 0 wrongly, +0 left for people, +1 taken back`)
+	if len(traces) != 2 || len(numbered.FindAllString(report, -1)) != 4 || strings.Count(report, "\n") != 11 {
+		t.Error(report)
+	}
+	run(care...)
+}
