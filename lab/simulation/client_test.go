@@ -45,6 +45,9 @@ func workloads() map[string]workload {
 		"handovers":     &handovers{},
 		"cancellations": &cancellations{},
 		"opt-outs":      &optOuts{},
+		"vaccinations":  &vaccinations{},
+		"deaths":        &deaths{},
+		"bookings":      &bookings{},
 		"backups":       &backups{},
 	}
 }
@@ -234,6 +237,9 @@ const (
 	firstHandedOver = 2500
 	firstBackedUp   = 2900
 	firstLife       = 3000
+	firstVaccinated = 8000
+	firstRegistered = 8100
+	firstBooked     = 8200
 	firstOptedOut   = 9000
 )
 

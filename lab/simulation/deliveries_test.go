@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
+	"vertebra/bench/care"
 )
 
 // deliveries are the changes of a practice's people, which two mailboxes subscribe to, and the letters that a third sends to
@@ -77,7 +78,7 @@ func (d *deliveries) work(w *world, ready func()) {
 // openMailbox registers a mailbox.
 func (c *client) openMailbox(id string) {
 	m := mailbox(id)
-	registration := post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":"SIM","password":%q,"shared_key":%q}`, id, m.Password, m.Key)
+	registration := post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":%q,"password":%q,"shared_key":%q}`, id, care.Organisation, m.Password, m.Key)
 	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, registration))
 }
 
@@ -87,7 +88,7 @@ func (c *client) subscribe(id, practice string) {
 		`"criteria":"eventType='pds-record-change-2' AND gpcode='%s'","channel":{"type":"message","endpoint":"mesh://%s?workflow_id=SIM","payload":"application/json"}}`, practice, id)
 	r.Header = http.Header{
 		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"subscriber"}, "Nhsd-Scopes": {"mns:subscribe"},
-		"Nhsd-End-User-Organisation-Ods": {"SIM"}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"},
+		"Nhsd-End-User-Organisation-Ods": {care.Organisation}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"},
 	}
 	c.expect(http.StatusCreated, "a subscription", c.send(httpPort, r))
 }
@@ -149,6 +150,18 @@ func (d *deliveries) write(w *world) {
 
 // fetch takes all out of a mailbox that it lists.
 func (d *deliveries) fetch(c *client, id string) {
+	c.empty(id, func(message []byte) {
+		got := arrival{id, int(gjson.GetBytes(message, "letter").Int())}
+		if got.Nth == 0 {
+			number, version := changeIn(message)
+			got = arrival{number, version - 1}
+		}
+		d.Got[id] = append(d.Got[id], got)
+	})
+}
+
+// empty downloads and acknowledges the messages that a mailbox lists, in their order.
+func (c *client) empty(id string, take func(message []byte)) {
 	inbox := "/messageexchange/" + id + "/inbox"
 	listed := c.asOwner(id, call.New(http.MethodGet, inbox+"?max_results=5000"))
 	c.expect(http.StatusOK, "a list", listed)
@@ -157,12 +170,7 @@ func (d *deliveries) fetch(c *client, id string) {
 		if !c.expect(http.StatusOK, "a download", a) {
 			return
 		}
-		got := arrival{id, int(gjson.GetBytes(a.Body, "letter").Int())}
-		if got.Nth == 0 {
-			number, version := changeIn(a.Body)
-			got = arrival{number, version - 1}
-		}
-		d.Got[id] = append(d.Got[id], got)
+		take(a.Body)
 		c.expect(http.StatusOK, "an acknowledgement", c.asOwner(id, call.New(http.MethodPut, inbox+"/"+message.Str+"/status/acknowledged")))
 	}
 }

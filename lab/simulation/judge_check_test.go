@@ -22,6 +22,10 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		alarms        = `{"Alarms":[{"Set":{"First":"2027-01-04T08:00:00Z","Times":1},"End":{"Rang":["2027-01-04T08:00:01Z"]}}]}`
 		accesses      = `{"Answered":[{"Request":"a","Node":"n1","At":1},{"Request":"b","Node":"n1","At":5}],` +
 			`"Losses":[{"Node":"n1","From":4,"To":6}],"Logged":{"a":true}}`
+		vaccinations = `{"Doses":[{"Told":[201,422]}],"Searches":[{"Want":{"a":2},"Got":{"a":2}}]}`
+		deaths       = `{"Looks":[{"Status":"matched","Dead":true,"HasIssues":false},{"Status":"cancelled","Dead":false,"HasIssues":true}]}`
+		bookings     = `{"Slots":[{"Told":[409,200],"Stands":1,"Busy":1}],"Acknowledged":[{"Number":"1","ID":"a","Status":"booked"}],` +
+			`"Mailed":[{"ID":"a","Number":"1","Status":"booked"}]}`
 		// Two people are changed, at 1 s and at 3 s. The moment at 4 s is restored, and a disk that was lost at 5 s is recovered.
 		backups = `{"Writes":[{"Person":1,"Version":2,"Begun":1000000000,"Acknowledged":2000000000,"Shard":1,"Index":7},` +
 			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000,"Shard":2,"Index":7}],"Successors":[` +
@@ -49,6 +53,13 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"handovers", `{"Searches":[{"Found":true}]}`, `true`, `false`, "stale search"},
 		{"cancellations", `{"Answers":[{"Before":"R-0002","After":"R-0006"}]}`, `R-0006`, `R-0001`, "not cancelled"},
 		{"opt-outs", `{"Reads":[{"Restricted":true,"HasAddress":false}]}`, `false`, `true`, "opt-out shown wrongly"},
+		{"vaccinations", vaccinations, `422`, `201`, "identifier not given once"},
+		{"vaccinations", vaccinations, `"Got":{"a":2}`, `"Got":{"a":1}`, "vaccinations shown wrongly"},
+		{"deaths", deaths, `"Dead":false`, `"Dead":true`, "death shown wrongly"},
+		{"deaths", deaths, `"HasIssues":false`, `"HasIssues":true`, "death shown wrongly"},
+		{"bookings", bookings, `409`, `200`, "slot not booked once"},
+		{"bookings", bookings, `"Busy":1`, `"Busy":0`, "slot shown wrongly"},
+		{"bookings", bookings, `{"ID":"a"`, `{"ID":"b"`, "not once and in order"},
 		{"accesses", accesses, `"From":4`, `"From":6`, "access not logged"},
 		{"backups", backups, `"1":{"Version":2`, `"1":{"Version":1`, "acknowledged write lost"},
 		{"backups", backups, `"Cut":4000000000`, `"Cut":2500000000`, "write from later"},

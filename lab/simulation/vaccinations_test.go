@@ -1,0 +1,103 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/bench/care"
+)
+
+// vaccinations are recorded twice at once, under one identifier for two people. One of the two is taken, and may then be corrected; half
+// are deleted in the end. A search for either person finds what a plain model says.
+type vaccinations struct {
+	Doses    []dose
+	Searches []vaccinationSearch
+}
+
+// dose has the statuses that the two requests were answered with.
+type dose struct{ Told [2]int }
+
+// vaccinationSearch has the versions of a person's records by their ids.
+type vaccinationSearch struct {
+	At        time.Duration
+	Want, Got map[string]int
+}
+
+func (v *vaccinations) work(w *world, ready func()) {
+	var clients [2]*client
+	var held [2]map[string]int
+	for i := range clients {
+		clients[i], held[i] = w.client(fmt.Sprint("vaccinator ", i), http.Header{}), map[string]int{}
+		defer clients[i].Close()
+	}
+	c := clients[0]
+	number := func(i int) string { return patient{Place: firstVaccinated + i}.number() }
+	search := func(i int) bool {
+		a := c.send(httpPort, care.Vaccinations(number(i)))
+		if !c.expect(http.StatusOK, "a search for vaccinations", a) {
+			return false
+		}
+		got := map[string]int{}
+		for _, found := range gjson.GetBytes(a.Body, `entry.#(resource.resourceType=="Immunization")#.resource`).Array() {
+			got[found.Get("id").Str] = int(found.Get("meta.versionId").Int())
+		}
+		v.Searches = append(v.Searches, vaccinationSearch{w.bus.now(), maps.Clone(held[i]), got})
+		return true
+	}
+	ready()
+	for nth := 0; c.rest(time.Minute); nth++ {
+		var answers [2]call.Answer
+		of := func(i int) care.Vaccination {
+			return care.Vaccination{Number: number(i), Identifier: fmt.Sprint(nth), Nth: nth}
+		}
+		var both sync.WaitGroup
+		for i := range clients {
+			both.Go(func() { answers[i] = clients[i].send(httpPort, of(i).Record()) })
+		}
+		both.Wait()
+		told := [2]int{answers[0].Status, answers[1].Status}
+		v.Doses = append(v.Doses, dose{told})
+		i := slices.Index(told[:], http.StatusCreated)
+		if i < 0 {
+			return
+		}
+		id := path.Base(answers[i].Header.Get("Location"))
+		if held[i][id] = 1; c.dice.IntN(2) == 0 {
+			held[i][id] = 2
+			c.expect(http.StatusOK, "a correction", c.send(httpPort, of(i).Correct(id)))
+		}
+		if !search(c.dice.IntN(2)) {
+			return
+		}
+	}
+	for i := range held {
+		// Not before the cluster is healed: a refused request that is still on its way would take an identifier that is free again.
+		for _, id := range slices.Sorted(maps.Keys(held[i]))[:len(held[i])/2] {
+			delete(held[i], id)
+			c.expect(http.StatusNoContent, "a deletion", c.send(httpPort, care.DeleteVaccination(id)))
+		}
+		search(i)
+	}
+}
+
+func (v *vaccinations) judge(verdict *verdict) {
+	verdict.checked = 2*len(v.Doses) + len(v.Searches)
+	for nth, d := range v.Doses {
+		if min(d.Told[0], d.Told[1]) != http.StatusCreated || max(d.Told[0], d.Told[1]) != http.StatusUnprocessableEntity {
+			verdict.find("identifier not given once", "dose %d was answered %v", nth, d.Told)
+		}
+	}
+	for _, s := range v.Searches {
+		if !maps.Equal(s.Want, s.Got) {
+			verdict.find("vaccinations shown wrongly", "at %v: %v, not %v", s.At, s.Got, s.Want)
+		}
+	}
+}
