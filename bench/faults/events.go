@@ -12,7 +12,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -154,7 +153,7 @@ func (b *eventBench) prepare(ctx context.Context) error {
 	for i := range b.run.People {
 		number := string(generator.Number(i))
 		b.people = append(b.people, changed{number, 1})
-		fmt.Fprintf(&lines, `{"resourceType":"Patient","id":%q,"meta":{"versionId":"1","security":[{"code":"U"}]},"name":[{"id":"a1","use":"usual","family":"Bench","given":["A"]}],"gender":"male","birthDate":"1980-01-01","generalPractitioner":[{"id":"g1","type":"Organization","identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}}]}`+"\n", number, practiceOf(i))
+		lines.WriteString(plainPerson(number, practiceOf(i)))
 	}
 	if _, err := b.lab.nodes[0].load(ctx, &lines, nil); err != nil {
 		return err
@@ -195,6 +194,11 @@ func (b *eventBench) prepare(ctx context.Context) error {
 	}
 	b.config.say("%d people are asked about", b.run.Personal)
 	return nil
+}
+
+// plainPerson is the line that loads a living person of a practice.
+func plainPerson(number, practice string) string {
+	return fmt.Sprintf(`{"resourceType":"Patient","id":%q,"meta":{"versionId":"1","security":[{"code":"U"}]},"name":[{"id":"a1","use":"usual","family":"Bench","given":["A"]}],"gender":"male","birthDate":"1980-01-01","generalPractitioner":[{"id":"g1","type":"Organization","identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}}]}`+"\n", number, practice)
 }
 
 func practiceOf(i int) string      { return fmt.Sprintf("P%03d", i%eventPractices) }
@@ -312,7 +316,7 @@ func (b *eventBench) judge(ctx context.Context) {
 			expected += int(version) - 1
 		}
 		b.result.Expected += expected
-		got, err := b.await(ctx, mailbox, expected, began.Add(drainPatience))
+		got, err := inbox{b.lab, b.reader, mailbox}.await(ctx, expected, began.Add(drainPatience))
 		if err != nil {
 			b.find("%s: %v", mailbox, err)
 			continue
@@ -327,86 +331,21 @@ func (b *eventBench) judge(ctx context.Context) {
 	}
 }
 
-// await reads a mailbox when it holds as many messages as it should, or when time is up.
-func (b *eventBench) await(ctx context.Context, mailbox string, expected int, until time.Time) ([]arrival, error) {
-	var ids []string
-	for {
-		var err error
-		if ids, err = b.inbox(ctx, mailbox); err != nil && time.Now().After(until) {
-			return nil, err
-		}
-		if err == nil && (len(ids) >= expected || time.Now().After(until)) {
-			break
-		}
-		if err := wait(ctx, 200*time.Millisecond); err != nil {
-			return nil, err
-		}
+// arrivalIn reads one message: a CloudEvent or a message Bundle.
+func arrivalIn(body []byte) arrival {
+	if header := gjson.GetBytes(body, "entry.0.resource"); header.Exists() {
+		return arrival{header.Get("extension.0.extension.0.valueIdentifier.value").Str, header.Get("meta.versionId").Str}
 	}
-	got := make([]arrival, len(ids))
-	var readers errgroup.Group
-	readers.SetLimit(8)
-	for k, id := range ids {
-		readers.Go(func() error {
-			got[k] = b.read(ctx, mailbox, id)
-			return nil
-		})
-	}
-	_ = readers.Wait() // none returns an error
-	return got, nil
-}
-
-// inbox lists all that waits in a mailbox, in its order.
-func (b *eventBench) inbox(ctx context.Context, mailbox string) (ids []string, err error) {
-	next := "/messageexchange/" + mailbox + "/inbox?max_results=5000"
-	for next != "" {
-		body, err := b.get(ctx, mailbox, next)
-		if err != nil {
-			return nil, err
-		}
-		for _, id := range gjson.GetBytes(body, "messages").Array() {
-			ids = append(ids, id.Str)
-		}
-		next = gjson.GetBytes(body, "links.next").Str
-		if at, err := url.Parse(next); err == nil && next != "" {
-			next = at.RequestURI()
-		}
-	}
-	return ids, nil
-}
-
-func (b *eventBench) get(ctx context.Context, mailbox, path string) ([]byte, error) {
-	r := call.New(http.MethodGet, path)
-	r.Header = mailboxOf(mailbox).Owner()
-	a, err := b.reader.send(ctx, b.lab.answering(rand.IntN(len(b.lab.nodes))), r)
-	if err == nil && a.Status != http.StatusOK {
-		err = fmt.Errorf("faults: a mailbox was answered %d", a.Status)
-	}
-	return a.Body, err
-}
-
-// read reads one message: a CloudEvent or a message Bundle.
-func (b *eventBench) read(ctx context.Context, mailbox, id string) arrival {
-	for range 50 {
-		body, err := b.get(ctx, mailbox, "/messageexchange/"+mailbox+"/inbox/"+id)
-		if err != nil {
-			_ = wait(ctx, 100*time.Millisecond)
-			continue
-		}
-		if header := gjson.GetBytes(body, "entry.0.resource"); header.Exists() {
-			return arrival{header.Get("extension.0.extension.0.valueIdentifier.value").Str, header.Get("meta.versionId").Str}
-		}
-		version := strings.Trim(gjson.GetBytes(body, "versionid").Str, `W/"`)
-		return arrival{gjson.GetBytes(body, "subject").Str, version}
-	}
-	b.find("%s: a message cannot be read", mailbox)
-	return arrival{}
+	version := strings.Trim(gjson.GetBytes(body, "versionid").Str, `W/"`)
+	return arrival{gjson.GetBytes(body, "subject").Str, version}
 }
 
 // compare holds what arrived to what should have: each version of each person once, in
 // order.
-func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got []arrival) {
+func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]byte) {
 	last := map[string]uint64{}
-	for _, a := range got {
+	for _, body := range got {
+		a := arrivalIn(body)
 		var version uint64
 		if _, err := fmt.Sscan(a.version, &version); err != nil || wanted[a.number] == 0 {
 			b.find("%s: something arrived that was not asked for", mailbox)

@@ -5,13 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"vertebra/cluster/placement"
 )
 
-// mixResize has nothing break: after a quarter of the run each shard becomes splitFactor, and these become one again.
+// mixResize has nothing break: after an eighth of the run each shard becomes splitFactor, and these become one again.
 const mixResize = "resize"
 
 // neighbours lists the pairs of data shards whose slots adjoin, by their slots.
@@ -69,24 +68,27 @@ func (resize) String() string { return mixResize }
 
 func (resize) heal(context.Context, *lab) error { return nil }
 
+// do takes one step at a time, as the runbook has it: the widest shard is split, or the narrowest neighbours are merged, and then
+// all has to be well again. The steps are spread over four fifths of the run.
 func (resize) do(ctx context.Context, l *lab) error {
 	first := l.config.Shards
-	var counts []int
-	for count := 2 * first; count <= splitFactor*first; count *= 2 {
-		counts = append(counts, count)
-	}
-	for count := splitFactor * first / 2; count >= first; count /= 2 {
-		counts = append(counts, count)
-	}
-	for _, count := range counts {
+	steps := 2 * (splitFactor - 1) * first
+	pace := time.Tick(max(l.config.Duration*4/5/time.Duration(steps), time.Millisecond))
+	for step := range steps {
 		status, err := l.status(ctx)
-		if err == nil && count > len(status.Shards)-1 {
+		count := len(status.Shards) - 1
+		if err == nil {
+			width := map[placement.ShardID]int{}
 			for _, shard := range status.Shards[1:] {
-				err = cmp.Or(err, l.order(ctx, fmt.Sprintf("shards/%d/split", shard.ID), struct{}{}))
+				width[shard.ID] = int(shard.High) - int(shard.Low)
 			}
-		} else if err == nil {
-			for pairs, i := neighbours(status), 0; i < len(pairs); i += 2 {
-				err = cmp.Or(err, l.merge(ctx, pairs[i]))
+			if step < steps/2 {
+				widest := slices.MaxFunc(status.Shards[1:], func(a, b placement.ShardStatus) int { return cmp.Compare(width[a.ID], width[b.ID]) })
+				count, err = count+1, l.order(ctx, fmt.Sprintf("shards/%d/split", widest.ID), struct{}{})
+			} else {
+				count, err = count-1, l.merge(ctx, slices.MinFunc(neighbours(status), func(a, b [2]placement.ShardID) int {
+					return cmp.Compare(width[a[0]]+width[a[1]], width[b[0]]+width[b[1]])
+				}))
 			}
 		}
 		if err == nil {
@@ -99,7 +101,9 @@ func (resize) do(ctx context.Context, l *lab) error {
 		} else if err != nil {
 			return err
 		}
-		l.config.say("%d shards", count)
+		if l.config.say("%d shards", count); step < steps-1 {
+			<-pace
+		}
 	}
 	return nil
 }
@@ -115,13 +119,15 @@ type Resizing struct {
 	// ReadsBefore and ReadsDuring are the p99 of linearizable reads, before the first split and meanwhile.
 	ReadsBefore time.Duration `json:"readsBefore"`
 	ReadsDuring time.Duration `json:"readsDuring"`
+	// Longest is the longest of the reads meanwhile.
+	Longest time.Duration `json:"longest"`
 }
 
 // String is a line of the report.
 func (r Resizing) String() string {
-	return fmt.Sprintf("resized in %v at %.0f writes/s: %d requests failed; p99 of reads %.1f ms before, %.1f ms during (%.1f times)",
+	return fmt.Sprintf("resized in %v at %.0f writes/s: %d requests failed; p99 of reads %.1f ms before, %.1f ms during (%.1f times), the longest %.0f ms",
 		r.Took.Round(100*time.Millisecond), r.WritesPerSecond, r.Failed, milliseconds(r.ReadsBefore), milliseconds(r.ReadsDuring),
-		ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)))
+		ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), milliseconds(r.Longest))
 }
 
 // resizing sums up the histories around the time of a resize.
@@ -148,42 +154,5 @@ func (l *load) resizing(during Fault) *Resizing {
 		return all[len(all)*99/100]
 	}
 	took := during.To - during.From
-	return &Resizing{took, l.failed.Load(), float64(writes) / took.Seconds(), p99(before), p99(meanwhile)}
-}
-
-// Writers is how many clients share Config.Writes. No two of them write the same subject at a time, so there should be more subjects.
-const Writers = 64
-
-// writeSteadily has clients of their own, numbered from first on, write at Config.Writes until the context ends. Writes that
-// come due while all of them wait are made up for a second.
-func (l *load) writeSteadily(ctx context.Context, first int) {
-	due := make(chan struct{}, l.config.Writes)
-	var writing sync.WaitGroup
-	var busy sync.Map
-	defer writing.Wait()
-	defer close(due)
-	for number := range Writers {
-		writing.Go(func() {
-			w := l.newWorker(first + number)
-			defer w.Close()
-			for range due {
-				for try := 0; try < 16 && ctx.Err() == nil; try++ {
-					s := l.subjects.pick(w.dice)
-					if _, taken := busy.LoadOrStore(s, true); s != nil && !taken {
-						w.finishWrite(context.WithoutCancel(ctx), s, kindWrite, s.newest().version)
-						busy.Delete(s)
-						break
-					}
-				}
-			}
-		})
-	}
-	for began, sent := time.Now(), 0; wait(ctx, time.Millisecond) == nil; {
-		for ; sent < int(time.Since(began).Seconds()*float64(l.config.Writes)); sent++ {
-			select {
-			case due <- struct{}{}:
-			default:
-			}
-		}
-	}
+	return &Resizing{took, l.failed.Load(), float64(writes) / took.Seconds(), p99(before), p99(meanwhile), slices.Max(append(meanwhile, 0))}
 }

@@ -84,9 +84,9 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 	if said, err := exec.CommandContext(ctx, n.binary, "cluster", "check", "--admin", n.admin).CombinedOutput(); err != nil {
 		b.find(checkFinds, nil, "%s: %v: %s", which, err, said)
 	}
-	post := &eventBench{lab: lone, reader: client{call.NewClient(nil, checkPatience)}}
-	defer post.reader.Close()
-	arrived, err := post.await(ctx, restoredBox, events, time.Now().Add(checkPatience))
+	post, box := &eventBench{}, inbox{lone, client{call.NewClient(nil, checkPatience)}, restoredBox}
+	defer box.reader.Close()
+	arrived, err := box.await(ctx, events, time.Now().Add(checkPatience))
 	post.compare(restoredBox, versions, arrived)
 	for _, finding := range post.list() {
 		b.find(eventsDiffer, nil, "%s: %s", which, finding)

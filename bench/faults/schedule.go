@@ -176,7 +176,7 @@ func plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]planned
 		return lanes
 	}
 	if mix[0] == mixResize {
-		return [2][]planned{{{after: duration / 4, fault: resize{}}}}
+		return [2][]planned{{{after: duration / 8, fault: resize{}}}}
 	}
 	dice := rand.New(rand.NewPCG(seed, 2))
 	quiet := [...]time.Duration{time.Second, 5 * time.Second}

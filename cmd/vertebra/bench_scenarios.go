@@ -49,15 +49,16 @@ clients at every node, and carries out faults drawn from the seed: the first run
 as a register for each person; bounded reads against their bound; in the end everything
 acknowledged has to be there through every node, the same on each.
 
-The mix resize breaks nothing. After a quarter of the run it splits each shard into four and
-merges these again. It reports the p99 of reads before and meanwhile, and no request may fail.
+The mix resize breaks nothing. After an eighth of the run it makes four times as many shards
+and merges them again, one step at a time, spread over most of the rest. It reports the p99 of
+reads before and meanwhile, and no request may fail.
 
 A run below --min-load answered operations a second is void. Histories and logs of runs
 with findings are kept in --out.
 
 Exit status: 0 all runs passed, 1 stopped, 2 wrong use, 3 a run failed or is void.`,
 			numbers: []numberFlag{{"runs", 1, 1, 10_000, "how many runs"}, {"clients", 4, 1, 64, "clients at each node"},
-				{"writes", 0, 0, 100_000, "writes a second beside those of the clients"}},
+				{"writes", 0, 0, 100_000, "writes a second beside those of the clients, in batches of 50 over gRPC"}},
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
@@ -286,6 +287,22 @@ Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 			},
 		},
 		{
+			name: "bookings", short: "Have many clients book one slot at once, and refer people, while real processes break", nodes: 3, voters: 3,
+			long: `--clients book one slot at the same moment through all nodes, --times times and five slots
+at a time, while nodes are killed, stopped and cut off. Every fourth slot is cancelled and
+booked again. Four more clients send and revoke referrals meanwhile. Exactly one client has
+to get each slot. In the end people have to have the bookings that stand and no others, and
+the receiver's mailbox each change once, those of one person in their order.
+
+Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
+			numbers: []numberFlag{{"times", 1000, 1, 100_000, "how many slots"}, {"clients", 200, 2, 1000, "clients that want each slot"}},
+			flags:   func(f *pflag.FlagSet) { f.Duration("for", time.Minute, "how long referrals and faults go on at least") },
+			check:   atLeastASecond,
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+				return faultlab.Bookings(ctx, c, faultlab.BookingRun{Slots: s.Times, Clients: s.Clients, For: s.For})
+			},
+		},
+		{
 			name: "pointers", short: "Create pointers on real processes and search for each at once through every node", nodes: 2, voters: 1,
 			long: `A cluster of 'vertebra serve' processes is started on loopback. --times pointers are
 created through one node after another; as soon as one is acknowledged, a consumer
@@ -305,8 +322,8 @@ func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.
 	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases
 	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
-		// Every former name stays searchable, so a person who was renamed often is dear to change.
-		c.Subjects, c.Life = max(2*faultlab.Writers, 3*c.Writes), 2*time.Minute
+		// A long history takes long to judge.
+		c.Subjects, c.Life = max(2*faultlab.SteadySubjects, c.Writes), 2*time.Minute
 	}
 	if err := faultlab.WriteHead(p.stdout); err != nil {
 		return nil, err

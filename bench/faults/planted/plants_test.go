@@ -301,8 +301,8 @@ func plants() []plant {
 		},
 		{
 			name: "the outbox's cursor moves before the deliveries", shards: 3,
-			edits: []edit{{"cluster/jobs/outbox_run.go", "\tif err := o.deliver(ctx, lines); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.advance(ctx, events[matched-1].EventID)",
-				"\tif err := o.advance(ctx, events[matched-1].EventID); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.deliver(ctx, lines)"}},
+			edits: []edit{{"cluster/jobs/outbox_run.go", "\tif err := o.deliver(ctx, lines); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.advance(ctx, events[matched-1].EventID, len(lines) > 0)",
+				"\tif err := o.advance(ctx, events[matched-1].EventID, len(lines) > 0); err != nil {\n\t\treturn false, at, err\n\t}\n\treturn more, at, o.deliver(ctx, lines)"}},
 		},
 		{
 			name:  "a timer's change is made without a condition",

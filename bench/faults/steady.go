@@ -1,0 +1,114 @@
+package faults
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+)
+
+// Config.Writes are made as a system that writes much makes them: in batches over the locator's stream, by steadyStreams clients.
+const (
+	steadyBatch   = 50
+	steadyStreams = 12
+	// SteadySubjects is how many may be written at one time. No subject is in two batches, so there should be more.
+	SteadySubjects = steadyBatch * steadyStreams
+)
+
+// writeSteadily has clients of their own, numbered from first on, write at Config.Writes until the context ends. Batches that
+// come due while all of them wait are made up for a second.
+func (l *load) writeSteadily(ctx context.Context, first int) {
+	due := make(chan struct{}, 1+l.config.Writes/steadyBatch)
+	var writing sync.WaitGroup
+	var busy sync.Map
+	defer writing.Wait()
+	defer close(due)
+	for number := range steadyStreams {
+		writing.Go(func() {
+			w := l.newWorker(first + number)
+			conn, err := grpc.NewClient("passthrough:///"+w.home.grpc, grpc.WithTransportCredentials(insecure.NewCredentials()))
+			if err != nil {
+				l.find(wrongAnswer, nil, "no client for %s: %v", w.home.id, err)
+				return
+			}
+			defer conn.Close()
+			for range due {
+				var batch []*subject
+				for try := 0; try < 16*steadyBatch && len(batch) < steadyBatch && ctx.Err() == nil; try++ {
+					if s := l.subjects.pick(w.dice); s != nil {
+						if _, taken := busy.LoadOrStore(s, true); !taken {
+							batch = append(batch, s)
+						}
+					}
+				}
+				w.touch(context.WithoutCancel(ctx), vertebrav1.NewLocatorClient(conn), batch)
+				for _, s := range batch {
+					busy.Delete(s)
+				}
+			}
+		})
+	}
+	for began, sent := time.Now(), 0; wait(ctx, 5*time.Millisecond) == nil; {
+		for ; sent < int(time.Since(began).Seconds()*float64(l.config.Writes)); sent += steadyBatch {
+			select {
+			case due <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// touch makes a new version of each subject that keeps its name, as most changes of a person do. What is not answered stays open.
+func (w *worker) touch(ctx context.Context, locator vertebrav1.LocatorClient, batch []*subject) {
+	request, begun := &vertebrav1.StreamRequest{Id: 1}, make([]operation, len(batch))
+	for i, s := range batch {
+		known := s.newest()
+		begun[i] = w.begin(kindWrite)
+		begun[i].Expect, begun[i].Value = known.version, known.value
+		request.Operations = append(request.Operations, &vertebrav1.Operation{Operation: &vertebrav1.Operation_PatchPerson{PatchPerson: &vertebrav1.PatchPerson{
+			NhsNumber: s.number, Version: known.version, RequestId: uuid.NewString(),
+			Json: fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+known.version%9),
+		}}})
+	}
+	results := exchange(ctx, locator, request)
+	for i, s := range batch {
+		o, result := begun[i], &vertebrav1.Result{}
+		if i < len(results) {
+			result = results[i]
+		}
+		o.Return = w.load.now()
+		switch held := result.GetHeld(); {
+		case len(held.GetRecords()) > 0 && held.Records[0].Version == o.Expect+1:
+			s.learn(knowledge{o.Expect + 1, o.Value, held.GetPosition().GetToken()})
+		case held != nil:
+			o.Outcome = ambiguous
+			w.load.find(wrongAnswer, s, "%v: answered with another version", o)
+		case result.GetError().GetHttpStatus() == http.StatusConflict:
+			o.Outcome = mismatched
+		default:
+			o.Outcome = ambiguous
+			w.load.failed.Add(1)
+		}
+		w.end(s, o)
+	}
+}
+
+// exchange sends one batch, and returns its results; none if it is not answered in time.
+func exchange(ctx context.Context, locator vertebrav1.LocatorClient, request *vertebrav1.StreamRequest) []*vertebrav1.Result {
+	ctx, cancel := context.WithTimeout(ctx, callPatience)
+	defer cancel()
+	stream, err := locator.Stream(metadata.AppendToOutgoingContext(ctx, "nhsd-access-mode", "user-restricted", "nhsd-application-id", "faults"))
+	if err != nil || stream.Send(request) != nil {
+		return nil
+	}
+	response, _ := stream.Recv() // nil has no results
+	return response.GetResults()
+}
