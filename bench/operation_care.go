@@ -108,6 +108,16 @@ func (m *member) expecting(r call.Request, at, want string, then func(answer)) o
 	return m.judged(r, func(a answer) bool { return gjson.GetBytes(a.body, at).String() == want }, then)
 }
 
+// once has something done when an operation has been sent, whatever came of it. One that is drawn as a phase ends is never sent.
+func (o operation) once(sent func()) operation {
+	send := o.send
+	o.send = func(ctx context.Context) ([]answer, error) {
+		sent()
+		return send(ctx)
+	}
+	return o
+}
+
 // countAs has the operation that is drawn counted under a name.
 func (m *member) countAs(name string) {
 	m.counter = m.crowd.recorder.Counter(name, kindOf(name), m.target.DataCentre)
@@ -170,9 +180,8 @@ func (m *member) drawDeleteVaccination(ctx context.Context) (operation, error) {
 func (m *member) drawDeath(context.Context) (operation, error) {
 	clear(m.versions) // one of them changes
 	if last := m.open.death; last != nil {
-		m.open.death = nil
 		m.countAs(opCancelDeath)
-		return m.expecting(last.Cancel(), "status", "cancelled", nil), nil
+		return m.expecting(last.Cancel(), "status", "cancelled", nil).once(func() { m.open.death = nil }), nil
 	}
 	m.countAs(opRegisterDeath)
 	_, p, err := m.living(func() int { return m.mine(m.place()) })
@@ -216,9 +225,8 @@ func (m *member) drawPracticeIssues(context.Context) (operation, error) {
 // drawReferral sends a referral, or revokes the last one.
 func (m *member) drawReferral(context.Context) (operation, error) {
 	if id := m.open.referralID; id != "" {
-		m.open.referralID = ""
 		m.countAs(opRevoke)
-		return m.expecting(m.open.referral.Revoke(id), "entry.1.resource.status", "revoked", nil), nil
+		return m.expecting(m.open.referral.Revoke(id), "entry.1.resource.status", "revoked", nil).once(func() { m.open.referralID = "" }), nil
 	}
 	m.countAs(opRefer)
 	p, err := m.referred()
@@ -272,9 +280,8 @@ func (m *member) drawBooking(ctx context.Context) (operation, error) {
 		return failing(err), nil
 	}
 	if id := m.open.bookingID; id != "" {
-		m.open.bookingID = ""
 		m.countAs(opCancelBooking)
-		return m.expecting(m.open.slots[0].Cancel(id), "status", "cancelled", nil), nil
+		return m.expecting(m.open.slots[0].Cancel(id), "status", "cancelled", nil).once(func() { m.open.bookingID = "" }), nil
 	}
 	m.countAs(opBook)
 	p, err := m.referred()

@@ -9,8 +9,7 @@ import (
 	"vertebra/bench/call"
 )
 
-// DeathsPath is where registrations are sent.
-const DeathsPath = "/civil-registration/v1/deaths"
+const deathsPath = "/civil-registration/v1/deaths"
 
 // Death is a registration. Number, Gender and Postcode may be empty.
 type Death struct {
@@ -35,6 +34,13 @@ func (d Death) Cancel() call.Request {
 		fmt.Sprintf(`"deathRegistrationUpdateReason":"cancelled","recordUpdateTime":%q`, d.Registered.Add(time.Second).UTC().Format(time.RFC3339)))
 }
 
+// Read is for a client that is a user of the back office.
+func (d Death) Read() call.Request {
+	r := call.New(http.MethodGet, fmt.Sprint(deathsPath, "/", d.Registration))
+	r.Header.Set("Nhsd-Application-Id", fmt.Sprint("back-office-", d.Registration%registrars))
+	return r
+}
+
 func (d Death) event(kind, when string) call.Request {
 	sex, more := cmp.Or(map[string]string{"male": "Male", "female": "Female"}[d.Gender], "Indeterminate"), ""
 	if d.Number != "" {
@@ -43,7 +49,7 @@ func (d Death) event(kind, when string) call.Request {
 	if d.Postcode != "" {
 		more += fmt.Sprintf(`,"address":[{"postalCode":%q}]`, d.Postcode)
 	}
-	return request(fmt.Sprint("registrar-", d.Registration%registrars), "deaths:register", http.MethodPost, DeathsPath,
+	return request(fmt.Sprint("registrar-", d.Registration%registrars), "deaths:register", http.MethodPost, deathsPath,
 		`{"jti":"%[1]s-%[2]d","events":{"https://vocab.account.gov.uk/v1/%[1]s":{"deathRegistration":"urn:fdc:gro.gov.uk:2023:death:%[2]d",%[3]s,`+
 			`"deathDate":{"value":%[4]q},"subject":{"name":[{"nameParts":[{"type":"GivenName","value":%[5]q},{"type":"FamilyName","value":%[6]q}]}],`+
 			`"sex":[%[7]q],"birthDate":[{"value":%[8]q}]%[9]s}}}}`,

@@ -184,7 +184,7 @@ func (r *registrar) register(ctx context.Context, c *call.Client, d care.Death) 
 	if took = time.Since(began); err != nil || gjson.GetBytes(answer.Body, "status").Str != "matched" {
 		return "", took, err
 	}
-	answer, err = ask(ctx, c, r.HTTP, call.New(http.MethodGet, fmt.Sprint(care.DeathsPath, "/", d.Registration)))
+	answer, err = ask(ctx, c, r.HTTP, d.Read())
 	return gjson.GetBytes(answer.Body, "nhsNumber").Str, took, err
 }
 

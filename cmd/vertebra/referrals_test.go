@@ -59,9 +59,7 @@ func (c patientClient) ask(node int, method, path, body string, header func() []
 
 // TestBookingsAndReferralsWhileNodesStop has clients at three nodes book one slot while a node is stopped and started: one
 // gets it, and after its cancellation one gets it again. Meanwhile a referral is made, changed and revoked in messages of which
-// some are large. The receiver's mailbox has each once, and in order.
-//
-//	go test ./cmd/vertebra -run TestBookingsAndReferralsWhileNodesStop -timeout 0 -booking.rounds 1000 -booking.clients 200
+// some are large. The receiver's mailbox has each once, and in order. `vertebra bench bookings` is the long run, with kills.
 func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it stops and starts nodes")
