@@ -74,21 +74,6 @@ func TestBatchTrace(t *testing.T) {
 			story(t)
 		})
 	}
-	run("the parts of a reply go when it is sent", func(t *testing.T) {
-		s.sendTrace(traceFile("r1,,KENWORTH,MEGAN,,2,19871021"))
-		s.traceReply()
-		s.await("the parts to go", func() bool {
-			view, err := s.View(t.Context(), "trace/CLINIC", cluster.Freshness{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer view.Close()
-			for range view.Scan("trace/CLINIC", record.TraceParts) {
-				return false
-			}
-			return true
-		})
-	})
 	many := func(n int, rest string) (rows []string) {
 		for i := range n {
 			rows = append(rows, fmt.Sprint("r", i, rest))
@@ -211,6 +196,21 @@ func TestBatchTrace(t *testing.T) {
 		s.sendTrace(traceFile(many(700, ","+long+strings.Repeat(",", 17)+long+","+long+strings.Repeat(",x", 3))...))
 		reply, _ := s.traceReply()
 		inOrder(t, reply, 700)
+	})
+	run("the parts of a reply go when it is sent", func(t *testing.T) {
+		s.sendTrace(traceFile("r1,,KENWORTH,MEGAN,,2,19871021"))
+		s.traceReply()
+		s.await("the parts to go", func() bool {
+			view, err := s.View(t.Context(), "trace/CLINIC", cluster.Freshness{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer view.Close()
+			for range view.Scan("trace/CLINIC", record.TraceParts) {
+				return false
+			}
+			return true
+		})
 	})
 }
 
