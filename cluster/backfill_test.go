@@ -105,3 +105,24 @@ func TestBackfill(t *testing.T) {
 		t.Error("nothing failed")
 	}
 }
+
+// A split can hand down the note of a backfill a moment before that says done. Both halves then note it for themselves, or they
+// could never be merged.
+func TestABackfillThatEndsDuringASplit(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t.TempDir())
+	config.Shards, config.Backfills = 1, []Backfill{tellTowns(new(atomic.Int64), new(atomic.Bool))}
+	n := startNode(t, config)
+	defer closeNode(t, n)
+	untilBackfilled(t, n)
+	key := record.Key{Subject: n.Shards()[1].Claim().Own("backfill/towns"), Table: record.ShardComposites}
+	_, err := n.Decide(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		note, _, err := v.Get(key)
+		return record.Mutation{Writes: []record.Write{{Key: key, Version: note.Version + 1, Body: []byte("begun")}}}, err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	split(t, n, 1)
+	untilBackfilled(t, n)
+}

@@ -37,22 +37,24 @@ func (c Config) CheckBackfills() error {
 
 // backfilling is how far a replica has done one.
 type backfilling struct {
-	began time.Time
-	done  bool
-	next  record.Slot // where to go on
-	owed  int         // decisions that were called for
+	// generation is the shard's when the walk began. A note of an earlier one may have come too late to be handed down.
+	generation uint32
+	began      time.Time
+	done       bool
+	next       record.Slot // where to go on
+	owed       int         // decisions that were called for
 }
 
 func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
-	walk := j.backfills[b.Name]
+	walk, generation := j.backfills[b.Name], j.claim().Generation
 	low, high := j.State.Slots()
-	if walk == nil {
+	if walk == nil || walk.generation != generation {
 		// What earlier builds have proposed is in the log before the note, so the walk sees it.
 		done, err := j.noteBackfill(ctx, b, backfillBegun)
 		if err != nil {
 			return err
 		}
-		walk = &backfilling{began: j.Clock.Base.Now(), done: done, next: low}
+		walk = &backfilling{generation: generation, began: j.Clock.Base.Now(), done: done, next: low}
 		j.backfills[b.Name] = walk
 	}
 	if walk.done {

@@ -215,6 +215,7 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 		if err != nil {
 			return m, err
 		}
+		m.Reads = append(m.Reads, record.Read{Key: noteKey(whole, name), Version: note.Version}) // or what is noted meanwhile is lost
 		for _, half := range halves {
 			if found {
 				m.Writes = append(m.Writes, record.Write{Key: noteKey(half, name), Version: 1, Body: note.Body})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -35,7 +36,9 @@ type pageWalk struct {
 func (w *pageWalk) run(stdin string, arguments ...string) (status int, out string) {
 	var said lockedBuffer
 	p := program{stdout: &said, stderr: &said, stdin: strings.NewReader(stdin), environ: []string{"VERTEBRA_ADMIN=" + w.admin}}
-	return p.run(w.t.Context(), arguments), said.String()
+	ctx, cancel := context.WithTimeout(w.t.Context(), 3*time.Minute) // --wait has no end of its own
+	defer cancel()
+	return p.run(ctx, arguments), said.String()
 }
 
 func (w *pageWalk) must(arguments ...string) string {
