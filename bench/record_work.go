@@ -111,8 +111,8 @@ func (r *recordQuestion) judge(body []byte) verdict {
 }
 
 // everybodys reports whether a person may have so many pointers: those of numbers that were merged into
-// theirs come with their own.
-func everybodys(pointers int64) bool { return pointers > 0 && pointers%PointersEach == 0 }
+// theirs come with their own, and so do open referrals and bookings.
+func everybodys(pointers int64) bool { return pointers >= PointersEach }
 
 // kindsIn says what a read of everything has, in few words.
 func kindsIn(held *vertebrav1.Held) []byte {

@@ -42,6 +42,7 @@ func TestRecordJudge(t *testing.T) {
 	r := &recordQuestion{kind: askPointers, number: "9990000018"}
 	for body, right := range map[string]bool{
 		`{"resourceType":"Bundle","total":3,"link":"9990000018"}`: true,
+		`{"resourceType":"Bundle","total":4,"link":"9990000018"}`: true,
 		`{"resourceType":"Bundle","total":2,"link":"9990000018"}`: false,
 		`{"resourceType":"Bundle","total":3,"link":"9990000026"}`: false,
 		``: false,
