@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"vertebra/cluster/shard"
 	"vertebra/index"
@@ -52,8 +53,8 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if err != nil {
 		return report, err
 	}
-	if err := n.Index.Flush(ctx); err != nil {
-		return report, shard.FromIndex(err)
+	if err := n.Indexer.Settle(ctx); err != nil {
+		return report, err
 	}
 	c := &indexCheck{options: o, report: &report, expected: map[indexedID]index.TermDigest{}}
 	if err := n.compareIndex(ctx, c); err != nil {
@@ -107,7 +108,7 @@ func (audits Audits) of(ctx context.Context, r *shard.Replica, found func(string
 
 // indexedID names a document in bleve.
 type indexedID struct {
-	shard   uint16
+	slot    uint16
 	profile uint8
 	id      string
 }
@@ -130,12 +131,12 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 			return err
 		}
 	}
-	err := n.Index.Digests(ctx, func(shard uint16, profile uint8, id string, digest index.TermDigest) bool {
+	err := n.Index.Digests(ctx, func(slot uint16, profile uint8, id string, digest index.TermDigest) bool {
 		c.report.Indexed++
-		at := indexedID{shard, profile, id}
+		at := indexedID{slot, profile, id}
 		want, found := c.expected[at]
 		switch delete(c.expected, at); {
-		case !found && n.isGivenAway(at): // it is lent to the shard that has it now, or being removed
+		case !found && !n.holds(record.Slot(slot)): // no search looks at it, and it goes before the slot comes back
 		case !found:
 			c.find(at, "bleve has a document that state does not have, or has it twice")
 		case want != digest:
@@ -149,11 +150,12 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 	return err
 }
 
-// isGivenAway reports whether a split or a merge has taken a document's record from the shard under which bleve has it.
-func (n *Node) isGivenAway(at indexedID) bool {
-	r := n.replica(uint32(at.shard))
-	key, ok := shard.DocumentKey(at.id)
-	return r != nil && ok && (r.Shard.IsRetired() || r.State.Bounds().Generation > 0 && !r.State.Bounds().Owns(key.Slot()))
+// holds reports whether the node has a replica of a slot's shard.
+func (n *Node) holds(slot record.Slot) bool {
+	return slices.ContainsFunc(n.Shards(), func(s *shard.Shard) bool {
+		r := s.Held.Load()
+		return r != nil && r.State.Bounds().Owns(slot) && r.State.Bounds().Into == 0
+	})
 }
 
 // expect notes what bleve should have of the replica.
@@ -164,19 +166,14 @@ func (c *indexCheck) expect(ctx context.Context, r *shard.Replica) error {
 	}
 	defer view.Close()
 	low, high := r.State.Slots()
-	for table, profile := range r.Host.Profiles {
-		for found, err := range view.Records(table, low, high) {
-			if err != nil {
-				return err
-			}
-			document, err := view.Document(found.Key)
-			if err != nil {
-				return err
-			}
-			if len(document) > 0 {
-				at := indexedID{uint16(r.ID), profile.Number, shard.DocumentID(found.Key)}
-				c.expected[at] = profile.Digest(uint16(r.ID), document)
-			}
+	for slot := low; slot <= high && view.Bounds().Into == 0; slot++ {
+		updates, err := r.Host.Indexer.Documents(view, slot)
+		if err != nil {
+			return err
+		}
+		for _, u := range updates {
+			key, _ := shard.DocumentKey(u.ID)
+			c.expected[indexedID{u.Slot, u.Profile, u.ID}] = r.Host.Indexer.Profile(key.Table).Digest(u.Document)
 		}
 	}
 	return nil
@@ -187,7 +184,7 @@ func (c *indexCheck) find(at indexedID, problem string) {
 	if key, ok := shard.DocumentKey(at.id); ok {
 		subject = key.Subject
 	}
-	c.tell(fmt.Sprintf("shard %d %v: %s", at.shard, subject, problem))
+	c.tell(fmt.Sprintf("slot %d %v: %s", at.slot, subject, problem))
 }
 
 // tell counts a finding, and reports it while there are not too many.

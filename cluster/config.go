@@ -61,6 +61,10 @@ type Config struct {
 	CopyBytesPerSecond int64
 	// Profiles says which tables are searched, and by what.
 	Profiles map[record.Table]*index.Profile
+	// Recalled says how what people were given is found.
+	Recalled shard.Recalled
+	// BulkShare is the part of the cores that indexing and extracts may take together; 0 means a quarter.
+	BulkShare float64
 	// Documents makes the search record of a stored record again, for tables whose profile says that it
 	// is made otherwise than by earlier builds (index.Profile.Made). Without one it stays.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
@@ -139,6 +143,12 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Shards < 1 || c.Shards > maxShards {
 		return c, fmt.Errorf("cluster: %d shards: want 1 to %d", c.Shards, maxShards)
+	}
+	if c.BulkShare == 0 {
+		c.BulkShare = shard.DefaultShare
+	}
+	if !(c.BulkShare > 0 && c.BulkShare <= 1) {
+		return c, fmt.Errorf("cluster: a share of %v: want more than 0 and at most 1", c.BulkShare)
 	}
 	if c.Clock == nil {
 		c.Clock = shard.SystemClock{}

@@ -52,7 +52,7 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 	})
 	get(t, n, "s", Freshness{})
 	r := n.Shards()[1].Held.Load()
-	r.Feeding.Lock() // nothing becomes visible here
+	r.Stall.Lock() // nothing becomes visible here
 	run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 	until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
 		_, _, err := run.Round(t.Context())
@@ -63,7 +63,7 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 	_, _, err := run.Round(t.Context())
 	t.Log("the next round:", err)
 	_ = run.Moved()
-	r.Feeding.Unlock()
+	r.Stall.Unlock()
 	release()
 	until(t, "all has arrived", func() bool { return len(inbox(t, leader, "x")) >= events })
 	if got := inbox(t, leader, "x"); !slices.Equal(got, want) {
@@ -95,8 +95,8 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 		return err
 	})
 	get(t, n, "s", Freshness{})
-	r.Feeding.Lock() // nothing becomes visible here
-	defer r.Feeding.Unlock()
+	r.Stall.Lock() // nothing becomes visible here
+	defer r.Stall.Unlock()
 	before := leader.Shards()[1].Held.Load().Visible.Load()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -6,15 +6,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// Between the store's batch and the search index' queue nothing may raise V over what is
-// not in the queue yet: who leads now, or a leader's word, can come just then.
-func TestNothingIsVisibleThatTheIndexWasNotFed(t *testing.T) {
+// Between the store's batch and what follows from it nothing may raise V: a new leadership, or a leader's word, can come just then.
+func TestNothingIsVisibleThatWasNotFed(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, testConfig(t.TempDir()))
 	defer closeNode(t, n)
 	decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
 	r := n.ShardOf("s1").Held.Load()
-	r.Feeding.Lock()
+	r.Stall.Lock()
 	done := make(chan error, 1)
 	go func() {
 		_, err := n.Decide(t.Context(), "s1", record.RequestID{}, put("s1", "ann", "hull"))
@@ -26,7 +25,7 @@ func TestNothingIsVisibleThatTheIndexWasNotFed(t *testing.T) {
 	visible, fed := r.Visible.Load(), r.Fed.Load()
 	body, _ := get(t, n, "s1", Freshness{})
 	found, _ := find(t, n, fieldTown, "leeds", 5)
-	r.Feeding.Unlock()
+	r.Stall.Unlock()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}

@@ -339,13 +339,13 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := consensus.LeaveDiverged(h.Store.Log(uint32(id)), leader); err != nil {
 		return err
 	}
+	if state := h.Store.Opened(storage.ShardID(id)); state != nil && id > 0 { // nil: its slots are another's
+		if err := h.Indexer.Erase(ctx, state); err != nil {
+			return err
+		}
+	}
 	if err := h.Store.DropShard(storage.ShardID(id)); err != nil {
 		return err
-	}
-	if id > 0 {
-		if err := h.Index.Reset(ctx, uint16(id)); err != nil {
-			return shard.FromIndex(err)
-		}
 	}
 	next.Leader = nil
 	return h.noteHolding(id, next)

@@ -11,7 +11,7 @@ import (
 )
 
 // A shard that was absorbed leaves a node in one of two ways. Nearly always the neighbour's replica here has applied the merge, and
-// has the records: then only the log and the part of the search index are erased, once that is no longer borrowed. Otherwise the
+// has the records: then only the log is erased. Otherwise the
 // node has missed the freeze, or has no replica of the neighbour: then the whole replica is erased, which makes way for a copy.
 
 // eraseAbsorbed erases the shards that have ended, as far as nothing here needs them.
@@ -29,9 +29,6 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		if !h.hasEnded(id) || h.isAwaited(id) {
-			continue
-		}
-		if r := h.replica(uint32(id)); r != nil && (shard.Merger{Replica: r}).IsLending() {
 			continue
 		}
 		if err := h.eraseEnded(ctx, id); err != nil {

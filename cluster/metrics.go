@@ -25,6 +25,7 @@ type nodeMetrics struct {
 	indexDocuments   *prometheus.Desc
 	indexSegments    *prometheus.Desc
 	indexDisk        *prometheus.Desc
+	indexRemaining   *prometheus.Desc
 	indexRefused     *prometheus.Desc
 	handOvers        *prometheus.CounterVec
 	readOnly, slow   *prometheus.Desc
@@ -67,7 +68,8 @@ func newNodeMetrics(n *Node) *nodeMetrics {
 		indexDocuments: desc("vertebra_index_live_documents", "Documents in bleve."),
 		indexSegments:  desc("vertebra_index_bleve_segments", "Segments of bleve's index."),
 		indexDisk:      desc("vertebra_index_disk_bytes", "Size of bleve's index on disk."),
-		indexRefused:   desc("vertebra_index_refused_writes", "Writes refused since the start because the queue was full."),
+		indexRefused:   desc("vertebra_index_refused_writes", "Always 0: no write waits for the search index."),
+		indexRemaining: desc("vertebra_index_remaining_seconds", "Estimate of how long the search index needs until it has all that is visible; 0 while it keeps up."),
 	}
 }
 
@@ -81,7 +83,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp,
-		m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused,
+		m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
 		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases,
 		m.sealedFiles, m.sealedNewest,
 	} {
@@ -140,7 +142,8 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.indexDocuments, float64(indexed.Documents))
 	gauge(m.indexSegments, float64(indexed.Segments))
 	gauge(m.indexDisk, float64(indexed.DiskBytes))
-	gauge(m.indexRefused, float64(indexed.Refused))
+	gauge(m.indexRefused, 0)
+	gauge(m.indexRemaining, m.node.Indexer.Remaining().Seconds())
 	s, err := m.node.Encryption()
 	if err != nil || !s.On {
 		return // what cannot be told is left out

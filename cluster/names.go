@@ -25,6 +25,8 @@ type (
 	Position = shard.Position
 	// RetryError says how long to wait before a call is made again.
 	RetryError = shard.RetryError
+	// Recalled says how what people were given is found.
+	Recalled = shard.Recalled
 	// ShardID numbers a shard; 0 is the control group.
 	ShardID = shard.ShardID
 	// View is what one shard looks like at one position.
@@ -145,6 +147,7 @@ const (
 	VersionTidyPeople    = shard.VersionTidyPeople
 	VersionMatching      = shard.VersionMatching
 	VersionQuality       = shard.VersionQuality
+	VersionBulk          = shard.VersionBulk
 )
 
 // The errors of shards, which have their meaning there.

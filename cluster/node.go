@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -60,7 +59,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 			err = errors.Join(n.folder.OrDamaged(err), n.Close())
 		}
 	}()
-	if n.identity, err = n.folder.Open(slices.Collect(maps.Values(config.Profiles)), n.indexPersisted); err != nil {
+	if n.identity, err = n.folder.Open(); err != nil {
 		return nil, err
 	}
 	founds, err := n.folder.Founds()
@@ -75,6 +74,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	if err := n.openReplicas(); err != nil {
 		return nil, err
 	}
+	n.Run(func() { n.Indexer.Run(n.Ctx) })
 	n.Run(func() { n.CollectLoop(n.Ctx) })
 	n.Run(func() { n.ReindexLoop(n.Ctx) })
 	n.Run(func() { n.SplitLoop(n.Ctx, planned, merged) })
@@ -97,6 +97,9 @@ func (n *Node) beginHost() {
 	h.Clock.Base = c.Clock
 	h.Disk = &n.watch
 	h.Throttle = shard.NewThrottle(c.CopyBytesPerSecond, c.Clock)
+	h.Recalled = c.Recalled
+	h.Indexer.Begin(h)
+	h.Share.Set(c.BulkShare, c.Clock)
 	h.Counts = shard.NewCounts()
 	h.Rounds.Host, h.Hedge.Host = h, h
 	h.Rounds.Visible = n.visibleOf
@@ -121,19 +124,6 @@ func (n *Node) beginHost() {
 	h.Failed = n.failedGroup
 	n.holder.Control = n.Control
 	n.Backups = backup.New(n.Control, c.Keys, c.backupPace)
-}
-
-// indexPersisted is told that the search index has everything of a shard up to
-// an index on disk: the store need not queue it any longer.
-func (n *Node) indexPersisted(id uint16, upTo uint64) {
-	<-n.opened // bleve may have something to tell before the replicas are here
-	r := n.replica(uint32(id))
-	if r == nil {
-		return
-	}
-	if err := (shard.Feeder{Replica: r}).Persisted(upTo); err != nil && !errors.Is(err, storage.ErrDropped) {
-		n.Log.Error("index queue kept", "shard", id, "error", err)
-	}
 }
 
 // Failed yields the first error after which the node cannot go on: a log that

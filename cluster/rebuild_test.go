@@ -1,98 +1,138 @@
 package cluster
 
 import (
-	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
-	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// A rebuild of a shard that nobody writes to, as restore begins it: behind its expose.
-// What is rebuilt stays in the queue, and with more than rebuildQueue documents the
-// rebuild waits for that queue for ever.
-func TestARebuildOfAnIdleShardReachesBleve(t *testing.T) {
+// While the index is made anew, a search that needs it is refused and never incomplete. Writes and searches by postings go on.
+func TestWhileTheIndexIsMadeAnew(t *testing.T) {
 	t.Parallel()
 	config := testConfig(t.TempDir())
 	config.Shards = 1
 	n := startNode(t, config)
 	t.Cleanup(func() { closeNode(t, n) })
 	populate(t, n, 100)
-	until(t, "indexed", func() bool { return n.Index.Lag().Queued == 0 })
 	r := n.Shards()[1].Held.Load()
-	r.Expose()
-	shard.Feeder{Replica: r}.BeginRebuild()
-	until(t, "rebuilt", func() bool { return r.Searchable.Load() })
-	for deadline := time.Now().Add(8 * time.Second); n.Index.Lag().Queued > 0; {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d documents wait for ever, V is %d", n.Index.Lag().Queued, r.Visible.Load())
-		}
-		<-time.After(50 * time.Millisecond)
-	}
-}
-
-// A search that has chosen its replicas and waits for them while a state comes from another
-// node, and its index with it. What restore does is done here step by step.
-func TestASearchAcrossARebuildMissesNothing(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.Shards = 1
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
-	populate(t, n, 100)
-	q, _ := testQuery([]byte("100 2 leeds"))
-	here, away := n.Searchers()
-	if len(here) != 1 || len(away) != 0 {
-		t.Fatal("not here")
-	}
-	r := here[0]
-	// A search by then stands in await: V comes up by restore's expose, and BeginRebuild follows.
-	r.Feeding.Lock() // a large shard: its rebuild goes on for minutes
-	defer r.Feeding.Unlock()
-	shard.Feeder{Replica: r}.BeginRebuild()
-	until(t, "forgotten", func() bool { return n.Index.Indexed(1) == 0 && n.Index.Flush(t.Context()) == nil })
-	found, err := n.SearchHere(context.Background(), q, Freshness{}, here)
-	if err != nil {
-		t.Log(err)
-		return // refused: another node searches
-	}
-	if len(found.Matches) != 100 {
-		t.Errorf("finds %d of 100 acknowledged", len(found.Matches))
-	}
-}
-
-// What is rebuilt has the newest document of a record that is being changed, and nothing of the one that
-// is still visible.
-func TestARebuildIsSearchedWhenAllOfItIsVisible(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	t.Cleanup(func() { closeNode(t, n) })
-	decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-	r := n.ShardOf("s1").Held.Load()
-	r.Grants.Mu.Lock() // V does not rise
-	done := make(chan error, 1)
-	go func() {
-		_, err := n.Decide(t.Context(), "s1", record.RequestID{}, put("s1", "ann", "hull"))
-		done <- err
-	}()
-	until(t, "fed", func() bool { return r.Fed.Load() > r.Visible.Load() })
-	shard.Feeder{Replica: r}.HideFromSearch()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_ = shard.Feeder{Replica: r}.Rebuild(ctx) // it waits for V when it has everything
-	q, _ := testQuery([]byte("5 2 leeds"))
-	found, err := n.SearchHere(t.Context(), q, Freshness{}, []*shard.Replica{r})
-	r.Grants.Mu.Unlock()
-	if err == nil && len(found.Matches) != 1 { // refused is well: another node searches
-		t.Errorf("finds %d in leeds", len(found.Matches))
-	}
-	shard.Feeder{Replica: r}.BeginRebuild()
-	if err := <-done; err != nil {
+	if err := n.Indexer.Discard(r); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "rebuilt", func() bool { return r.Searchable.Load() })
-	if found, _ := find(t, n, fieldTown, "hull", 5); len(found) != 1 {
-		t.Errorf("%d are found in hull", len(found))
+	decide(t, n, "late", record.RequestID{}, put("late", "zoe", "leeds"))
+	q, _ := testQuery([]byte("200 2 leeds"))
+	if found, err := n.Search(t.Context(), q, Freshness{}); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("without the index: %d found, %v", len(found.Matches), err)
 	}
+	if found, _ := find(t, n, fieldName, "zoe", 5); len(found) != 1 {
+		t.Errorf("%d are found by a posting", len(found))
+	}
+	n.Indexer.Resume(r)
+	until(t, "rebuilt", r.Searchable.Load)
+	if found, _ := find(t, n, fieldTown, "leeds", 200); len(found) != 101 {
+		t.Errorf("finds %d of 101", len(found))
+	}
+}
+
+// A wide search takes the long way through postings while the index is not there.
+func TestPostingsStandInForTheIndex(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t.TempDir())
+	config.Shards = 1
+	narrowToo(&config)
+	n := startNode(t, config)
+	t.Cleanup(func() { closeNode(t, n) })
+	asks := make([]Ask, shard.WideFrom+100)
+	for i := range asks {
+		subject := record.Subject(fmt.Sprint("s", i))
+		asks[i] = Ask{Subject: subject, Rule: put(subject, "smith", fmt.Sprint("town", i))}
+	}
+	n.DecideAll(t.Context(), asks)
+	r := n.Shards()[1].Held.Load()
+	until(t, "made", func() bool { return r.Jobs.IsMade(t.Context()) })
+	if err := n.Indexer.Discard(r); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := n.Search(t.Context(), inTown("smith", "town7"), Freshness{}); err != nil || len(found.Matches) != 1 {
+		t.Errorf("%d found, %v", len(found.Matches), err)
+	}
+}
+
+// Records of a recalled table are found by what the node makes of them: at once, from bleve, after a split and a merge without
+// being indexed again, and after the index was lost.
+func TestRecalledRecordsAreFound(t *testing.T) {
+	t.Parallel()
+	const lot index.Field = 1
+	profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.Term{{Field: lot, Kind: index.TermExact}}}
+	config := testConfig(t.TempDir())
+	config.Shards = 1
+	config.Recalled = Recalled{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
+		record.Immunisations: func(r record.Record) index.Document { return index.Document{}.With(lot, string(r.Body)) },
+	}}
+	n := startNode(t, config)
+	t.Cleanup(func() { closeNode(t, n) })
+	given := map[record.Subject]string{}
+	give := func(from, to int, of string) {
+		for i := from; i < to; i++ {
+			subject := record.Subject(fmt.Sprint("s", i))
+			given[subject] = of
+			decide(t, n, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+				key := record.Key{Subject: subject, Table: record.Immunisations}
+				was, _, err := r.Get(key)
+				return record.Mutation{Writes: []record.Write{{Key: key, Version: was.Version + 1, Body: []byte(of)}}}, err
+			})
+		}
+	}
+	recalled := func(when string) {
+		t.Helper()
+		found, err := n.Search(t.Context(), &index.Query{
+			Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
+			Check: func(index.Document) (index.Match, bool) { return index.Match{}, true },
+			Owner: &index.Owner{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Of: subject, Score: 1} }},
+		}, Freshness{})
+		want := 0
+		for _, of := range given {
+			if of == "bad" {
+				want++
+			}
+		}
+		if err != nil || len(found.Matches) != want || slices.ContainsFunc(found.Matches, func(m index.Match) bool { return given[record.Subject(m.Of)] != "bad" }) {
+			t.Fatalf("%s: %d found, %v; want %d", when, len(found.Matches), err, want)
+		}
+	}
+	settle := func() {
+		if err := n.Indexer.Settle(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	give(0, 40, "bad")
+	recalled("at once")
+	settle()
+	indexed := n.Index.Metrics().Indexed
+	give(0, 5, "good")
+	recalled("corrected")
+	give(5, 10, "good")
+	awaitSplit(t, n, beginSplit(t, n, 1))
+	recalled("after a split")
+	give(10, 15, "good")
+	awaitMerge(t, n, beginMerge(t, n, 1, 2))
+	recalled("after a merge")
+	settle()
+	recalled("from bleve")
+	if again := n.Index.Metrics().Indexed - indexed; again >= 40 {
+		t.Errorf("%d documents were indexed for 15 changes", again)
+	}
+	closeNode(t, n)
+	if err := os.RemoveAll(filepath.Join(config.Dir, "index")); err != nil {
+		t.Fatal(err)
+	}
+	n = startNode(t, config)
+	settle()
+	recalled("made anew")
 }

@@ -173,7 +173,7 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 				return nil, err
 			}
 		}
-		if state, err = importer.Commit(shard.ImportNotes(chain.Manifest.Index)); err != nil {
+		if state, err = importer.Commit(nil); err != nil {
 			return nil, err
 		}
 	}

@@ -75,7 +75,7 @@ func swept(t testing.TB, nodes ...*Node) {
 					return false
 				}
 				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a copy may be ahead of the log for a moment
-				return copied || r.State.Bounds().Sorting() || !shard.Feeder{Replica: r}.IsSettled(r.State.Bounds())
+				return copied || r.State.Bounds().Sorting() || !r.Searchable.Load()
 			})
 		})
 		ready(t, n)

@@ -38,7 +38,7 @@ func (h *holder) holdLoop(ctx context.Context, split, placed <-chan struct{}) {
 	}
 }
 
-// holdNewShards opens what is to be opened, and has the search index shed what no new shard will borrow.
+// holdNewShards opens what is to be opened.
 func (h *holder) holdNewShards(ctx context.Context) error {
 	lacking, err := h.openNewShards(ctx, false)
 	if err != nil || !lacking {
@@ -89,14 +89,6 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 			lacking = true
 		}
 	}
-	for _, s := range h.Shards()[1:] {
-		if r := s.Held.Load(); r != nil {
-			b := r.State.Bounds()
-			if gave := h.Numbered(ShardID(b.Gave)); b.Gave == 0 || !h.Store.Has(b.Gave) || gave != nil && gave.Held.Load() != nil {
-				shard.Feeder{Replica: r}.Shed(b)
-			}
-		}
-	}
 	return lacking, nil
 }
 
@@ -114,7 +106,6 @@ func (h *holder) inherit(s *shard.Shard) error {
 		return err
 	}
 	if err = shard.SeedLog(h.Store, r.State); err == nil {
-		shard.Feeder{Replica: r}.Borrow(parent)
 		err = h.noteHolding(s.ID, holding{How: added})
 	}
 	if err == nil {

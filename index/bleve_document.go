@@ -21,13 +21,12 @@ type bleveDocument struct {
 
 // frequencies returns a document's terms without repeats. All of them lie in one
 // piece of memory, since a batch makes a hundred thousand.
-func (p *Profile) frequencies(shard uint16, d Document) bleve.TokenFrequencies {
+func (p *Profile) frequencies(d Document) bleve.TokenFrequencies {
 	bytes, ends := make([]byte, 0, 6*len(d)), make([]int, 0, 48)
 	add := func(term string) {
 		bytes = append(bytes, term...)
 		ends = append(ends, len(bytes))
 	}
-	add(shardTerm(shard))
 	p.termsOf(d, add)
 	all, start := string(bytes), 0
 	counts := make([]bleve.TokenFreq, 0, len(ends))

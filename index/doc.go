@@ -6,11 +6,9 @@
 //   - Postings. A Profile declares composites; Profile.Postings makes a document's
 //     keys, Query.Plan turns conjunctions into contiguous scans over them. Both
 //     are pure: storage keeps the keys and iterates.
-//   - The Engine, one per node, for what is open-ended. It is fed in log order,
-//     keeps what is not yet searchable in a bounded queue, and never misses a
-//     document that was visible when the search began. Append comes before the
-//     visible index V is raised, Advance after; a search is Begin, then views,
-//     then Reading.Candidates, so that its answer is all of one position.
+//   - The Engine, one per node, for what is open-ended. It is fed what is visible, beside the write path, and keeps in a queue
+//     what bleve does not have yet. A search is Begin, then views, then an Append of what the engine lacks of them, then
+//     Reading.Candidates. So it misses nothing, and its answer is all of one position.
 //
 // Both find candidates. Query.Matches, and then Query.Check on the document as it
 // is at the visible index, decide; so an answer is the same by whichever way it

@@ -2,6 +2,7 @@ package index
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,33 +20,16 @@ import (
 
 // The errors of an Engine.
 var (
-	// ErrQueueFull: more updates wait to be indexed than the engine may keep; try later.
-	ErrQueueFull = errors.New("index: too many updates wait to be indexed")
 	// ErrClosed: the engine is closed.
 	ErrClosed = errors.New("index: closed")
-	// ErrFailed: the engine's background work has stopped. Searches and writes are refused
-	// until the node is started again; nothing is lost, since positions on disk say from
-	// where to feed it.
+	// ErrFailed: the engine's background work has stopped. It takes and finds nothing until the node is started again. Nothing
+	// is lost: positions on disk say from where to feed it.
 	ErrFailed = errors.New("index: failed")
 	// ErrUnknownProfile: an update names a profile that the engine was not opened with.
 	ErrUnknownProfile = errors.New("index: unknown profile")
-	// ErrOutOfOrder: updates of one shard were appended with a falling log index.
-	ErrOutOfOrder = errors.New("index: updates out of log order")
+	// ErrOutdated: the folder is of a build that laid documents out otherwise. Remove it.
+	ErrOutdated = errors.New("index: the folder has an earlier format")
 )
-
-// QueueFullError says when to try again. It is ErrQueueFull.
-type QueueFullError struct {
-	Queued, Limit int
-	RetryAfter    time.Duration
-}
-
-// Error implements error.
-func (e *QueueFullError) Error() string {
-	return fmt.Sprintf("%v: %d of %d, retry after %v", ErrQueueFull, e.Queued, e.Limit, e.RetryAfter)
-}
-
-// Unwrap makes it ErrQueueFull.
-func (e *QueueFullError) Unwrap() error { return ErrQueueFull }
 
 // Options configure an Engine. Zero values mean the defaults, which are those that
 // DESIGN.md gives the measurements for.
@@ -55,18 +39,11 @@ type Options struct {
 	Dir string
 	// Profiles are all kinds of documents that will be appended.
 	Profiles []*Profile
-	// QueueLimit is how many updates may wait before Admit holds writers up; 20,000.
-	QueueLimit int
-	// AdmitWait is how long Admit holds a writer up before it refuses; 2 s.
-	AdmitWait time.Duration
-	// BatchDocuments starts a batch at once when so many updates wait; 2,000.
+	// BatchDocuments starts a batch at once when so many updates wait; 10,000.
 	BatchDocuments int
-	// BatchLimit bounds a batch when the engine is behind; 5,000.
-	BatchLimit int
-	// BatchInterval is how long an update waits for its batch at most; 500 ms. A few wait longer (fewIntervals).
+	// BatchInterval is how long an update waits for its batch at most; 2 s. A few wait longer (fewIntervals).
 	BatchInterval time.Duration
-	// WipeDocuments bounds how many documents of a wiped shard one batch removes, so that
-	// emptying a big shard does not hold up the other ones; 10,000.
+	// WipeDocuments bounds how many documents one batch of a wipe removes; 10,000.
 	WipeDocuments int
 	// MaxSegmentsPerTier is bleve's; 5.
 	MaxSegmentsPerTier int
@@ -80,6 +57,8 @@ type Options struct {
 	// Pace, when it is not nil, is called before so many bytes of the files are read, which Open
 	// holds against their checksums. Its error ends Open.
 	Pace func(bytes int) error
+	// Rest, when it is not nil, is told how long a batch took, and returns how long to wait before the next.
+	Rest func(worked time.Duration) time.Duration
 	// OnPersisted is told that everything of a shard up to a log index is on disk, so that
 	// the caller's own durable queue may drop it. Called from one goroutine of the engine's,
 	// never from a caller's; it may take its time but must not call the engine.
@@ -95,20 +74,18 @@ func (o Options) withDefaults() Options {
 			*n = usual
 		}
 	}
-	orElse(&o.QueueLimit, 20_000)
-	orElse(&o.BatchDocuments, 2_000)
-	orElse(&o.BatchLimit, max(5_000, o.BatchDocuments))
+	orElse(&o.BatchDocuments, 10_000)
 	orElse(&o.WipeDocuments, 10_000)
 	orElse(&o.MaxSegmentsPerTier, 5)
 	orElse(&o.MaxSegmentDocuments, 250_000)
-	if o.AdmitWait <= 0 {
-		o.AdmitWait = 2 * time.Second
-	}
 	if o.BatchInterval <= 0 {
-		o.BatchInterval = 500 * time.Millisecond
+		o.BatchInterval = 2 * time.Second
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Rest == nil {
+		o.Rest = func(time.Duration) time.Duration { return 0 }
 	}
 	if o.OnPersisted == nil {
 		o.OnPersisted = func(uint16, uint64) {}
@@ -119,24 +96,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Update is one change of what is searched.
-type Update struct {
-	Shard uint16
-	// Index is the log index of the entry that made the change.
-	Index uint64
-	// ID is the document's, opaque, unique within its shard and profile.
-	ID string
-	// Profile is the number of the document's profile.
-	Profile uint8
-	// Document is the new state, not to be changed by the caller afterwards; empty deletes.
-	Document Document
-	// Wipe empties the shard; ID, Profile and Document do not matter then.
-	Wipe bool
-}
-
-// Engine is a node's search index: bleve, and the queue of what is on its way
-// there. Its methods are safe for concurrent use; Append and Advance of one shard
-// are called in log order. See DESIGN.md for what a search sees.
+// Engine is a node's search index: bleve, and the queue of what is on its way there. It knows documents by their slot and not
+// by their shard, so splits and merges of shards leave them alone. Its methods are safe for concurrent use. See DESIGN.md for what
+// a search sees.
 type Engine struct {
 	options  Options
 	log      *slog.Logger
@@ -144,37 +106,36 @@ type Engine struct {
 	index    bleve.Index
 	analysis *bleve.AnalysisQueue
 	counts   counts
+	name     string
 
-	mu     sync.Mutex
-	shards map[uint16]*shardQueue
-	queued int
-	stuck  bool                     // all that waits is above the visible index
-	room   chan struct{}            // closed and replaced when the queue shrinks
-	resets map[uint16]chan struct{} // shards that the loop is emptying; closed when on disk
-	flush  []chan struct{}          // closed when all that was advanced is on disk
-	closed bool
+	mu sync.Mutex
+	// done is the last step that bleve has, and tail the last of all.
+	done, tail *step
+	queued     int               // updates behind done
+	urgent     int               // wipes and flushes behind done
+	positions  map[uint16]uint64 // by shard, as of done
+	closed     bool
 
 	failure atomic.Pointer[error]
 	tell    sync.Once     // that it is broken
 	kick    chan struct{} // there may be work
 	stop    chan struct{}
-	done    chan struct{}
+	over    chan struct{}
 }
 
 // Open opens the engine in options.Dir, holds its files against their checksums and starts
 // its background work. The caller then appends, for each shard, everything above Indexed.
 func Open(options Options) (*Engine, error) {
 	e := &Engine{
-		options:  options.withDefaults(),
-		profiles: map[uint8]*Profile{},
-		shards:   map[uint16]*shardQueue{},
-		resets:   map[uint16]chan struct{}{},
-		room:     make(chan struct{}),
-		kick:     make(chan struct{}, 1),
-		stop:     make(chan struct{}),
-		done:     make(chan struct{}),
+		options:   options.withDefaults(),
+		profiles:  map[uint8]*Profile{},
+		positions: map[uint16]uint64{},
+		kick:      make(chan struct{}, 1),
+		stop:      make(chan struct{}),
+		over:      make(chan struct{}),
 	}
-	e.log = e.options.Logger
+	e.log, e.done = e.options.Logger, &step{}
+	e.tail = e.done
 	for _, p := range options.Profiles {
 		if e.profiles[p.Number] != nil {
 			return nil, fmt.Errorf("index: two profiles have the number %d", p.Number)
@@ -213,7 +174,7 @@ func (e *Engine) openBleve() error {
 			"MaxSegmentSize":       e.options.MaxSegmentDocuments,
 			"MaxSegmentFileSize":   4 << 30,
 			"TierGrowth":           10.0,
-			"FloorSegmentSize":     e.options.BatchDocuments,
+			"FloorSegmentSize":     min(e.options.BatchDocuments, 2_000),
 			"ReclaimDeletesWeight": 2.0,
 		},
 	}
@@ -239,8 +200,8 @@ func (e *Engine) openBleve() error {
 	return nil
 }
 
-// openSound reads the files before bleve's loops do, which begin with Open, and starts each
-// shard's queue at the position that is on disk.
+// openSound reads the files before bleve's loops do, which begin with Open, and takes the engine's name and
+// the shards' positions from them.
 func (e *Engine) openSound() (err error) {
 	if err := e.scorch().OpenMeta(); err != nil {
 		return err
@@ -250,6 +211,24 @@ func (e *Engine) openSound() (err error) {
 			err = errors.Join(err, e.index.Close())
 		}
 	}()
+	reader, err := e.index.Reader()
+	if err != nil {
+		return err
+	}
+	internal := reader.(*scorch.IndexSnapshot).Internal()
+	if err := reader.Close(); err != nil {
+		return err
+	}
+	for key, value := range internal {
+		switch {
+		case key == nameKey:
+			e.name = string(value)
+		case len(key) != 3 || key[0] != positionPrefix:
+			return ErrOutdated
+		case len(value) == 8:
+			e.positions[uint16(key[1])<<8|uint16(key[2])] = binary.BigEndian.Uint64(value)
+		}
+	}
 	var pace func(context.Context, int) error
 	if e.options.Pace != nil {
 		pace = func(_ context.Context, bytes int) error { return e.options.Pace(bytes) }
@@ -257,25 +236,17 @@ func (e *Engine) openSound() (err error) {
 	if err := e.Verify(context.Background(), pace); err != nil {
 		return err
 	}
-	reader, err := e.index.Reader()
-	if err != nil {
+	if err := e.index.Open(); err != nil || e.name != "" {
 		return err
 	}
-	for key, value := range reader.(*scorch.IndexSnapshot).Internal() {
-		if len(key) != 3 || key[0] != 'p' {
-			continue
-		}
-		position := uint64(0) // for what is no position: everything is then indexed again
-		if len(value) == 8 {
-			position = binary.BigEndian.Uint64(value)
-		}
-		e.shards[uint16(key[1])<<8|uint16(key[2])] = newShardQueue(position)
-	}
-	if err := reader.Close(); err != nil {
-		return err
-	}
-	return e.index.Open()
+	e.name = rand.Text()
+	first := bleve.NewBatch()
+	first.SetInternal([]byte(nameKey), []byte(e.name))
+	return e.index.Batch(first)
 }
+
+// Name tells this index from every other that its folder had before, so that a caller knows whether what it has fed is here.
+func (e *Engine) Name() string { return e.name }
 
 // registration guards bleve's registry of callbacks, which is a bare map read
 // when an index is made.
@@ -312,109 +283,6 @@ func (e *Engine) usable() error {
 	return nil
 }
 
-// shard returns the queue of a shard; e.mu is held.
-func (e *Engine) shard(id uint16) *shardQueue {
-	q := e.shards[id]
-	if q == nil {
-		q = newShardQueue(0)
-		e.shards[id] = q
-	}
-	return q
-}
-
-// Append takes updates in log order, all of one log index in one call. When it
-// returns they are candidates of every search that begins.
-func (e *Engine) Append(updates []Update) error {
-	for i := range updates {
-		if u := &updates[i]; !u.Wipe && e.profiles[u.Profile] == nil {
-			return fmt.Errorf("%w %d", ErrUnknownProfile, u.Profile)
-		}
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if err := e.usable(); err != nil {
-		return err
-	}
-	for len(updates) > 0 {
-		n := 1
-		for n < len(updates) && updates[n].Shard == updates[0].Shard {
-			if updates[n].Index < updates[n-1].Index {
-				return ErrOutOfOrder
-			}
-			n++
-		}
-		q := e.shard(updates[0].Shard)
-		node := &queueNode{updates: append([]Update(nil), updates[:n]...), since: time.Now()}
-		q.tail.next.Store(node)
-		q.tail = node
-		updates = updates[n:]
-		// The loop is woken when a wait for a batch begins or ends, and sleeps in between.
-		first := e.queued == 0
-		e.queued += n
-		if first || e.queued >= e.options.BatchDocuments {
-			e.wake()
-		}
-	}
-	return nil
-}
-
-// Advance says that everything of the shard up to index has been appended and is
-// visible: it may go to bleve. What is above stays in the queue, since bleve keeps
-// only the newest state of a document and a search may still be answered at an
-// older visible index. Call it after V was raised, with V.
-func (e *Engine) Advance(shard uint16, index uint64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	q := e.shard(shard)
-	q.advanced = max(q.advanced, index)
-	if e.stuck {
-		e.stuck = false
-		e.wake() // a full batch may have become visible, and the loop waits for an interval
-	}
-}
-
-// Indexed returns the log index up to which bleve has the shard. After Open it is
-// what is on disk: everything above must be appended again.
-func (e *Engine) Indexed(shard uint16) uint64 {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if q := e.shards[shard]; q != nil {
-		return q.position
-	}
-	return 0
-}
-
-// Admit returns at once while the queue is within its limit. Over it, it waits for
-// room, at most AdmitWait, and then returns a QueueFullError. Call it before
-// proposing a write, so that a write that is in the log is never refused.
-func (e *Engine) Admit(ctx context.Context) error {
-	var late <-chan time.Time
-	for {
-		e.mu.Lock()
-		err, queued, room := e.usable(), e.queued, e.room
-		e.mu.Unlock()
-		if err != nil || queued <= e.options.QueueLimit {
-			return err
-		}
-		if late == nil {
-			e.counts.held.Add(1)
-			timer := time.NewTimer(e.options.AdmitWait)
-			defer timer.Stop()
-			late = timer.C
-		}
-		select {
-		case <-room:
-		case <-e.stop:
-			return ErrClosed
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-late:
-			e.counts.refused.Add(1)
-			return &QueueFullError{Queued: queued, Limit: e.options.QueueLimit, RetryAfter: e.options.AdmitWait}
-		}
-	}
-}
-
 // wake tells the loop that there may be work.
 func (e *Engine) wake() {
 	select {
@@ -436,10 +304,10 @@ func (e *Engine) Close() error {
 	close(e.stop)
 	var late <-chan time.Time
 	if e.failure.Load() != nil { // bleve's own loops have ended, and may never take the batch that is on its way
-		late = time.After(e.options.AdmitWait)
+		late = time.After(failurePause)
 	}
 	select {
-	case <-e.done:
+	case <-e.over:
 	case <-late:
 	}
 	err := e.index.Close()

@@ -69,15 +69,10 @@ func (c *crowd) person() Document {
 
 func (c *crowd) fill(b testing.TB, e *Engine, from, to int) {
 	for i := from; i < to; i++ {
-		for e.Admit(b.Context()) != nil {
-			continue
+		if i%1000 == 0 {
+			waitUntil(b, func() bool { return e.Lag().Queued < 30_000 })
 		}
-		shard := uint16(1 + i%4)
-		u := Update{Shard: shard, Index: uint64(i + 1), ID: fmt.Sprintf("%010d", i), Profile: 1, Document: c.person()}
-		if err := e.Append([]Update{u}); err != nil {
-			b.Fatal(err)
-		}
-		e.Advance(shard, u.Index)
+		feed(b, e, entry{Shard: uint16(1 + i%4), Index: uint64(i + 1), ID: fmt.Sprintf("%010d", i), Profile: 1, Document: c.person()})
 	}
 	if err := e.Flush(b.Context()); err != nil {
 		b.Fatal(err)
@@ -156,15 +151,15 @@ func BenchmarkCandidates(b *testing.B) {
 	} {
 		b.Run(bench.name, func(b *testing.B) {
 			b.ReportAllocs()
-			candidates := 0
+			found := 0
 			for b.Loop() {
 				q := &Query{Profile: e.profiles[1], Any: [][]Criterion{bench.all()}}
-				err := e.Candidates(b.Context(), q, []uint16{1, 2, 3, 4}, func(uint16, string) bool { candidates++; return true })
+				err := candidates(b.Context(), e, q, []uint16{1, 2, 3, 4}, func(uint16, string) bool { found++; return true })
 				if err != nil {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric(float64(candidates)/float64(b.N), "candidates/op")
+			b.ReportMetric(float64(found)/float64(b.N), "candidates/op")
 		})
 	}
 }

@@ -12,8 +12,8 @@ import (
 // of a few, and what to is a function of n.
 type history struct{ documents, names int }
 
-func (h history) update(n uint64) Update {
-	u := Update{Shard: 1, Index: n, ID: fmt.Sprint(n % uint64(h.documents)), Profile: 1}
+func (h history) update(n uint64) entry {
+	u := entry{Shard: 1, Index: n, ID: fmt.Sprint(n % uint64(h.documents)), Profile: 1}
 	if name := n * 2654435761 >> 7 % uint64(h.names); name > 0 { // name 0: deleted
 		u.Document = named(fmt.Sprint("name", name), "19700314")
 	}
@@ -35,25 +35,25 @@ func (h history) at(v uint64, name int) (ids []string) {
 func TestNoSearchMissesAVisibleDocument(t *testing.T) {
 	h := history{documents: 1000, names: 8}
 	const entries = 10_000
-	e := open(t, Options{BatchInterval: time.Millisecond, BatchDocuments: 64, BatchLimit: 64, QueueLimit: 128})
+	e := open(t, Options{BatchInterval: time.Millisecond, BatchDocuments: 32})
 	var visible atomic.Uint64
+	var feeding sync.Mutex
 	var running sync.WaitGroup
 	for searcher := range 2 {
 		running.Go(func() {
 			for name := 1 + searcher; visible.Load() < entries; name = 1 + name%(h.names-1) {
-				search(t, e, h, &visible, name)
+				search(t, e, h, name, func() uint64 { feeding.Lock(); defer feeding.Unlock(); return visible.Load() })
 			}
 		})
 	}
 	for n := uint64(1); n <= entries; n++ {
-		if err := e.Admit(t.Context()); err != nil {
-			t.Fatal(err)
+		if n%100 == 0 {
+			waitUntil(t, func() bool { return e.Lag().Queued < 64 })
 		}
-		if err := e.Append([]Update{h.update(n)}); err != nil {
-			t.Fatal(err)
-		}
+		feeding.Lock()
 		visible.Store(n)
-		e.Advance(1, n)
+		feed(t, e, h.update(n))
+		feeding.Unlock()
 	}
 	running.Wait()
 	if m := e.Metrics(); m.Batches < 50 || m.Searches < 50 {
@@ -62,17 +62,17 @@ func TestNoSearchMissesAVisibleDocument(t *testing.T) {
 }
 
 // search reads the visible index in the middle of a reading, as the protocol has it.
-func search(t *testing.T, e *Engine, h history, visible *atomic.Uint64, name int) {
-	r, err := e.Begin([]uint16{1})
+func search(t *testing.T, e *Engine, h history, name int, visible func() uint64) {
+	r, err := e.Begin()
 	if err != nil {
 		t.Error(err)
 		return
 	}
 	defer r.Close()
-	v := visible.Load()
+	v := visible()
 	have := map[string]bool{}
 	q := &Query{Profile: e.profiles[1], Any: [][]Criterion{{is(family, fmt.Sprint("name", name))}}}
-	if err := r.Candidates(t.Context(), q, func(_ uint16, id string) bool { have[id] = true; return true }); err != nil {
+	if err := r.Candidates(t.Context(), q, func(c Candidate) bool { have[c.ID] = true; return true }); err != nil {
 		t.Error(err)
 	}
 	for _, id := range h.at(v, name) {

@@ -2,28 +2,26 @@ package index
 
 import "encoding/binary"
 
-// A document's id in bleve is the shard, two bytes, the profile, one byte, and
-// the caller's id, so that one index holds all shards of a node and still knows
-// which document is whose.
+// A document's id in bleve is its slot, two bytes, its profile, one byte, and the caller's id. So the documents of a range of
+// slots are a range of the dictionary of ids.
 const idPrefixBytes = 3
 
-func bleveID(shard uint16, profile uint8, id string) string {
-	return string([]byte{byte(shard >> 8), byte(shard), profile}) + id
+func bleveID(slot uint16, profile uint8, id string) string {
+	return string([]byte{byte(slot >> 8), byte(slot), profile}) + id
 }
 
 // splitID is the inverse of bleveID. The id is a copy.
-func splitID(raw []byte) (shard uint16, profile uint8, id string, ok bool) {
+func splitID(raw []byte) (slot uint16, profile uint8, id string, ok bool) {
 	if len(raw) < idPrefixBytes {
 		return 0, 0, "", false
 	}
 	return binary.BigEndian.Uint16(raw), raw[2], string(raw[idPrefixBytes:]), true
 }
 
-// shardTerm is the term that every document of a shard has, by which a shard is
-// emptied. It is shorter than any other term, so it equals none.
-func shardTerm(shard uint16) string { return string([]byte{byte(shard >> 8), byte(shard)}) }
+// Bleve's internal keys hold the engine's name and each shard's position. Any other key is of an earlier format.
+const (
+	nameKey        = "name"
+	positionPrefix = 'q'
+)
 
-// positionKey is the internal key of bleve's that holds a shard's indexed position.
-func positionKey(shard uint16) []byte {
-	return []byte{'p', byte(shard >> 8), byte(shard)}
-}
+func positionKey(shard uint16) []byte { return []byte{positionPrefix, byte(shard >> 8), byte(shard)} }

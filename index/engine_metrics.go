@@ -10,8 +10,8 @@ import (
 
 // counts are what an engine has done since it was opened.
 type counts struct {
-	searches, batches, persisted, documents, failures, held, refused atomic.Uint64
-	batchNanoseconds                                                 atomic.Int64
+	searches, batches, persisted, documents, failures atomic.Uint64
+	batchNanoseconds                                  atomic.Int64
 }
 
 // Lag says how far bleve is behind what was appended.
@@ -27,10 +27,8 @@ func (e *Engine) Lag() Lag {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	lag := Lag{Queued: e.queued}
-	for _, q := range e.shards {
-		if at := q.next; at.peek() != nil {
-			lag.Age = max(lag.Age, time.Since(at.node.since))
-		}
+	if first := e.done.next.Load(); first != nil {
+		lag.Age = time.Since(first.since)
 	}
 	return lag
 }
@@ -47,8 +45,6 @@ type Metrics struct {
 	Indexed   uint64 // documents given to bleve
 	Indexing  time.Duration
 	Failures  uint64
-	Held      uint64 // writers that had to wait for room
-	Refused   uint64 // of these, those that were refused
 }
 
 // Metrics returns the engine's figures. It reads the folder: call it every few
@@ -58,7 +54,7 @@ func (e *Engine) Metrics() Metrics {
 	m := Metrics{
 		Lag: e.Lag(), Searches: c.searches.Load(), Batches: c.batches.Load(), Persisted: c.persisted.Load(),
 		Indexed: c.documents.Load(), Indexing: time.Duration(c.batchNanoseconds.Load()),
-		Failures: c.failures.Load(), Held: c.held.Load(), Refused: c.refused.Load(),
+		Failures: c.failures.Load(),
 	}
 	files, _ := filepath.Glob(filepath.Join(e.options.Dir, "*"))
 	for _, file := range files {
@@ -66,7 +62,7 @@ func (e *Engine) Metrics() Metrics {
 			m.DiskBytes += uint64(info.Size())
 		}
 	}
-	if r, err := e.Begin(nil); err == nil {
+	if r, err := e.Begin(); err == nil {
 		defer r.Close()
 		for _, segment := range r.reader.Segments() {
 			m.Segments++
@@ -81,9 +77,9 @@ func (m Metrics) String() string {
 	return fmt.Sprintf("documents %d in %d segments, %d KiB on disk\n"+
 		"queue %d, oldest %v\n"+
 		"batches %d (%d on disk) of %d documents in %v, %d failures\n"+
-		"searches %d; writers held up %d, refused %d\n",
+		"searches %d\n",
 		m.Documents, m.Segments, m.DiskBytes>>10,
 		m.Lag.Queued, m.Lag.Age.Round(time.Millisecond),
 		m.Batches, m.Persisted, m.Indexed, m.Indexing.Round(time.Millisecond), m.Failures,
-		m.Searches, m.Held, m.Refused)
+		m.Searches)
 }

@@ -1,57 +1,113 @@
 package index
 
 import (
+	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 )
 
-// shardQueue holds what a shard has appended and bleve does not have yet, in log
-// order: a singly linked list whose nodes are never changed once they are linked.
+// Update is one change of what is searched.
+type Update struct {
+	Slot uint16
+	// ID is the document's, opaque, unique within its slot and profile.
+	ID string
+	// Profile is the number of the document's profile.
+	Profile uint8
+	// Document is the new state, not to be changed by the caller afterwards; empty deletes.
+	Document Document
+	// Skips: the document had states since its last update that the engine is not given. While the update waits, the document is
+	// a candidate of every search.
+	Skips bool
+}
+
+// Position says that the engine has been given a shard up to a log index.
+type Position struct {
+	Shard uint16
+	Index uint64
+}
+
+// step is one call of Append, Wipe or Flush. The queue is a linked list of steps, which never change once they are linked.
 //
-// A search keeps the cursor that it found at its start and walks from there, so
-// what it needs stays in memory for as long as it runs and no longer, without a
-// count of who reads what. Rejected: a slice with a floor below which readers had
-// to start again; a burst of batches could make a reader start again many times.
-type shardQueue struct {
-	tail *queueNode
-	// next is the first update that bleve does not have.
-	next cursor
-	// advanced is the visible index: what is above it stays in the queue.
-	advanced uint64
-	// position is what the last batch recorded as indexed.
-	position uint64
-}
-
-// queueNode is the updates of one Append.
-type queueNode struct {
+// A search keeps the step that bleve had come to at its start and walks from there. So what it needs stays in memory for as long
+// as it runs, without a count of readers.
+type step struct {
 	updates []Update
+	wipe    *slots
+	reached Position
+	// flushed is closed when all steps before are on disk. Such a step has nothing else.
+	flushed chan struct{}
 	since   time.Time
-	next    atomic.Pointer[queueNode]
+	next    atomic.Pointer[step]
 }
 
-func newShardQueue(position uint64) *shardQueue {
-	empty := &queueNode{}
-	return &shardQueue{tail: empty, next: cursor{node: empty}, advanced: position, position: position}
-}
+// slots are those from low to high, both included.
+type slots struct{ low, high uint16 }
 
-// cursor is a place in a shard's queue. A copy is another place; moving it does
-// not change the queue. The queue may grow meanwhile.
-type cursor struct {
-	node *queueNode
-	at   int
-}
-
-// peek returns the update at the cursor, or nil at the end.
-func (c *cursor) peek() *Update {
-	for c.at == len(c.node.updates) {
-		following := c.node.next.Load()
-		if following == nil {
-			return nil
+// Append takes visible changes, which the caller must not write to afterwards. When it returns they are candidates of every
+// search. The caller bounds the queue, by Lag.
+func (e *Engine) Append(updates []Update, reached Position) error {
+	for i := range updates {
+		if e.profiles[updates[i].Profile] == nil {
+			return fmt.Errorf("%w %d", ErrUnknownProfile, updates[i].Profile)
 		}
-		c.node, c.at = following, 0
 	}
-	return &c.node.updates[c.at]
+	return e.enqueue(&step{updates: updates, reached: reached})
 }
 
-// skip moves behind the update that peek returned.
-func (c *cursor) skip() { c.at++ }
+// Wipe removes the documents of the slots from low to high, both included, but for those that are appended later.
+func (e *Engine) Wipe(low, high uint16, reached Position) error {
+	return e.enqueue(&step{wipe: &slots{low, high}, reached: reached})
+}
+
+// Flush returns when everything that was appended before the call is on disk.
+func (e *Engine) Flush(ctx context.Context) error {
+	s := &step{flushed: make(chan struct{})}
+	if err := e.enqueue(s); err != nil {
+		return err
+	}
+	select {
+	case <-s.flushed:
+		return nil
+	case <-e.stop:
+		return ErrClosed
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (e *Engine) enqueue(s *step) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := e.usable(); err != nil {
+		return err
+	}
+	first := e.tail == e.done
+	s.since = time.Now()
+	e.tail.next.Store(s)
+	e.tail = s
+	e.count(s, +1)
+	if first || e.isUrgent() { // the loop sleeps between the beginning and the end of its wait for a batch
+		e.wake()
+	}
+	return nil
+}
+
+// count counts a step in or out; e.mu is held.
+func (e *Engine) count(s *step, sign int) {
+	e.queued += sign * max(len(s.updates), 1)
+	if s.wipe != nil || s.flushed != nil {
+		e.urgent += sign
+	}
+}
+
+// isUrgent reports whether a batch is due now; e.mu is held.
+func (e *Engine) isUrgent() bool { return e.urgent > 0 || e.queued >= e.options.BatchDocuments }
+
+// Indexed returns the log index up to which bleve has the shard. After Open it is what is on disk: everything above must be
+// appended again.
+func (e *Engine) Indexed(shard uint16) uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.positions[shard]
+}

@@ -13,66 +13,64 @@ import (
 // checkEvery is after how many updates of the queue a search looks at its context.
 const checkEvery = 1024
 
-// Reading is some shards as they were when Begin was called, and everything
-// appended since. It is for one search and one goroutine; Close it.
+// Reading is the index as it was when Begin was called, and everything appended since. It is for one search and one goroutine;
+// Close it.
 type Reading struct {
 	engine *Engine
 	reader *scorch.IndexSnapshot
-	shards []uint16
-	queues []cursor // of shards, in their order
+	done   *step
 }
 
-// Begin starts a search over shards. Whoever then opens views of the shards, and calls
-// Candidates after that, gets as candidates all documents that match at those
-// views: what bleve has here was visible before Begin, so it is not newer than the
-// views; what became visible until the views were opened is in the queue.
-func (e *Engine) Begin(shards []uint16) (*Reading, error) {
+// Begin starts a search. The caller then opens views of the shards, appends what they show and the engine lacks, and calls
+// Candidates. What bleve has here was visible before Begin, so it is not newer than the views; all else is in the queue.
+func (e *Engine) Begin() (*Reading, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.usable(); err != nil {
 		return nil, err
 	}
-	// Under the lock no batch can leave the queue between the two, so what is not in
-	// the reader is behind the cursors.
+	// Under the lock no batch can leave the queue between the two, so what is not in the reader is behind done.
 	reader, err := e.index.Reader()
 	if err != nil {
 		return nil, err
 	}
-	r := &Reading{engine: e, reader: reader.(*scorch.IndexSnapshot), shards: shards, queues: make([]cursor, len(shards))}
-	for i, id := range shards {
-		r.queues[i] = e.shard(id).next
-	}
-	return r, nil
+	return &Reading{engine: e, reader: reader.(*scorch.IndexSnapshot), done: e.done}, nil
 }
 
 // Close releases what the reading held.
 func (r *Reading) Close() error { return r.reader.Close() }
 
-// Candidates is Begin, Reading.Candidates and Close: it yields every document that
-// matches at a visible index read before the call. Where several documents change
-// together while it runs, it may find some of them new and others old; use a
-// Reading where that matters.
-func (e *Engine) Candidates(ctx context.Context, q *Query, shards []uint16, yield func(shard uint16, id string) bool) error {
-	r, err := e.Begin(shards)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	return r.Candidates(ctx, q, yield)
+// Candidate is a document that may match.
+type Candidate struct {
+	Slot uint16
+	ID   string
+	// Certain: the query is Certain, and the document has not changed since bleve got it. So it matches.
+	Certain bool
 }
 
-// Candidates calls yield, once for each, with the documents of q.Profile in the
-// reading's shards that may match some conjunction of q.Any, until it returns false.
-// No document that matches is missing; some that do not are among them: stale ones,
-// deleted ones, near ones. It does not call q.Check. Errors are the context's, and
-// bleve's when its files cannot be read; ErrDamaged when a page of them cannot.
-func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(shard uint16, id string) bool) error {
+// Candidates calls yield, once for each, with the documents of q.Profile that may match some conjunction of q.Any, until it
+// returns false. No document that matches is missing; some that do not are among them: stale ones, deleted ones, near ones. It does
+// not call q.Check. Errors are the context's, and bleve's when its files cannot be read; ErrDamaged when a page of them cannot.
+func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(Candidate) bool) error {
 	r.engine.counts.searches.Add(1)
-	seen := map[candidate]bool{}
-	for i, shard := range r.shards {
-		more, err := queued(ctx, q, shard, r.queues[i], seen, yield)
-		if !more || err != nil {
-			return err
+	yielded := map[Candidate]bool{} // false: it has changed, and did not match
+	certain, matcher, passed := q.Certain, q.Matcher(), 0
+	for s := r.done.next.Load(); s != nil; s = s.next.Load() {
+		certain = certain && s.wipe == nil
+		for i := range s.updates {
+			if passed++; passed%checkEvery == 0 && ctx.Err() != nil {
+				return ctx.Err()
+			}
+			u := &s.updates[i]
+			if u.Profile != q.Profile.Number {
+				continue
+			}
+			c, matches := Candidate{Slot: u.Slot, ID: u.ID}, u.Skips || len(u.Document) > 0 && matcher.Matches(u.Document)
+			if (matches || certain) && !yielded[c] {
+				if yielded[c] = matches; matches && !yield(c) {
+					return nil
+				}
+			}
 		}
 	}
 	conjunctions := make([][]requirement, len(q.Any))
@@ -94,9 +92,9 @@ func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(shard uin
 			}
 			more := true
 			err := eachDocument(segment, found, func(raw []byte) bool {
-				shard, profile, id, ok := splitID(raw)
-				if ok && profile == q.Profile.Number && slices.Contains(r.shards, shard) && !seen[candidate{shard, id}] {
-					more = yield(shard, id)
+				slot, profile, id, ok := splitID(raw)
+				if was, changed := yielded[Candidate{Slot: slot, ID: id}]; ok && profile == q.Profile.Number && !was {
+					more = yield(Candidate{slot, id, certain && !changed})
 				}
 				return more
 			})
@@ -106,34 +104,6 @@ func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(shard uin
 		}
 		return nil
 	})
-}
-
-// candidate names a document within one profile.
-type candidate struct {
-	shard uint16
-	id    string
-}
-
-// queued yields the matching updates of a shard's queue, and notes them in seen.
-func queued(ctx context.Context, q *Query, shard uint16, at cursor, seen map[candidate]bool, yield func(uint16, string) bool) (more bool, err error) {
-	for n := 1; ; n++ {
-		u := at.peek()
-		if u == nil {
-			return true, nil
-		}
-		if n%checkEvery == 0 && ctx.Err() != nil {
-			return false, ctx.Err()
-		}
-		at.skip()
-		c := candidate{shard, u.ID}
-		if len(u.Document) == 0 || u.Profile != q.Profile.Number || seen[c] || !q.Matches(u.Document) {
-			continue
-		}
-		seen[c] = true
-		if !yield(shard, u.ID) {
-			return false, nil
-		}
-	}
 }
 
 // fewTerms is up to how many terms a requirement's posting lists are all opened at

@@ -2,10 +2,14 @@ package index
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
+
+	bleve "github.com/blevesearch/bleve_index_api"
 )
 
 // The fields of the documents in tests: a person, more or less.
@@ -65,14 +69,46 @@ func open(t testing.TB, options Options) *Engine {
 	return e
 }
 
-func feed(t testing.TB, e *Engine, updates ...Update) {
-	t.Helper()
-	if err := e.Append(updates); err != nil {
-		t.Fatal(err)
+// entry is what a test feeds: an update or a wipe with its place in a log. Each shard has the one slot of its number.
+type entry struct {
+	Shard    uint16
+	Index    uint64
+	ID       string
+	Profile  uint8
+	Document Document
+	Wipe     bool
+}
+
+type failing interface{ Fatal(...any) }
+
+func feed(t failing, e *Engine, entries ...entry) {
+	for len(entries) > 0 {
+		var updates []Update
+		var err error
+		last := entries[0]
+		for ; len(entries) > 0 && !entries[0].Wipe && entries[0].Shard == last.Shard; entries = entries[1:] {
+			last = entries[0]
+			updates = append(updates, Update{Slot: last.Shard, ID: last.ID, Profile: last.Profile, Document: last.Document})
+		}
+		if last.Wipe {
+			entries, err = entries[1:], e.Wipe(last.Shard, last.Shard, Position{last.Shard, last.Index})
+		} else {
+			err = e.Append(updates, Position{last.Shard, last.Index})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
-	for _, u := range updates {
-		e.Advance(u.Shard, u.Index)
+}
+
+// candidates is a whole search in some slots.
+func candidates(ctx context.Context, e *Engine, q *Query, slots []uint16, yield func(slot uint16, id string) bool) error {
+	r, err := e.Begin()
+	if err != nil {
+		return err
 	}
+	defer r.Close()
+	return r.Candidates(ctx, q, func(c Candidate) bool { return !slices.Contains(slots, c.Slot) || yield(c.Slot, c.ID) })
 }
 
 func flush(t testing.TB, e *Engine) {
@@ -89,7 +125,7 @@ func found(t testing.TB, e *Engine, shards []uint16, all ...Criterion) []string 
 	t.Helper()
 	ids := []string{}
 	q := &Query{Profile: e.profiles[1], Any: [][]Criterion{all}}
-	err := e.Candidates(t.Context(), q, shards, func(shard uint16, id string) bool {
+	err := candidates(t.Context(), e, q, shards, func(shard uint16, id string) bool {
 		ids = append(ids, fmt.Sprintf("%d/%s", shard, id))
 		return true
 	})
@@ -113,7 +149,7 @@ func named(name, date string) Document {
 
 func TestFoundFromTheQueueAndFromBleve(t *testing.T) {
 	e := open(t, Options{BatchInterval: time.Hour})
-	feed(t, e, Update{Shard: 1, Index: 7, ID: "a", Profile: 1, Document: named("smith", "19700314")})
+	feed(t, e, entry{Shard: 1, Index: 7, ID: "a", Profile: 1, Document: named("smith", "19700314")})
 	wantFound(t, found(t, e, []uint16{1}, is(family, "smith")), "1/a")
 	flush(t, e)
 	if lag := e.Lag(); lag.Queued != 0 {
@@ -122,14 +158,75 @@ func TestFoundFromTheQueueAndFromBleve(t *testing.T) {
 	wantFound(t, found(t, e, []uint16{1}, is(family, "smith"), is(birth, "19700314")), "1/a")
 	wantFound(t, found(t, e, []uint16{1}, is(family, "smith"), is(birth, "19700315")))
 	wantFound(t, found(t, e, []uint16{2}, is(family, "smith")))
-	feed(t, e, Update{Shard: 1, Index: 8, ID: "a", Profile: 1, Document: named("jones", "19700314")})
+	feed(t, e, entry{Shard: 1, Index: 8, ID: "a", Profile: 1, Document: named("jones", "19700314")})
 	wantFound(t, found(t, e, []uint16{1}, is(family, "jones")), "1/a")
 	flush(t, e)
 	wantFound(t, found(t, e, []uint16{1}, is(family, "smith")))
-	feed(t, e, Update{Shard: 1, Index: 9, ID: "a", Profile: 1})
+	feed(t, e, entry{Shard: 1, Index: 9, ID: "a", Profile: 1})
 	flush(t, e)
 	wantFound(t, found(t, e, []uint16{1}, is(family, "jones")))
 	if got := e.Indexed(1); got != 9 {
 		t.Errorf("indexed %d, want 9", got)
+	}
+}
+
+// A candidate is certain only while bleve has its last state, and one whose states were skipped is always a candidate.
+func TestCertainCandidates(t *testing.T) {
+	e := open(t, Options{BatchInterval: time.Hour})
+	certain := func(want map[string]bool) {
+		t.Helper()
+		r, err := e.Begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		got := map[string]bool{}
+		err = r.Candidates(t.Context(), &Query{Profile: person(), Any: [][]Criterion{{is(family, "smith")}}, Certain: true}, func(c Candidate) bool {
+			got[c.ID] = c.Certain
+			return true
+		})
+		if err != nil || !maps.Equal(got, want) {
+			t.Errorf("%v, %v; want %v", got, err, want)
+		}
+	}
+	for _, id := range []string{"stays", "changes", "goes"} {
+		feed(t, e, entry{Shard: 1, Index: 1, ID: id, Profile: 1, Document: named("smith", "19700314")})
+	}
+	flush(t, e)
+	feed(t, e,
+		entry{Shard: 1, Index: 2, ID: "changes", Profile: 1, Document: named("jones", "19700314")},
+		entry{Shard: 1, Index: 3, ID: "goes", Profile: 1},
+		entry{Shard: 1, Index: 4, ID: "comes", Profile: 1, Document: named("smith", "19700314")})
+	if err := e.Append([]Update{{Slot: 1, ID: "skips", Profile: 1, Document: named("jones", "19700314"), Skips: true}}, Position{1, 5}); err != nil {
+		t.Fatal(err)
+	}
+	certain(map[string]bool{"stays": true, "changes": false, "goes": false, "comes": false, "skips": false})
+	flush(t, e)
+	certain(map[string]bool{"stays": true, "comes": true})
+}
+
+// An index keeps its name, and one that an earlier build made is refused.
+func TestNameAndFormat(t *testing.T) {
+	options := Options{Dir: t.TempDir()}
+	e := open(t, options)
+	flush(t, e)
+	if err := e.Close(); err != nil {
+		t.Fatal(err)
+	}
+	again := open(t, options)
+	if other := open(t, Options{}); again.Name() != e.Name() || other.Name() == e.Name() {
+		t.Errorf("%q is %q when it is opened again, and another is %q", e.Name(), again.Name(), other.Name())
+	}
+	earlier := bleve.NewBatch()
+	earlier.SetInternal([]byte{'p', 0, 1}, make([]byte, 8))
+	if err := again.index.Batch(earlier); err != nil {
+		t.Fatal(err)
+	}
+	flush(t, again)
+	if err := again.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(options); !errors.Is(err, ErrOutdated) {
+		t.Errorf("an earlier format: %v", err)
 	}
 }

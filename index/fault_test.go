@@ -25,9 +25,9 @@ func unreadable(t *testing.T, dir string) {
 	}
 }
 
-func manyNamed(shard uint16, from, to uint64) (updates []Update) {
+func manyNamed(shard uint16, from, to uint64) (updates []entry) {
 	for i := from; i <= to; i++ {
-		updates = append(updates, Update{Shard: shard, Index: i, ID: fmt.Sprint(i), Profile: 1, Document: named(fmt.Sprintf("f%d", i%97), "19700101")})
+		updates = append(updates, entry{Shard: shard, Index: i, ID: fmt.Sprint(i), Profile: 1, Document: named(fmt.Sprintf("f%d", i%97), "19700101")})
 	}
 	return updates
 }
@@ -36,7 +36,7 @@ func manyNamed(shard uint16, from, to uint64) (updates []Update) {
 func TestPageThatCannotBeRead(t *testing.T) {
 	for name, read := range map[string]func(e *Engine) error{
 		"search": func(e *Engine) error {
-			return e.Candidates(t.Context(), &Query{Profile: person(), Any: [][]Criterion{{is(family, "f5")}}}, []uint16{1},
+			return candidates(t.Context(), e, &Query{Profile: person(), Any: [][]Criterion{{is(family, "f5")}}}, []uint16{1},
 				func(uint16, string) bool { return true })
 		},
 		"check": func(e *Engine) error {
@@ -58,11 +58,11 @@ func TestPageThatCannotBeRead(t *testing.T) {
 // TestLoopsMeetAPageThatCannotBeRead: what bleve and the engine do by themselves fails the engine, and not the process.
 func TestLoopsMeetAPageThatCannotBeRead(t *testing.T) {
 	for name, meet := range map[string]func(e *Engine){
-		"a batch that removes documents": func(e *Engine) { _ = e.Append([]Update{{Shard: 1, Index: 4001, Wipe: true}}); e.Advance(1, 4001) },
+		"a batch that removes documents": func(e *Engine) { _ = e.Wipe(1, 1, Position{1, 4001}) },
 		"a merge":                        func(e *Engine) { go func() { _ = e.scorch().ForceMerge(context.Background(), nil) }() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			e, err := Open(Options{Dir: t.TempDir(), Profiles: []*Profile{person()}, BatchInterval: time.Millisecond, AdmitWait: time.Second})
+			e, err := Open(Options{Dir: t.TempDir(), Profiles: []*Profile{person()}, BatchInterval: time.Millisecond})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -72,7 +72,7 @@ func TestLoopsMeetAPageThatCannotBeRead(t *testing.T) {
 			}
 			unreadable(t, e.options.Dir)
 			meet(e)
-			waitUntil(t, func() bool { return errors.Is(e.Admit(t.Context()), ErrFailed) })
+			waitUntil(t, func() bool { return e.failure.Load() != nil })
 			_ = e.Close() // its files are gone
 		})
 	}

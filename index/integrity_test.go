@@ -14,7 +14,7 @@ import (
 func TestVerifyWhileFilesAreMerged(t *testing.T) {
 	e := open(t, Options{BatchInterval: time.Hour})
 	for i := range uint64(3) {
-		feed(t, e, Update{Shard: 1, Index: i + 1, ID: fmt.Sprint(i), Profile: 1, Document: named("smith", "19700314")})
+		feed(t, e, entry{Shard: 1, Index: i + 1, ID: fmt.Sprint(i), Profile: 1, Document: named("smith", "19700314")})
 		flush(t, e)
 	}
 	files, err := filepath.Glob(filepath.Join(e.options.Dir, "*.zap"))
@@ -39,7 +39,7 @@ func TestVerifyWhileFilesAreMerged(t *testing.T) {
 func TestSumThatPowerCutOff(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir})
-	feed(t, e, Update{Shard: 1, Index: 1, ID: "a", Profile: 1, Document: named("smith", "19700314")})
+	feed(t, e, entry{Shard: 1, Index: 1, ID: "a", Profile: 1, Document: named("smith", "19700314")})
 	flush(t, e)
 	if err := e.Close(); err != nil {
 		t.Fatal(err)

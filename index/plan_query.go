@@ -50,6 +50,14 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 	return scans, open
 }
 
+// WithoutEngine returns the query for a node whose engine cannot be asked: its plan takes any posting list that serves, however
+// long.
+func (q *Query) WithoutEngine() *Query {
+	alone, profile := *q, *q.Profile
+	profile.Terms, alone.Profile, alone.Narrow = nil, &profile, nil
+	return &alone
+}
+
 // WithoutAdded returns the profile as it was before composites and terms were added to it: by it alone
 // every document is found.
 func (p *Profile) WithoutAdded() *Profile {

@@ -135,13 +135,13 @@ func scanned(postings []postingKey, scans []Scan) map[string]bool {
 }
 
 // world draws documents and the updates that bring them.
-func world(t *rapid.T) (map[string]Document, []Update) {
+func world(t *rapid.T) (map[string]Document, []entry) {
 	documents := map[string]Document{}
-	var updates []Update
+	var updates []entry
 	for i, d := range rapid.SliceOfN(documentValue(), 1, 30).Draw(t, "documents") {
 		id := fmt.Sprint(i)
 		documents[id] = d
-		updates = append(updates, Update{Shard: 1, Index: uint64(i + 1), ID: id, Profile: 1, Document: d})
+		updates = append(updates, entry{Shard: 1, Index: uint64(i + 1), ID: id, Profile: 1, Document: d})
 	}
 	return documents, updates
 }
@@ -230,21 +230,16 @@ func TestEngineMissesNothing(t *testing.T) {
 		defer e.Close()
 		// The first half is in bleve, the second in the queue.
 		half := uint64(len(updates) / 2)
-		if err := e.Append(updates[:half]); err != nil {
-			t.Fatal(err)
-		}
-		e.Advance(1, half)
+		feed(t, e, updates[:half]...)
 		if err := e.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.Append(updates[half:]); err != nil {
-			t.Fatal(err)
-		}
+		feed(t, e, updates[half:]...)
 		for range 20 {
 			q := queryValue(profile, documents).Draw(t, "query")
 			want := matching(q, documents)
 			found := map[string]bool{}
-			err := e.Candidates(t.Context(), q, []uint16{1}, func(_ uint16, id string) bool {
+			err := candidates(t.Context(), e, q, []uint16{1}, func(_ uint16, id string) bool {
 				if found[id] {
 					t.Fatalf("%s yielded twice", id)
 				}

@@ -60,6 +60,11 @@ type Query struct {
 	// the postings that serve Any have too many candidates; nil where nothing is narrower.
 	Narrow [][]Criterion
 	Check  func(Document) (Match, bool)
+	// Certain: Any is one Equal criterion on a field with TermExact, and Check lets through all that fits it. So what bleve finds
+	// need not be read.
+	Certain bool
+	// Owner, unless it is nil, says what a hit stands for, in place of what Check returns.
+	Owner *Owner
 	// In, unless it is empty, is a subject: only its shard is searched.
 	In string
 	// Limit is how many distinct matches are wanted; a search stops when it has one more.
@@ -72,6 +77,14 @@ type Query struct {
 	// shards only. Empty: the query cannot leave the node.
 	Name string
 	Args []byte
+}
+
+// Owner is for documents that do not say whether their subject may be found. It is asked once for each subject that has a hit.
+type Owner struct {
+	// Table has the subject's own record.
+	Table uint8
+	// Match is given the attributes of that record; nil where there is none.
+	Match func(subject string, attributes []byte) Match
 }
 
 // QueryMaker makes the query that another node's Query.Args stand for: with the same

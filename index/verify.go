@@ -12,9 +12,9 @@ import (
 type TermDigest uint64
 
 // Digest is the fingerprint that a document has in bleve when it is indexed right.
-func (p *Profile) Digest(shard uint16, d Document) TermDigest {
+func (p *Profile) Digest(d Document) TermDigest {
 	var sum TermDigest
-	for term := range p.frequencies(shard, d) {
+	for term := range p.frequencies(d) {
 		sum += TermDigest(xxhash.Sum64String(term))
 	}
 	return sum
@@ -24,7 +24,7 @@ func (p *Profile) Digest(shard uint16, d Document) TermDigest {
 // of its terms, until visit returns false. It walks every posting list once, so it
 // is for an offline check: with a million documents it takes seconds and eight bytes
 // a document. What is still in the queue is not among them: Flush first.
-func (e *Engine) Digests(ctx context.Context, visit func(shard uint16, profile uint8, id string, digest TermDigest) bool) error {
+func (e *Engine) Digests(ctx context.Context, visit func(slot uint16, profile uint8, id string, digest TermDigest) bool) error {
 	return e.guarded(func() error {
 		reader, err := e.index.Reader()
 		if err != nil {
@@ -44,8 +44,8 @@ func (e *Engine) Digests(ctx context.Context, visit func(shard uint16, profile u
 				if err != nil {
 					return err
 				}
-				if shard, profile, id, ok := splitID(raw); ok {
-					more = visit(shard, profile, id, digests[number])
+				if slot, profile, id, ok := splitID(raw); ok {
+					more = visit(slot, profile, id, digests[number])
 				}
 			}
 		}

@@ -275,17 +275,13 @@ func (a *applier) mutation(m *record.Mutation, result *record.Result) error {
 		return err
 	}
 	a.next.time = max(a.next.time, m.Time)
-	return a.write(m, result)
+	return a.write(m)
 }
 
-func (a *applier) write(m *record.Mutation, result *record.Result) error {
+func (a *applier) write(m *record.Mutation) error {
 	for i := range m.Writes {
-		same, err := a.writeRecord(&m.Writes[i])
-		if err != nil {
+		if err := a.writeRecord(&m.Writes[i]); err != nil {
 			return err
-		}
-		if same && i < record.SameDocuments {
-			result.SameDocument |= 1 << i
 		}
 	}
 	first := versionHeader{version: 1, time: a.next.time}

@@ -11,16 +11,15 @@ import (
 // already. Over it all are written again, which is only slower.
 const comparePostings = 1024
 
-// writeRecord writes one version of a record and all that goes with it. same says that
-// the version has the search record of the one before: the search index need not be told.
-func (a *applier) writeRecord(w *record.Write) (same bool, err error) {
+// writeRecord writes one version of a record and all that goes with it.
+func (a *applier) writeRecord(w *record.Write) error {
 	h, err := a.head(w.Key)
 	if err != nil {
-		return false, err
+		return err
 	}
 	if w.Version == 0 && h.version == 0 {
 		h.touched = a.next.index // deleting what is absent changes nothing, and happened
-		return false, nil
+		return nil
 	}
 	next := head{index: a.next.index, touched: a.next.index, loaded: true}
 	next.versionHeader = versionHeader{flags: writeFlags(w, h), version: w.Version, time: a.next.time}
@@ -28,16 +27,18 @@ func (a *applier) writeRecord(w *record.Write) (same bool, err error) {
 		next.time = h.time
 	}
 	if err := a.putVersion(w.Key, next.versionHeader, w.Attributes, w.Body); err != nil {
-		return false, err
+		return err
 	}
 	if err := a.writeDocument(w, h, &next); err != nil {
-		return false, err
+		return err
 	}
 	// A build that reindexes may have other terms for the same document.
-	same = w.Reindexes == 0 && isSearched(&next) && isSearched(h) && bytes.Equal(next.document, h.document)
+	same := w.Reindexes == 0 && isSearched(&next) && isSearched(h) && bytes.Equal(next.document, h.document)
 	// The search index is told of changes alone: a third of the cost of a write was indexing again, at
 	// every replica, what most changes to a record leave alone.
 	switch {
+	case w.Key.Table.IsRecalled():
+		err = a.putQueued(queuedDeletion, w.Key, nil)
 	case same:
 	case w.Version != 0 && len(w.Document) > 0:
 		err = a.putQueued(queuedDocument, w.Key, w.Document)
@@ -45,16 +46,16 @@ func (a *applier) writeRecord(w *record.Write) (same bool, err error) {
 		err = a.putQueued(queuedDeletion, w.Key, nil)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	if h.index != 0 && !w.KeepHistory {
 		g := garbage{key: w.Key, replaced: h.index, deletion: w.Version == 0}
 		if err := a.putOrdered(spaceGarbage, w.Key.Subject, &a.replaced, g.append(a.value[:0])); err != nil {
-			return false, err
+			return err
 		}
 	}
 	*h = next
-	return same, nil
+	return nil
 }
 
 // isSearched reports whether the search index has, or is to have, a version's document.

@@ -25,10 +25,6 @@ import (
 // ErrNoNeighbour: an entry absorbs a shard that this store does not have in its frozen state. The entry is not applied.
 var ErrNoNeighbour = errors.New("storage: the shard that is absorbed is not here")
 
-// AbsorbedNote is the node's note that a shard has absorbed another, whose documents were never in its index queue. It is
-// written with the merge, and the caller empties it.
-const AbsorbedNote = "absorbed"
-
 // originShift: a note or an event that is folded in keeps its log index, and gets the number of the shard whose log that is
 // above its ordinal. So no two of them have the same key.
 const originShift = 21
@@ -91,10 +87,7 @@ func (a *applier) absorb(c *record.Command, result *record.Result) error {
 		}
 	}
 	a.absorbed, a.next.time, a.next.floor = other, max(a.next.time, other.Time()), max(a.next.floor, other.Floor())
-	return errors.Join(
-		a.batch.Delete(appendSpace(nil, spaceState, other.id), nil),
-		a.batch.Set(append(appendSpace(nil, spaceLocal, a.shard.id), AbsorbedNote...), []byte{1}, nil),
-	)
+	return errors.Join(a.batch.Delete(appendSpace(nil, spaceState, other.id), nil), a.takeQueue(was.Generation, other))
 }
 
 // commitAbsorb commits the batch of a merge and closes the shard that ends, under the store's lock like commitSplit.

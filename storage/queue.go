@@ -23,8 +23,8 @@ type Queued struct {
 	Index   uint64 // log index
 	Ordinal int    // place within the entry
 	Key     record.Key
-	// Document is the search record of Key from here on; nil when it has none any more.
-	// It is the caller's to keep.
+	// Document is the search record of Key from here on; nil when it has none any more, and in tables that are
+	// recalled. It is the caller's to keep.
 	Document []byte
 	// Wipe empties the index for the whole shard; Key is zero then.
 	Wipe bool

@@ -171,6 +171,7 @@ func (a *applier) split(c *record.Command, result *record.Result) error {
 	return errors.Join(
 		a.batch.Set(appendSpace(nil, spaceState, b.Gave), born.append(nil), nil),
 		a.batch.Set(append(appendSpace(nil, spaceLocal, b.Gave), bornNote...), c.Split.Servers, nil),
+		a.giveQueue(&born.Bounds),
 	)
 }
 

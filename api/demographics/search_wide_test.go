@@ -32,17 +32,18 @@ func TestADefaultDate(t *testing.T) {
 	for i, d := range documents {
 		id := fmt.Sprint(i)
 		byID[id] = bornAtDefault(d)
-		for engine.Admit(t.Context()) != nil {
-			continue
-		}
-		if err := engine.Append([]index.Update{{Shard: 1, Index: uint64(i + 1), ID: id, Profile: demographics.Profile().Number, Document: byID[id]}}); err != nil {
+		if err := engine.Append([]index.Update{{ID: id, Profile: demographics.Profile().Number, Document: byID[id]}}, index.Position{}); err != nil {
 			t.Fatal(err)
 		}
-		engine.Advance(1, uint64(i+1))
 	}
 	if err := engine.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	reading, err := engine.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reading.Close()
 	g := people.New(11)
 	var walked, looked time.Duration
 	searches, candidates, found := 0, 0, 0
@@ -70,9 +71,9 @@ func TestADefaultDate(t *testing.T) {
 			}
 			walked += cpuTime(t) - from
 			from = cpuTime(t)
-			err = engine.Candidates(t.Context(), &index.Query{Profile: q.Profile, Any: q.Narrow}, []uint16{1}, func(_ uint16, id string) bool {
+			err = reading.Candidates(t.Context(), &index.Query{Profile: q.Profile, Any: q.Narrow}, func(c index.Candidate) bool {
 				candidates++
-				consider(got, byID[id])
+				consider(got, byID[c.ID])
 				return true
 			})
 			looked += cpuTime(t) - from

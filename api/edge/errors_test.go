@@ -17,7 +17,6 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/people"
 	"vertebra/cluster"
-	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -51,7 +50,6 @@ func TestErrorAnswers(t *testing.T) {
 		{cluster.ErrContended, 503, codes.Aborted, "SERVICE_UNAVAILABLE", time.Second},
 		{cluster.ErrTooBroad, 200, codes.InvalidArgument, "TOO_MANY_MATCHES", 0},
 		{cluster.ErrBadPosition, 400, codes.InvalidArgument, "INVALID_VALUE", 0},
-		{index.ErrQueueFull, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", time.Second},
 		{context.DeadlineExceeded, 503, codes.DeadlineExceeded, "SERVICE_UNAVAILABLE", 5 * time.Second},
 		{context.Canceled, 503, codes.Canceled, "SERVICE_UNAVAILABLE", 5 * time.Second},
 		{record.ErrTooLarge, 413, codes.ResourceExhausted, "INVALID_VALUE", 0},

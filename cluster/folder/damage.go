@@ -224,8 +224,12 @@ func (f *Folder) openIndex(o index.Options) error {
 	if err == nil {
 		return nil
 	}
-	f.Log.Error("the search index is made anew", "error", err)
-	f.Count(indexFolder)
+	if errors.Is(err, index.ErrOutdated) {
+		f.Log.Info("the search index is of an earlier build, and is made anew beside the node's work")
+	} else {
+		f.Log.Error("the search index is made anew", "error", err)
+		f.Count(indexFolder)
+	}
 	if err := os.RemoveAll(o.Dir); err != nil {
 		return err
 	}

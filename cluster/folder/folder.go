@@ -59,7 +59,7 @@ func New(h *shard.Host, c Config) *Folder {
 }
 
 // Open opens the stores, after what is damaged was put aside, and returns whose they are.
-func (f *Folder) Open(profiles []*index.Profile, persisted func(shard uint16, upTo uint64)) (Identity, error) {
+func (f *Folder) Open() (Identity, error) {
 	if err := f.openSound(); err != nil {
 		return Identity{}, err
 	}
@@ -67,7 +67,7 @@ func (f *Folder) Open(profiles []*index.Profile, persisted func(shard uint16, up
 	if err != nil {
 		return Identity{}, err
 	}
-	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: profiles, Logger: f.Log, OnPersisted: persisted}
+	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.Indexer.Profiles(), Logger: f.Log, OnPersisted: f.Indexer.Persisted, Rest: f.Share.Owed}
 	if f.config.Keys != nil { // a nil pointer would make a Sealer that is not nil
 		options.Sealer = f.config.Keys
 	}

@@ -56,6 +56,8 @@ const (
 	VersionSplits
 	// VersionQuality: from here on every mutation that writes a Patient keeps the record of its issues in step.
 	VersionQuality
+	// VersionBulk brought extracts, groups, calls, submissions and recalls, and from here on deletions of resources are noted.
+	VersionBulk
 
-	VersionNewest = VersionQuality
+	VersionNewest = VersionBulk
 )

@@ -26,6 +26,7 @@ type Host struct {
 	DataCentre string
 	Started    time.Time
 	Profiles   map[record.Table]*index.Profile
+	Recalled   Recalled
 	Queries    map[string]index.QueryMaker
 	Log        *slog.Logger
 	Tracer     trace.Tracer // nil: no spans are made
@@ -33,6 +34,8 @@ type Host struct {
 	Clock    ClusterClock
 	Store    *storage.Store
 	Index    *index.Engine
+	Indexer  Indexer
+	Share    Share
 	Peers    Peers
 	Places   Map
 	Disk     Disk

@@ -103,13 +103,7 @@ func (s *Shard) Ready(ctx context.Context) error {
 				return err
 			})
 	}
-	if err := r.Prove(ctx); err != nil {
-		return r.Gone(err)
-	}
-	if len(s.Away()) > 0 {
-		return nil
-	}
-	return Feeder{r}.awaitSearchable(ctx)
+	return r.Gone(r.Prove(ctx))
 }
 
 // Prove returns when everything acknowledged before the call is visible here: the
@@ -231,11 +225,6 @@ func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, fr
 	defer done()
 	if held := r.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
 		<-*held // a second at most
-	}
-	if err := r.admit(ctx); err != nil {
-		err = r.elsewhere(err)
-		hop.End(err)
-		return failing(len(commands), err)
 	}
 	made := make([]proposed, len(commands))
 	proposals := make([]consensus.Proposal, 0, len(commands))

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/consensus"
-	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -20,8 +19,7 @@ type Machine struct{ *Replica }
 
 // Apply implements consensus.StateMachine.
 //
-// It puts the commands of all entries into one batch of the store. The search index
-// queues what they change and puts it into bleve once it is visible.
+// It puts the commands of all entries into one batch of the store.
 func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
 	batch, err := DecodeEntries(entries)
 	if err != nil {
@@ -49,6 +47,7 @@ func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
 func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 	began := m.Host.Disk.Starts(&m.Pace.Applying)
 	defer func() { m.Host.Disk.Ends(&m.Pace.Applying, began, appliesOf) }()
+	generation := m.State.Bounds().Generation
 	results, err := m.State.ApplyBatch(batch)
 	if err != nil {
 		return nil, err
@@ -58,12 +57,11 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 		m.Clock.Base.Now() // where the simulator may stall: applied, and not yet fed
 	}
 	answers := make([][]any, len(batch))
-	var updates []index.Update
 	for i, entry := range batch {
 		answers[i] = make([]any, len(entry.Commands))
 		for j := range entry.Commands {
 			answers[i][j] = results[i][j]
-			updates = m.effects(updates, &entry.Commands[j], results[i][j])
+			m.effects(&entry.Commands[j], results[i][j])
 		}
 	}
 	if m.settings != nil && (hasWipe(batch) || m.Recalls.CompareAndSwap(true, false)) {
@@ -71,9 +69,14 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 			return nil, err
 		}
 	}
-	if err := m.feed(updates, batch[len(batch)-1].Index); err != nil {
-		return nil, err
+	if m.State.Bounds().Generation != generation {
+		if err := m.Host.Indexer.recall(m.Replica); err != nil {
+			return nil, err
+		}
 	}
+	m.Stall.Lock()
+	m.Fed.Store(batch[len(batch)-1].Index)
+	m.Stall.Unlock()
 	m.Jobs.OnApplied(batch, results)
 	m.Expose()
 	return answers, nil
@@ -135,35 +138,14 @@ func (r *Replica) Votes() bool {
 	return slices.Contains(voters, raft.ServerID(r.Server))
 }
 
-// feed gives the search index what changed up to an index.
-func (m Machine) feed(updates []index.Update, to uint64) error {
-	m.Feeding.Lock()
-	defer m.Feeding.Unlock()
-	if m.index != nil && len(updates) > 0 {
-		if err := m.index.Append(updates); err != nil {
-			return fmt.Errorf("cluster: shard %d: %w", m.ID, err)
-		}
-	}
-	if Asserts {
-		Assert(to >= m.Fed.Load(), "entries are applied in the order of the log")
-	}
-	m.Fed.Store(to)
-	return nil
-}
-
-// effects lists what an applied command changes beside the state.
-func (m Machine) effects(updates []index.Update, c *record.Command, result record.Result) []index.Update {
-	switch {
-	case c.Kind == record.KindWipe:
-		return append(updates, index.Update{Shard: uint16(m.ID), Index: result.Index, Wipe: true})
-	case c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil:
+// effects does what an applied command changes beside the state.
+func (m Machine) effects(c *record.Command, result record.Result) {
+	if c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil {
 		m.Changes.Add(1)
 		if m.settings != nil {
 			m.settings.FollowControl(&c.Mutation)
 		}
-		return Feeder(m).updatesOf(updates, result, &c.Mutation)
 	}
-	return updates
 }
 
 // AppliedIndex implements consensus.StateMachine.

@@ -65,7 +65,7 @@ func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, er
 	}
 	for i, generation := range []uint32{q.Generation, q.IntoGeneration} {
 		r := both[i]
-		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.Next != 0 || b.Sorting() || b.Into != 0 || !(Merger{r}).isIndexed() {
+		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.Next != 0 || b.Sorting() || b.Into != 0 || !r.Searchable.Load() {
 			return false, nil
 		}
 	}
@@ -75,11 +75,6 @@ func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, er
 		}
 	}
 	return true, t.Host.Store.Flush()
-}
-
-// isIndexed reports whether the replica's part of the search index is whole, and nothing works on it.
-func (r Merger) isIndexed() bool {
-	return Feeder(r).IsSettled(r.State.Bounds()) && r.rebuilding.running.Load() == 0
 }
 
 // markersAtOnce bounds the entries that RaiseLog has under way.
@@ -157,36 +152,14 @@ func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest
 	return nil
 }
 
-// absorb applies an entry that absorbs another shard. That one's part of the search index is borrowed from before the entry is
-// applied, so no search has the new slots without it. Where the frozen state is not on this node, the replica gets a copy.
+// absorb applies an entry that absorbs another shard. Where the frozen state is not on this node, the replica gets a copy.
 func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error) {
-	generation, feeder := r.State.Bounds().Generation, Feeder(r)
-	if merge.Generation != generation {
-		return Machine(r).apply([]storage.Entry{entry}) // it is refused
-	}
-	var l *loan
-	if lender := r.awaitFrozen(merge); lender != nil && r.isIndexed() && (Merger{lender}).isIndexed() {
-		l = &loan{lender: lender, borrower: r.Replica}
-		r.loan.Store(l)
-		lender.loan.Store(l) // before the look, as in Borrow
-		r.rebuilding.epoch.Add(1)
-		if !lender.Searchable.Load() || lender.Ctx.Err() != nil {
-			l.end(true)
-		}
-	} else {
-		feeder.HideFromSearch()
-		feeder.endRebuild()
-		feeder.HideFromSearch() // a rebuild may have come to its end meanwhile
+	if merge.Generation == r.State.Bounds().Generation { // or it is refused
+		r.awaitFrozen(merge)
 	}
 	answers, err := Machine(r).apply([]storage.Entry{entry})
-	if err != nil || r.State.Bounds().Generation == generation {
-		l.end(false)
-	}
-	switch {
-	case errors.Is(err, storage.ErrNoNeighbour):
+	if errors.Is(err, storage.ErrNoNeighbour) {
 		return nil, &consensus.NeedsStateError{Index: entry.Index, Meta: binary.AppendUvarint(nil, entry.Index)}
-	case err == nil && (r.loan.Load() != nil || !r.Searchable.Load()):
-		feeder.runBeside(feeder.Rebuild)
 	}
 	return answers, err
 }
@@ -194,24 +167,19 @@ func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error)
 // freezePatience is how long a replica that has come to a merge waits for its neighbour to come to the freeze.
 const freezePatience = 2 * time.Second
 
-// awaitFrozen returns the replica here of the shard that is absorbed, once that is frozen; nil if there is none, or it stays behind.
-func (r Merger) awaitFrozen(merge record.Merge) *Replica {
+// awaitFrozen returns when the replica here of the shard that is absorbed is frozen, or there is none, or it stays behind.
+func (r Merger) awaitFrozen(merge record.Merge) {
 	other := r.Shard.table.Numbered(ShardID(merge.With))
-	for late := r.Clock.Base.Now().Add(freezePatience); other != nil; {
-		held := other.Held.Load()
-		if held == nil || held.Fed.Load() >= merge.Frozen {
-			return held
+	for late := r.Clock.Base.Now().Add(freezePatience); other != nil && !r.Clock.Base.Now().After(late); {
+		if held := other.Held.Load(); held == nil || held.Fed.Load() >= merge.Frozen {
+			return
 		}
 		select {
 		case <-r.Clock.Base.After(LeaderPoll):
 		case <-r.Ctx.Done():
-			return nil
-		}
-		if r.Clock.Base.Now().After(late) {
-			break
+			return
 		}
 	}
-	return nil
 }
 
 // showFrozen wakes the jobs of the shard that is to absorb this one, once the freeze is visible.
@@ -257,10 +225,4 @@ func (r Merger) learn(b *storage.Bounds) {
 // Awaits reports whether the replica is yet to absorb a frozen state on this node by its own log.
 func (r Merger) Awaits(frozen *storage.Shard) bool {
 	return ShardID(frozen.Bounds().Into) == r.ID && !r.wantsCopy.Load() && !r.Shard.IsRetired()
-}
-
-// IsLending reports whether another replica searches in this one's part of the search index.
-func (r Merger) IsLending() bool {
-	l := r.loan.Load()
-	return l != nil && l.lender == r.Replica
 }

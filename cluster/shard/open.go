@@ -23,17 +23,14 @@ func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Rep
 	r.Jobs = leading(r)
 	r.Ctx, r.end = context.WithCancel(h.Ctx)
 	r.Visible.over = r.Ctx.Done()
+	r.Fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
 	if control != nil {
-		if err := control.RecallControl(state); err != nil {
-			return nil, err
-		}
-		return r, Feeder{r}.refill()
+		return r, control.RecallControl(state)
 	}
-	r.index = h.Index
 	if h.ReadLeases {
 		r.Lease.Touched = newTouched(SlotRange{0, record.Slots - 1}) // a merge may bring any of them
 	}
-	return r, Feeder{r}.refill()
+	return r, h.Indexer.open(r)
 }
 
 // Join opens the replica's raft group. Without a log the servers are the first
@@ -93,7 +90,7 @@ func (r *Replica) Close() error {
 	r.life.Lock()
 	r.end()
 	r.life.Unlock()
-	r.loan.Load().end(true)
+	r.Host.Indexer.close(r)
 	if link := r.Link.Load(); link != nil {
 		_ = link.Close()
 	}

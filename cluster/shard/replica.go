@@ -20,9 +20,9 @@ import (
 //
 //  1. raft stores it (WatchedLog); where there are read leases, touched notes the slots that it is about
 //  2. once it is committed, machine.Apply writes it to the state, with others that wait
-//  3. the search index is fed
+//  3. what the node keeps in memory of the state follows it, and Fed rises
 //  4. expose raises V: on the leader as far as read leases allow, elsewhere as far as the leader has announced
-//  5. readers and writers that wait for V go on, the other replicas are told, and the jobs look at what is new
+//  5. readers and writers that wait for V go on, the other replicas are told, and the jobs and the indexer look at what is new
 //
 // Only the group's apply loop takes steps 2 and 3, and replaces the whole state (restore). Step 4 is taken again whenever
 // what limits V may have changed.
@@ -39,13 +39,16 @@ type Replica struct {
 	// raft is nil until consensus.Open returned: entries may be applied before.
 	raft atomic.Pointer[consensus.Group]
 	// Link is the group's end of the transport; nil on a node that stands alone.
-	Link    atomic.Pointer[transport.Group]
+	Link atomic.Pointer[transport.Group]
+	// Fed is the applied index up to which step 3 is done. It trails the store's own for a moment, and for as long as a test holds Stall.
+	Fed     atomic.Uint64
+	Stall   sync.Mutex
 	Visible visibleIndex
 	// Lease lets reads be answered here without asking.
 	Lease lease
 	asLeader
 	asFollower
-	searched
+	indexed
 	// restoring: the state is coming from another node.
 	restoring atomic.Bool
 	reshaping
@@ -60,7 +63,7 @@ type Replica struct {
 	// Recalls: the settings are read anew with the next entry, see followAnew.
 	Recalls atomic.Bool
 
-	// life is held to end the replica: what is under way with the search index ends before.
+	// life is held to end the replica, which exposes nothing after that.
 	life sync.RWMutex
 	// Ctx ends, and work is over, when the replica is closed.
 	Ctx  context.Context
@@ -109,23 +112,6 @@ type reshaping struct {
 	wantsCopy atomic.Bool
 }
 
-// searched is a replica's part of the search index.
-type searched struct {
-	index *index.Engine // nil for the control group, which is not searched
-	// Fed is the applied index up to which the search index has been given what changed. It
-	// trails the store's own applied index for a moment.
-	Fed atomic.Uint64
-	// Feeding is held while the search index is given what changed, so that a rebuild can
-	// read the state at one place of that sequence.
-	Feeding sync.Mutex
-	// Searchable: the search index has, or is being given, all of the shard.
-	Searchable atomic.Bool
-	rebuilding rebuild
-	// indexed is what generationNote says, and loan the one in which the replica lends or borrows.
-	indexed atomic.Uint32
-	loan    atomic.Pointer[loan]
-}
-
 // settings keep what a node holds in memory of the control group current. They are called where entries are applied.
 type settings interface {
 	FollowControl(applied *record.Mutation)
@@ -171,15 +157,11 @@ func (r *Replica) Tenure() (term, marker uint64, leading bool) {
 // Expose raises V: to what is applied, if this node is the established leader of
 // the present term and no read lease stands against it, and otherwise to what a leader announced, as far as that is applied
 // here. The term is read after the applied index: a deposed leader that has become a follower
-// of a later term must not expose that term's entries under its own. The index has been given
-// what becomes visible before; it may put it into bleve only after.
+// of a later term must not expose that term's entries under its own.
 //
 // It is called from the apply loop, when leadership is established, and when no lease stands
-// against what is applied any longer. So what it exposes is what the index was fed, not what the
-// store has applied: between the two, V would be raised over updates that no search can find yet.
-//
-// A replica that is closed exposes nothing: another may have taken its place, whose part
-// of the search index it would move on.
+// against what is applied any longer. So it exposes what is fed, and not what the
+// store has applied: between the two, V would be raised over settings that the node does not heed yet.
 func (r *Replica) Expose() {
 	r.life.RLock()
 	defer r.life.RUnlock()
@@ -201,12 +183,10 @@ func (r *Replica) Expose() {
 		r.Visible.raise(to)
 	}
 	if Asserts {
-		Assert(r.Visible.Load() <= r.Fed.Load(), "the search index is fed before V is raised")
-		Assert(r.Fed.Load() <= r.State.AppliedIndex(), "the search index is fed what is applied")
+		Assert(r.Visible.Load() <= r.Fed.Load(), "V is raised to what is fed")
+		Assert(r.Fed.Load() <= r.State.AppliedIndex(), "only what is applied is fed")
 	}
-	if r.index != nil {
-		r.index.Advance(uint16(r.ID), to)
-	}
+	r.Host.Indexer.wake()
 	Splitter{r}.showSplit(to)
 	Merger{r}.showFrozen(to)
 	r.Jobs.OnVisible(to)
@@ -238,22 +218,11 @@ func (r *Replica) Freshened(asked time.Time) {
 	}
 }
 
-// admit waits while the search index is behind by more than its queue may hold.
-func (r *Replica) admit(ctx context.Context) error {
-	if r.index == nil {
-		return nil
-	}
-	return FromIndex(r.index.Admit(ctx))
-}
-
 // FromIndex turns the errors of index into this package's.
 func FromIndex(err error) error {
-	var full *index.QueueFullError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &full):
-		return Retry(ErrOverloaded, full.RetryAfter)
 	case errors.Is(err, index.ErrClosed):
 		return ErrClosed
 	case errors.Is(err, index.ErrFailed):

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -29,7 +28,6 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if t := r.Shard.table; !r.wantsCopy.Swap(true) && t != nil {
 		t.notify() // a shard that this one has absorbed elsewhere is in the way of the copy
 	}
-	Feeder{r}.endRebuild()
 	hop := snapshotHop(r)
 	defer func() { hop.End(err) }()
 	from := &SnapshotSources{Replica: r}
@@ -45,8 +43,11 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return err
 	}
 	hop.snapshot(manifest)
-	Feeder{r}.HideFromSearch()
-	_, err = importer.Commit(ImportNotes(manifest.Index))
+	if err := r.Host.Indexer.Discard(r); err != nil {
+		return err
+	}
+	defer r.Host.Indexer.Resume(r)
+	_, err = importer.Commit(nil)
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
@@ -54,9 +55,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if r.Lease.Touched != nil {
 		r.Lease.Touched.cover(r.State.AppliedIndex())
 	}
-	r.Feeding.Lock()
 	r.Fed.Store(r.State.AppliedIndex())
-	r.Feeding.Unlock()
 	if r.settings != nil {
 		if err := r.settings.RecallControl(r.State); err != nil {
 			return err
@@ -64,14 +63,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	}
 	r.Host.Log.Info("the state of a shard came from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes())
 	r.Expose()
-	Feeder{r}.BeginRebuild()
 	return nil
-}
-
-// ImportNotes go with a state that is imported. What the search index has is of the state that goes: one note says that the
-// index is to be rebuilt, and stays until that is on disk, the other what its queue begins at.
-func ImportNotes(index uint64) map[string][]byte {
-	return map[string][]byte{droppedNote: binary.AppendUvarint(nil, index), rebuildNote: {1}}
 }
 
 // SnapshotSources are the replicas that a state is pulled from: the nearest, and another

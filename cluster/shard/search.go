@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -118,16 +119,21 @@ func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Fo
 // search searches by the node's routes. The parts have every slot exactly once if each is of the generation that the routes
 // know; otherwise the search is made again.
 func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
+	indexed := false // the search index is needed
 	for tries := 0; tries < searchTries; {
 		routes := t.routes.Load()
-		here, away := routes.searchers()
+		here, away := routes.searchers(indexed)
 		if q.In != "" {
 			in := routes.shardOf(record.Subject(q.In))
 			here = slices.DeleteFunc(here, func(r *Replica) bool { return r.Shard != in })
 			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
 		}
-		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away)
+		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.Away()) == 0 }) {
+			break
+		}
+		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away, indexed)
 		if errors.Is(err, ErrNotHeld) {
+			indexed = indexed || errors.Is(err, errNotIndexed)
 			tries++
 			continue
 		}
@@ -154,35 +160,38 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 			f.Level, tries = Linearizable, tries+1
 		}
 	}
+	if indexed {
+		return Found{}, Retry(ErrUnavailable, max(time.Second, t.Host.Indexer.Remaining()))
+	}
 	return Found{}, Retry(ErrUnavailable, time.Second)
 }
 
-// SearchHere finds in replicas of this node. Conjunctions that a posting list serves are
-// read from postings, the others from bleve and from the queue of what bleve has not
-// indexed yet; every candidate's document is read at the visible index and checked, so
-// that a hit is never stale.
+// errNotIndexed: the search needs the search index, which is being made or is far behind.
+var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNotHeld)
+
+// SearchHere finds in replicas of this node. Conjunctions that a posting list serves are read from postings, the others from the
+// search index. Where that is behind, longer posting lists stand in for it. Every candidate's document is read at the visible index
+// and checked, so that a hit is never stale.
 //
-// It returns ErrNotHeld when one of the replicas was closed, or its part of the search
-// index began to be made anew, before the search had all that it reads open.
+// It returns ErrNotHeld when one of the replicas was closed before the search had all that it reads open, or when nothing
+// stands in for the search index.
 func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in []*Replica) (found Found, err error) {
-	epochs, err := searchEpochs(in)
-	if err != nil {
-		return Found{}, err
-	}
 	if found.Age, err = awaitAll(ctx, in, f); err != nil {
 		return Found{}, err
 	}
-	s := NewSearch(ctx, q, AreAll(in, func(r *Replica) bool { return r.Jobs.IsWhole(ctx) }), len(q.Narrow) > 0 && AreAll(in, func(r *Replica) bool { return r.Jobs.IsMade(ctx) }))
-	if found.Position, err = s.searchIn(t.Host.Index, in, epochs); errors.Is(err, errWide) {
+	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.IsWhole(ctx) })
+	s := NewSearch(ctx, q, whole, len(q.Narrow) > 0 && AreAll(in, func(r *Replica) bool { return r.Jobs.IsMade(ctx) }))
+	if found.Position, err = s.searchIn(t.Host, in); errors.Is(err, errWide) {
 		s = newNarrowSearch(ctx, q)
-		found.Position, err = s.searchIn(t.Host.Index, in, epochs)
+		found.Position, err = s.searchIn(t.Host, in)
 	}
-	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
-		// Other nodes search in this one's place: it ends, and begins again with another index.
-		for _, r := range in {
-			Feeder{r}.HideFromSearch()
+	if errors.Is(err, errNotIndexed) || errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
+		if s = NewSearch(ctx, q.WithoutEngine(), whole, false); s.open != nil {
+			return Found{}, errNotIndexed
 		}
-		return Found{}, ErrNotHeld
+		if found.Position, err = s.searchIn(t.Host, in); errors.Is(err, ErrTooBroad) {
+			err = errNotIndexed
+		}
 	}
 	if err != nil {
 		return Found{}, err
@@ -194,9 +203,8 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 	return found, nil
 }
 
-// searchIn runs the search in replicas whose search index is in the given epochs, and returns where
-// they are.
-func (s *search) searchIn(engine *index.Engine, in []*Replica, epochs []uint64) (at Position, err error) {
+// searchIn runs the search in replicas, and returns where they are.
+func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 	defer func() {
 		for _, view := range s.views {
 			view.Close()
@@ -205,39 +213,32 @@ func (s *search) searchIn(engine *index.Engine, in []*Replica, epochs []uint64) 
 			err = errors.Join(err, s.reading.Close())
 		}
 	}()
-	// Bleve before the views: what it has in this reading is not newer than they are, and what
-	// becomes visible until they are open is in its queue.
-	if s.open != nil {
-		shards := make([]uint16, len(in))
-		for i, r := range in {
-			shards[i] = uint16(r.ID)
-			if l := r.loan.Load(); l != nil && !slices.Contains(in, l.lender) {
-				shards = append(shards, uint16(l.lender.ID))
-			}
+	if s.open == nil {
+		if at, err = s.openViews(in); err != nil {
+			return at, err
 		}
-		if s.reading, err = engine.Begin(shards); err != nil {
-			return at, FromIndex(err)
+		return at, s.run()
+	}
+	// Bleve before the views: what it has in this reading is not newer than they are.
+	epochs := make([]uint64, len(in))
+	for i, r := range in {
+		if epochs[i] = r.epoch.Load(); !r.isIndexed() {
+			return at, errNotIndexed
 		}
+	}
+	if s.reading, err = h.Index.Begin(); err != nil {
+		return at, FromIndex(err)
 	}
 	if at, err = s.openViews(in); err != nil {
 		return at, err
 	}
-	if now, err := searchEpochs(in); err != nil || !slices.Equal(now, epochs) {
-		return at, ErrNotHeld
-	}
-	return at, s.run()
-}
-
-// searchEpochs tells which making of the search index each replica is in, or ErrNotHeld
-// where one cannot be searched.
-func searchEpochs(in []*Replica) ([]uint64, error) {
-	epochs := make([]uint64, len(in))
 	for i, r := range in {
-		if epochs[i] = r.rebuilding.epoch.Load(); !r.Searchable.Load() {
-			return nil, ErrNotHeld
+		if err := h.Indexer.catchUp(r, epochs[i], s.views[i]); err != nil {
+			return at, err
 		}
 	}
-	return epochs, nil
+	s.recalled = h.Recalled.Documents
+	return at, s.run()
 }
 
 // AreAll reports whether something is so of all replicas.
@@ -277,19 +278,20 @@ func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Dura
 
 // search is one search while it runs.
 type search struct {
-	ctx     context.Context
-	query   *index.Query
-	views   []*storage.View
-	ids     []ShardID // of the views, rising
-	scans   []index.Scan
-	open    *index.Query // what no posting list serves; nil when there is nothing
-	reading *index.Reading
-	matcher *index.Matcher
-	Matches map[string]float64
-	Passed  int                     // postings
-	looked  int                     // candidates
-	enough  int                     // of them, after which the search is errWide; 0: no number is
-	done    map[record.Key]struct{} // the first candidates, up to maxDone
+	ctx      context.Context
+	query    *index.Query
+	views    []*storage.View
+	scans    []index.Scan
+	open     *index.Query // what no posting list serves; nil when there is nothing
+	reading  *index.Reading
+	recalled map[record.Table]func(record.Record) index.Document
+	owners   map[record.Subject]struct{} // that Query.Owner was asked about
+	matcher  *index.Matcher
+	Matches  map[string]float64
+	Passed   int                     // postings
+	looked   int                     // candidates
+	enough   int                     // of them, after which the search is errWide; 0: no number is
+	done     map[record.Key]struct{} // the first candidates, up to maxDone
 }
 
 // maxDone is how many candidates a search remembers, so that those whom several scans yield are
@@ -324,7 +326,7 @@ func NewSearch(ctx context.Context, q *index.Query, whole, made bool) *search {
 		return cmp.Or(cmp.Compare(a.Field, b.Field), bytes.Compare(a.Low, b.Low))
 	})
 	if len(open) > 0 {
-		s.open = &index.Query{Profile: profile, Any: open, Limit: q.Limit}
+		s.open = &index.Query{Profile: profile, Any: open, Limit: q.Limit, Certain: q.Certain}
 	}
 	return s
 }
@@ -345,7 +347,6 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 			return at, r.Gone(HeldNoMore(err))
 		}
 		s.views = append(s.views, view)
-		s.ids = append(s.ids, r.ID)
 		if view.Bounds().Into != 0 {
 			return at, ErrMoved
 		}
@@ -368,14 +369,16 @@ func (s *search) run() error {
 		return nil
 	}
 	var failed error
-	err := s.reading.Candidates(s.ctx, s.open, func(shard uint16, id string) bool {
-		key, ok := DocumentKey(id)
-		at, held := slices.BinarySearch(s.ids, ShardID(shard))
-		if ok && (!held || s.views[at].Bounds().Generation > 0) { // after a split or a merge it may be under the number that it had before
-			slot := key.Slot()
-			at = slices.IndexFunc(s.views, func(v *storage.View) bool { return v.Bounds().Owns(slot) })
-		}
-		if ok && at >= 0 {
+	err := s.reading.Candidates(s.ctx, s.open, func(c index.Candidate) bool {
+		key, ok := DocumentKey(c.ID)
+		at := slices.IndexFunc(s.views, func(v *storage.View) bool { return v.Bounds().Owns(record.Slot(c.Slot)) })
+		switch {
+		case !ok || at < 0:
+		case c.Certain && s.query.Owner != nil:
+			if failed = s.look(); failed == nil {
+				failed = s.own(s.views[at], key.Subject)
+			}
+		default:
 			failed = s.Consider(s.views[at], key, nil)
 		}
 		return failed == nil && !s.full()
@@ -430,22 +433,12 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 			s.done[key] = struct{}{}
 		}
 	}
-	s.looked++
-	if s.enough > 0 && s.looked > s.enough {
-		return errWide
+	err := s.look()
+	if document == nil && err == nil {
+		document, err = documentOf(view, key, s.recalled[key.Table])
 	}
-	if s.looked > candidateLimit {
-		return ErrTooBroad
-	}
-	if s.looked%256 == 0 && s.ctx.Err() != nil {
-		return s.ctx.Err()
-	}
-	if document == nil {
-		raw, err := view.Document(key)
-		if err != nil || len(raw) == 0 {
-			return err
-		}
-		document = raw
+	if err != nil || len(document) == 0 {
+		return err
 	}
 	if !s.matcher.Matches(document) {
 		return nil
@@ -454,9 +447,43 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 	if !ok {
 		return nil
 	}
+	if s.query.Owner != nil {
+		return s.own(view, key.Subject)
+	}
 	// It may be of the document, which is the iterator's, and a map takes the new key also where
 	// it has an equal one.
 	of := strings.Clone(m.Of)
 	s.Matches[of] = max(s.Matches[of], m.Score)
 	return nil
+}
+
+// look counts a candidate, and ends a search that has looked at too many or whose caller has gone.
+func (s *search) look() error {
+	s.looked++
+	switch {
+	case s.enough > 0 && s.looked > s.enough:
+		return errWide
+	case s.looked > candidateLimit:
+		return ErrTooBroad
+	case s.looked%256 == 0:
+		return s.ctx.Err()
+	}
+	return nil
+}
+
+// own adds the match that the query's Owner makes of a subject.
+func (s *search) own(view *storage.View, subject record.Subject) error {
+	if _, asked := s.owners[subject]; asked {
+		return nil
+	}
+	if s.owners == nil {
+		s.owners = map[record.Subject]struct{}{}
+	}
+	s.owners[subject] = struct{}{}
+	own, _, err := view.Get(record.Key{Subject: subject, Table: record.Table(s.query.Owner.Table)})
+	if err == nil {
+		m := s.query.Owner.Match(string(subject), own.Attributes)
+		s.Matches[m.Of] = max(s.Matches[m.Of], m.Score)
+	}
+	return err
 }

@@ -17,13 +17,14 @@ import (
 
 // Searchers says where the data shards are searched: the replicas here that may, and the
 // shards that others must search.
-func (t *Table) Searchers() (here []*Replica, away []*Shard) { return t.routes.Load().searchers() }
+func (t *Table) Searchers() (here []*Replica, away []*Shard) { return t.routes.Load().searchers(false) }
 
-func (r *routes) searchers() (here []*Replica, away []*Shard) {
+// searchers is Searchers. indexed says that the search needs the search index.
+func (r *routes) searchers(indexed bool) (here []*Replica, away []*Shard) {
 	here = make([]*Replica, 0, len(r.shards)-1)
 	for _, s := range r.shards[1:] {
 		r := s.Serving()
-		if r == nil || !r.Searchable.Load() {
+		if r == nil || indexed && !r.isIndexed() {
 			away = append(away, s)
 			continue
 		}
@@ -40,7 +41,7 @@ const searchTries = 3
 
 // searchAll searches here and elsewhere at once, and joins what is found. A node that
 // cannot answer has its shards given to others.
-func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here []*Replica, away []*Shard) (Found, error) {
+func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here []*Replica, away []*Shard, indexed bool) (Found, error) {
 	if len(away) == 0 {
 		return t.SearchHere(ctx, q, f, here)
 	}
@@ -53,7 +54,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here
 			return err
 		})
 	}
-	err := t.searchElsewhere(ctx, q, f, away, &found)
+	err := t.searchElsewhere(ctx, q, f, away, indexed, &found)
 	if failed := searching.Wait(); failed != nil {
 		return Found{}, failed
 	}
@@ -64,7 +65,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here
 	return found, nil
 }
 
-func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness, away []*Shard, found *Found) error {
+func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness, away []*Shard, indexed bool, found *Found) error {
 	if q.Name == "" {
 		return fmt.Errorf("%w: it has no name", ErrUnknownQuery)
 	}
@@ -80,7 +81,7 @@ func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness
 		}
 		away = left
 		for _, s := range left { // a split's new shard is opened a moment after it is known, and there may be no other node
-			if r := s.Serving(); r != nil && r.Searchable.Load() && s.Claim().Generation > 0 {
+			if r := s.Serving(); r != nil && (!indexed || r.isIndexed()) && s.Claim().Generation > 0 {
 				return errServedHere
 			}
 			if s.IsRetired() {
@@ -246,7 +247,7 @@ func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 			return nil, ErrMoved
 		}
 		r := s.Serving()
-		if r == nil || !r.Searchable.Load() {
+		if r == nil {
 			return nil, ErrNotHeld
 		}
 		f.Level, f.MaxAge, f.Position = part.Level, part.MaxAge, f.Position.Join(part.Position)

@@ -41,8 +41,8 @@ type SplitAnswer struct {
 	Ready  bool    `json:"ready,omitempty"`
 }
 
-// AnswerSplit answers a SplitRequest. A replica is ready when it has copied all keys, and has a whole search index to lend to
-// the new shard. It then flushes its state: the new shard is opened only after a flush, and this one leaves little to that.
+// AnswerSplit answers a SplitRequest. A replica is ready when it has copied all keys, and the search index has all of
+// it, or both halves would be indexed from the beginning. It then flushes its state: the new shard is opened only after a flush, and this one leaves little to that.
 func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 	answer := SplitAnswer{Claims: t.Claims()}
 	s := t.Numbered(q.Shard)
@@ -54,7 +54,7 @@ func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 		return answer, nil
 	}
 	b := r.State.Bounds()
-	if answer.Ready = ShardID(b.Next) == q.New && !b.Sorting() && (Feeder{r}).IsSettled(b); !answer.Ready {
+	if answer.Ready = ShardID(b.Next) == q.New && !b.Sorting() && r.Searchable.Load(); !answer.Ready {
 		return answer, nil
 	}
 	return answer, r.State.Flush()
@@ -118,7 +118,7 @@ func isHeld(c record.Command) bool {
 }
 
 // SeedLog begins the log of a shard whose state a split has made on this node, with the servers that the split names. The state
-// is made durable first, with the note that its search index is still to be built.
+// is made durable first.
 func SeedLog(store *storage.Store, state *storage.Shard) error {
 	named, err := state.FirstServers()
 	if err != nil {
@@ -129,7 +129,7 @@ func SeedLog(store *storage.Store, state *storage.Shard) error {
 		return fmt.Errorf("%w: the first servers: %w", storage.ErrCorrupt, err)
 	}
 	meta, err := SnapshotMeta(state)
-	if err := errors.Join(err, state.SetLocal(rebuildNote, []byte{1}), store.Flush()); err != nil {
+	if err := errors.Join(err, store.Flush()); err != nil {
 		return err
 	}
 	return consensus.Seed(store.Log(uint32(state.ID())), state.AppliedIndex(), servers, meta)

@@ -211,9 +211,33 @@ const (
 	QualityQueues Table = 111
 	// QualitySummaries: the count of all people's issues. One record.
 	QualitySummaries Table = 112
+	// BulkJobs: an extract or a call, with its cut and its progress. One subject in the control group; Rest is the job's id, and the
+	// record with an empty Rest changes whenever a job begins.
+	BulkJobs Table = 115
+	// BulkPieces: a piece of a job's file. Subject stands for the job and one turn of its work; Rest is the piece's number.
+	BulkPieces Table = 116
+	// BulkExtracts: what is remembered of an extract after its files have gone. Subject stands for the application, in the control
+	// group; Rest is the time of its cut.
+	BulkExtracts Table = 117
+	// BulkMembers: the people that an extract had in some slots. Subject stands for the extract and the slots; Rest is empty.
+	BulkMembers Table = 118
+	// Groups: a cohort. Subject stands for the application, in the control group; Rest is the group's id.
+	Groups Table = 119
+	// Communications: an invitation of a person. Rest is the hash of its category and its round.
+	Communications Table = 120
+	// Activities: a resource that a provider has submitted about a person. Rest is its id.
+	Activities Table = 121
+	// ActivityOwners: whom such a resource is about. Subject stands for its id; Rest is empty.
+	ActivityOwners Table = 122
+	// Submissions: how far a mailbox's submission has come. Subject stands for the mailbox; Rest is empty.
+	Submissions Table = 123
+	// Unmatched: a submitted line whose person is not found. Subject stands for its id; Rest is empty.
+	Unmatched Table = 124
+	// Removals: that a resource of a person was deleted. Rest is its type and id.
+	Removals Table = 125
 	// LastTable is the highest of the tables that services own. A node sends others the records of
 	// the tables up to its own build's: during an upgrade one above it would seem to be empty.
-	LastTable = QualitySummaries
+	LastTable = Removals
 
 	// OutboxCursors: up to which event a shard's outbox has delivered. Subject is the shard's
 	// own, Rest is empty. This and the next five belong to package cluster.
@@ -244,6 +268,10 @@ const (
 // IsQueue reports whether records of a table are only made by an Append without a Rest of its own, and only taken out
 // after that: new ones stand behind all that were ever there.
 func (t Table) IsQueue() bool { return t == Inboxes || t == HookQueues }
+
+// IsRecalled reports whether the records of a table say what a person was given. Each node finds them by documents that it makes
+// of them itself, so every change of one is in the index queue.
+func (t Table) IsRecalled() bool { return t == Immunisations || t == Prescriptions || t == Activities }
 
 // Key names one record. Everything about one subject has the same slot and so
 // lives in one shard.

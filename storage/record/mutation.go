@@ -235,13 +235,7 @@ type Result struct {
 	// then. ReplayIndex is the original's log index: the answer waits until it is visible.
 	Replay      *Outcome
 	ReplayIndex uint64
-	// SameDocument has bit i set when Writes[i], one of the first SameDocuments, left the
-	// search record as it was: the search index has nothing to learn from it.
-	SameDocument uint64
 }
-
-// SameDocuments is how many writes of a mutation Result.SameDocument can speak of.
-const SameDocuments = 64
 
 // Conflict is a condition that did not hold.
 type Conflict struct {

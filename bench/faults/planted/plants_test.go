@@ -122,7 +122,7 @@ func plants() []plant {
 		},
 		{
 			name:  "bleve skips an entry",
-			edits: []edit{{"cluster/shard/machine.go", "if m.index != nil && len(updates) > 0 {", "if m.index != nil && len(updates) > 0 && updates[0].Index%16 != 0 {"}},
+			edits: []edit{{"cluster/shard/indexer.go", "profile == nil || !b.Owns(", "profile == nil || queued.Index%16 == 0 || !b.Owns("}},
 			mix:   "none", nodes: 3, during: 10 * time.Second,
 		},
 		{
@@ -288,8 +288,8 @@ func plants() []plant {
 			edits: []edit{{"consensus/promises.go", "return v.setVote(v.voteIn, value)", "return nil"}},
 		},
 		{
-			name:  "V is raised above what the search index was fed",
-			edits: []edit{{"cluster/shard/replica.go", "\tto := r.Fed.Load()\n", "\tto := r.State.AppliedIndex()\n"}},
+			name:  "a search does not wait for the index to catch up",
+			edits: []edit{{"cluster/shard/indexer.go", "r.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
 		},
 		{
 			name: "a delivery that its target does not take is dropped", shards: 3,
@@ -318,11 +318,7 @@ func plants() []plant {
 		},
 		{
 			name: "a moved replica does not index its copy", nodes: 4,
-			edits: []edit{
-				{"cluster/shard/restore.go", "\tFeeder{r}.HideFromSearch()\n", ""},
-				{"cluster/shard/restore.go", ", rebuildNote: {1}}", "}"},
-				{"cluster/shard/restore.go", "\tFeeder{r}.BeginRebuild()\n", "\tr.Searchable.Store(true)\n"},
-			},
+			edits: []edit{{"cluster/shard/indexer_rebuild.go", "\t\tupdates = append(updates, some...)\n", "\t\t_ = some\n"}},
 		},
 		{
 			name: "a copy of the control group is not read anew", nodes: 4,
