@@ -223,7 +223,8 @@ func (e *Engine) openSound() (err error) {
 		switch {
 		case key == nameKey:
 			e.name = string(value)
-		case len(key) != 3 || key[0] != positionPrefix:
+		case len(key) != 3: // bleve's own
+		case key[0] != positionPrefix:
 			return ErrOutdated
 		case len(value) == 8:
 			e.positions[uint16(key[1])<<8|uint16(key[2])] = binary.BigEndian.Uint64(value)

@@ -18,7 +18,7 @@ func splitID(raw []byte) (slot uint16, profile uint8, id string, ok bool) {
 	return binary.BigEndian.Uint16(raw), raw[2], string(raw[idPrefixBytes:]), true
 }
 
-// Bleve's internal keys hold the engine's name and each shard's position. Any other key is of an earlier format.
+// Bleve's internal keys hold the engine's name and each shard's position. Earlier formats had positions behind another prefix.
 const (
 	nameKey        = "name"
 	positionPrefix = 'q'

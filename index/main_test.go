@@ -25,5 +25,5 @@ func ExampleMetrics() {
 	// documents 3 in 1 segments, 4 KiB on disk
 	// queue 0, oldest 0s
 	// batches 2 (1 on disk) of 5 documents in 0s, 0 failures
-	// searches 0; writers held up 0, refused 0
+	// searches 0
 }
