@@ -26,7 +26,8 @@ func TestEveryErrorHasARow(t *testing.T) {
 	for dir, pkg := range map[string]string{
 		"edge": "api", "access": "access", "audit": "audit", "fhir": "fhir", "demographics": "demographics", "people": "people", "summaries": "summaries", "mailboxes": "mailboxes", "pointers": "pointers", "preferences": "preferences", "safeguarding": "safeguarding", "deidentify": "deidentify", "alias": "alias",
 		"immunisations": "immunisations", "deaths": "deaths", "batchtrace": "batchtrace", "referrals": "referrals", "quality": "quality",
-		"../cluster": "cluster", "../index": "index", "../storage/record": "record",
+		"submissions": "submissions",
+		"../cluster":  "cluster", "../index": "index", "../storage/record": "record",
 	} {
 		for _, name := range exportedErrors(t, dir) {
 			found++

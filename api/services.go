@@ -35,6 +35,7 @@ import (
 	"vertebra/api/registry"
 	"vertebra/api/safeguarding"
 	"vertebra/api/service"
+	"vertebra/api/submissions"
 	"vertebra/api/summaries"
 	"vertebra/api/tokens"
 	"vertebra/cluster"
@@ -84,6 +85,7 @@ func services(e *Edge) edge.Services {
 			return deaths.Serve(on, deaths.People{Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath})
 		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
 		edge.MountInbox(e.Edge, batchtrace.Service(cluster.VersionMatching), func(on service.Edge) service.Recipient { return batchtrace.Serve(on, demographics.Index{}) }),
+		edge.MountInbox(e.Edge, submissions.Service(cluster.VersionBulk), func(on service.Edge) service.Recipient { return submissions.Serve(on, demographics.Index{}) }),
 		edge.Mount(e.Edge, referrals.Service(cluster.VersionReferrals, referring), referring.Serve, vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer),
 		edge.Mount(e.Edge, quality.Service(cluster.VersionQuality), func(on service.Edge) vertebrav1.QualityServer {
 			return quality.Serve(on, demographics.Index{})

@@ -273,6 +273,24 @@ func (s *served) Change(ctx context.Context, subject record.Subject, rule func(r
 	return err
 }
 
+// ChangeAll implements service.Cluster. The cluster may run a rule in a goroutine of its own, where a panic would end the process.
+func (s *served) ChangeAll(ctx context.Context, changes []service.SubjectRule) error {
+	asks := make([]Ask, len(changes))
+	for i, c := range changes {
+		rule := s.edge.Followed(c.Rule)
+		asks[i] = Ask{Subject: c.Subject, Rule: func(r record.Reader) (m record.Mutation, err error) {
+			err = Caught(func() (err error) { m, err = rule(r); return err })
+			return m, err
+		}}
+	}
+	for _, answer := range s.edge.cluster.DecideAll(ctx, asks) {
+		if answer.Err != nil {
+			return answer.Err
+		}
+	}
+	return nil
+}
+
 // Enabled implements service.Edge.
 func (s *served) Enabled() bool { return s.edge.knows(s.Service.Since) }
 
@@ -286,11 +304,20 @@ func (s *served) Steps() service.Steps {
 
 // Account implements service.Edge.
 func (s *served) Account(operation string, caller access.Caller, people []record.Subject) error {
+	return s.account(operation, reads, caller, people)
+}
+
+// AccountChange implements service.Edge.
+func (s *served) AccountChange(operation string, caller access.Caller, people []record.Subject) error {
+	return s.account(operation, writes, caller, people)
+}
+
+func (s *served) account(operation string, does effect, caller access.Caller, people []record.Subject) error {
 	if s.edge.audit == nil || len(people) == 0 {
 		return nil
 	}
 	return s.edge.audit.Append(audit.Entry{
-		Time: s.Now().UnixMicro(), Service: s.Name, Operation: operation, Status: http.StatusOK,
+		Time: s.Now().UnixMicro(), Service: s.Name, Operation: operation, Changes: does == writes, Status: http.StatusOK,
 		Mode: string(caller.Mode), Application: caller.Application, Organisation: caller.Organisation,
 		Subjects: slices.Compact(slices.Sorted(slices.Values(people))),
 	})

@@ -138,6 +138,40 @@ func Count(v record.Reader, mailbox string, most int) (n int, all bool, err erro
 	return n, true, nil
 }
 
+// Ahead counts the messages in an inbox that m has to wait for: earlier ones of its sender, and the one with the id running. It looks
+// at the first mostAhead; a message behind them waits for all of those.
+func Ahead(v record.Reader, m Message, running string) (n int, err error) {
+	const mostAhead = 512
+	if h, found, err := find(v, m.ID); err != nil {
+		return 0, err
+	} else if !found || h.State != Accepted {
+		return 0, Gone(m.ID)
+	}
+	if h, found, err := find(v, running); err != nil {
+		return 0, err
+	} else if found && h.State == Accepted {
+		n++
+	}
+	looked := 0
+	for place, err := range v.Scan(Subject(m.To), record.Inboxes) {
+		id, _, _ := strings.Cut(string(place.Body), "\n")
+		if err != nil || id == m.ID {
+			return n, err
+		}
+		if looked++; looked > mostAhead {
+			return mostAhead, nil
+		}
+		h, _, err := find(v, id)
+		if err != nil {
+			return 0, err
+		}
+		if h.From == m.From && id != running {
+			n++
+		}
+	}
+	return n, nil
+}
+
 // filter is a condition on a workflow: X, X*, *X or *X*, or the opposite behind a "!".
 type filter struct {
 	all, not      bool

@@ -35,6 +35,11 @@ type Letter struct {
 	Arrived time.Time
 	// Body is all of the message, unpacked. It has no end that the sender has not set: bound what you read of it.
 	Body io.Reader
+	// Stored reads the message from an offset on, as it was sent: the chunks one after the other, and not unpacked.
+	Stored func(offset int64) io.Reader
+	// Ahead counts, up to a few hundred, the messages that this one has to wait for: those that its sender has sent before and that
+	// are not acknowledged, and the one with the id running, if that is not. It is an error to ask when this one is acknowledged.
+	Ahead func(ctx context.Context, running string) (int, error)
 	// Reply sends the sender a message under the same names. There is one reply however often it is sent, and none to a mailbox
 	// that is gone.
 	Reply func(ctx context.Context, body io.Reader) error

@@ -115,6 +115,8 @@ type Cluster interface {
 	Since(r record.Reader) people.Shards
 	// Change has the rule's mutation made, and returns when it is visible.
 	Change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error
+	// ChangeAll is Change for many subjects, in no order and at a fraction of the cost. After an error any of them may have been made.
+	ChangeAll(ctx context.Context, changes []SubjectRule) error
 	// Unchanged reports whether an error of Change says that nothing was changed, and may not be in the way for long. Unknown
 	// reports whether it says that nobody can tell.
 	Unchanged(err error) bool
@@ -131,6 +133,12 @@ type Cluster interface {
 	SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (Found, error)
 	// Backfilled reports whether the Backfill of a name is done in every shard.
 	Backfilled(ctx context.Context, name string) (bool, error)
+}
+
+// SubjectRule is what Cluster.Change is given.
+type SubjectRule struct {
+	Subject record.Subject
+	Rule    func(record.Reader) (record.Mutation, error)
 }
 
 // Found is what a search found.
@@ -157,6 +165,8 @@ type Edge interface {
 	// Account writes to the audit log that a caller is told of people, where that is not by the answer to a call. After an error
 	// the caller must not be told.
 	Account(operation string, caller access.Caller, people []record.Subject) error
+	// AccountChange is Account for a caller who changes their records.
+	AccountChange(operation string, caller access.Caller, people []record.Subject) error
 	// Steps are for work that is no call's.
 	Steps() Steps
 	// Correlate gives the call of a context a correlation id where it came without.

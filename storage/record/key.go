@@ -225,11 +225,13 @@ const (
 	Groups Table = 119
 	// Communications: an invitation of a person. Rest is the hash of its category and its round.
 	Communications Table = 120
-	// Activities: a resource that a provider has submitted about a person. Rest is its id.
+	// Activities: a resource that a provider has submitted about a person. Rest is its id; Attributes are its type, a zero byte and
+	// the provider's ODS code.
 	Activities Table = 121
-	// ActivityOwners: whom such a resource is about. Subject stands for its id; Rest is empty.
+	// ActivityOwners: whom such a resource is about. Subject stands for its id; Rest is empty. With a person as Subject and the id as
+	// Rest: a fence without a body, which says that the resource has left the person.
 	ActivityOwners Table = 122
-	// Submissions: how far a mailbox's submission has come. Subject stands for the mailbox; Rest is empty.
+	// Submissions: how far an organisation's submission has come. Subject stands for the organisation; Rest is empty.
 	Submissions Table = 123
 	// Unmatched: a submitted line whose person is not found. Subject stands for its id; Rest is empty.
 	Unmatched Table = 124

@@ -72,6 +72,14 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 		ID: m.ID, From: access.Caller{Mode: "mailbox", Application: m.From, Organisation: sender.ODS},
 		Workflow: m.Workflow, Subject: m.Subject, LocalID: m.LocalID, Arrived: time.UnixMicro(m.Arrived),
 		Body: &unpacked{ctx: ctx, on: s, message: m}, Later: later, ReplyInChunks: inChunks,
+		Stored: func(offset int64) io.Reader { return &stored{ctx: ctx, on: s, message: m, skip: offset} },
+		Ahead: func(ctx context.Context, running string) (n int, err error) {
+			err = s.edge.Within(0)(ctx, mailboxes.Subject(m.To), func(r record.Reader) (err error) {
+				n, err = mailboxes.Ahead(r, m, running)
+				return err
+			})
+			return n, err
+		},
 		Reply: func(ctx context.Context, body io.Reader) error {
 			_, err := inChunks(ctx, m.Workflow, 1, func(int) io.Reader { return body })
 			return err
@@ -160,5 +168,45 @@ func (u *unpacked) Read(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+	}
+}
+
+// stored reads the chunks of a message as they are, but for the first bytes. It fetches no piece that lies before them.
+type stored struct {
+	ctx     context.Context
+	on      *Server
+	message mailboxes.Message
+	skip    int64
+	chunks  int // opened
+	chunk   *download
+}
+
+// Read implements io.Reader.
+func (s *stored) Read(b []byte) (int, error) {
+	for {
+		if s.chunk != nil {
+			if n, err := s.chunk.Read(b); err != io.EOF {
+				return n, err
+			}
+		}
+		if s.chunks == s.message.Chunks {
+			return 0, io.EOF
+		}
+		d, err := s.on.open(s.ctx, s.message.To, s.message.ID, s.chunks+1)
+		if err != nil {
+			return 0, err
+		}
+		if s.chunks, s.chunk = s.chunks+1, nil; s.skip >= d.bytes {
+			s.skip -= d.bytes
+			continue
+		}
+		d.next = int(s.skip / mailboxes.MaxInline) // all pieces but a chunk's last are full
+		if d.message.Content == "" {
+			d.next = 0
+		}
+		if _, err := io.CopyN(io.Discard, d, s.skip-int64(d.next)*mailboxes.MaxInline); err != nil {
+			return 0, err
+		}
+		s.skip, s.chunk = 0, d
 	}
 }

@@ -30,7 +30,7 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 	case len(text) == 0, string(text) == "null":
 	case string(text) == `"fixtures"`:
 		// Those of the public sandbox, the general practice that orders of the prescription service come from, and
-		// the services that check opt-outs and trace people.
+		// the services that check opt-outs, trace people and take submissions.
 		all = []mailboxes.Mailbox{
 			{ID: "X26ABC1", Name: "TESTMB1", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"TEST_WORKFLOW_ACK", "TEST_WORKFLOW2"}},
 			{ID: "X26ABC2", Name: "TESTMB2", BillingEntity: "Wales", ODS: "X26", Organisation: "X26", Receives: []string{"TEST_WORKFLOW", "TEST_WORKFLOW2"}},
@@ -38,6 +38,7 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 			{ID: "A83008OT001", Name: "The Simple Pharmacy", BillingEntity: "England", ODS: "A83008", Organisation: "A83008", Receives: []string{anyWorkflow}},
 			{ID: "X26HC036", Name: "National data opt-out", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"SPINE_NTT_UPHOLDING"}, Service: true},
 			{ID: "X26HC037", Name: "Batch trace", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"SPINE_MPTPHASE4_TRACE"}, Service: true},
+			{ID: "X26HC038", Name: "Submissions", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"DSP_SUBMISSION"}, Service: true},
 		}
 	case text[0] != '[':
 		return nil, &service.SeedError{Field: "seed.mailboxes", Reason: `is a list of mailboxes or "fixtures"`}

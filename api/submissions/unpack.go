@@ -1,0 +1,190 @@
+package submissions
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+
+	"github.com/klauspost/compress/flate"
+)
+
+// errDamaged: the file begins as gzip does and cannot be unpacked to its end. Trying again would not help.
+var errDamaged = errors.New("submissions: damaged gzip")
+
+const (
+	// checkpointBytes is how much is unpacked between two checkpoints, and so about how much a turn unpacks a second time.
+	checkpointBytes = 256 << 10
+	// maxStretch bounds what is read and unpacked without a checkpoint, which can only be taken where a deflate block ends. A block
+	// counts blockCost more, since its end copies the window.
+	maxStretch, blockCost = 256 << 20, 1 << 10
+)
+
+// checkpoint is a point from which a gzip stream can be unpacked. The zero one is its beginning.
+type checkpoint struct {
+	// In and Out are the offsets in the packed and the unpacked bytes.
+	In  int64 `json:"in,omitempty"`
+	Out int64 `json:"out,omitempty"`
+	// Inside: it is between two blocks of a member, and not in front of one. CRC and Size are the member's so far.
+	Inside bool   `json:"inside,omitempty"`
+	Bit    uint8  `json:"bit,omitempty"`
+	Window []byte `json:"window,omitempty"`
+	CRC    uint32 `json:"crc,omitempty"`
+	Size   uint32 `json:"size,omitempty"`
+}
+
+// stream is the bytes of a file, under any number of layers of gzip.
+type stream interface {
+	io.Reader
+	// checkpoints returns what openStream needs to begin at an offset that has been read. Offsets do not fall from call to call.
+	checkpoints(offset int64) []checkpoint
+}
+
+// openStream begins at an offset of the unpacked file. from has a checkpoint for each layer, the innermost first.
+func openStream(stored func(offset int64) io.Reader, from []checkpoint, offset int64) (stream, error) {
+	if len(from) == 0 {
+		return plain{stored(offset)}, nil
+	}
+	at := from[0]
+	below, err := openStream(stored, from[1:], at.In)
+	if err != nil {
+		return nil, err
+	}
+	g := &gunzip{packed: packed{stream: below, offset: at.In}, out: at.Out, crc: at.CRC, size: at.Size, taken: []checkpoint{at}}
+	g.in = bufio.NewReader(&g.packed)
+	if at.Inside {
+		g.inflate(at)
+	}
+	if _, err = io.CopyN(io.Discard, g, offset-at.Out); err == io.EOF {
+		err = errDamaged
+	}
+	return g, err
+}
+
+type plain struct{ io.Reader }
+
+func (plain) checkpoints(int64) []checkpoint { return nil }
+
+// packed counts what a gunzip reads, and keeps the error that is not the fault of the bytes.
+type packed struct {
+	stream
+	offset int64
+	// stretch is the work since the last checkpoint.
+	stretch int64
+	err     error
+}
+
+// Read implements io.Reader.
+func (p *packed) Read(b []byte) (int, error) {
+	if p.stretch > maxStretch {
+		return 0, errDamaged
+	}
+	n, err := p.stream.Read(b)
+	p.offset, p.stretch = p.offset+int64(n), p.stretch+int64(n)
+	if err != nil && err != io.EOF {
+		p.err = err
+	}
+	return n, err
+}
+
+// gunzip unpacks the members of a gzip stream, one after the other. It exists because gzip.Reader cannot begin in the middle.
+type gunzip struct {
+	packed packed
+	in     *bufio.Reader
+	header gzip.Reader
+	// member is nil between two members. out is the offset of its next byte.
+	member    io.Reader
+	out       int64
+	crc, size uint32
+	// taken are the checkpoints, in their order. pending lacks its CRC: a block ends before its last bytes are read.
+	taken   []checkpoint
+	pending *checkpoint
+	err     error
+}
+
+// Read implements io.Reader.
+func (g *gunzip) Read(b []byte) (n int, err error) {
+	for n == 0 && g.err == nil && len(b) > 0 {
+		if g.member == nil {
+			g.err = g.beginMember()
+			continue
+		}
+		n, g.err = g.member.Read(b)
+		g.sum(b[:n])
+		if g.err == io.EOF {
+			g.err = g.endMember()
+		}
+	}
+	switch {
+	case g.err == nil:
+		return n, nil
+	case g.packed.err != nil:
+		return n, g.packed.err
+	case g.err == io.EOF:
+		return n, io.EOF
+	}
+	return n, errDamaged
+}
+
+func (g *gunzip) position() int64 { return g.packed.offset - int64(g.in.Buffered()) }
+
+func (g *gunzip) isDue(out int64) bool {
+	return g.pending == nil && out-g.taken[len(g.taken)-1].Out >= checkpointBytes
+}
+
+// beginMember returns io.EOF where no member follows.
+func (g *gunzip) beginMember() error {
+	if _, err := g.in.Peek(1); err != nil {
+		return err
+	}
+	if g.isDue(g.out) {
+		g.taken, g.packed.stretch = append(g.taken, checkpoint{In: g.position(), Out: g.out}), 0
+	}
+	if g.header.Reset(g.in) != nil { // it reads the header and no further
+		return errDamaged
+	}
+	g.crc, g.size = 0, 0
+	g.packed.stretch += 16 * blockCost
+	g.inflate(checkpoint{In: g.position(), Out: g.out})
+	return nil
+}
+
+func (g *gunzip) inflate(at checkpoint) {
+	from := flate.InflateCheckpoint{CompressedOffset: at.In, UncompressedOffset: at.Out, BitOffset: at.Bit, Window: at.Window}
+	g.member = flate.NewReaderOpts(g.in, flate.WithResumeFrom(from), flate.WithEobCallback(func(end flate.InflateCheckpoint) {
+		if g.packed.stretch += blockCost; !end.Final && g.isDue(end.UncompressedOffset) {
+			g.pending = &checkpoint{In: end.CompressedOffset, Out: end.UncompressedOffset, Inside: true, Bit: end.BitOffset, Window: bytes.Clone(end.Window)}
+		}
+	}))
+}
+
+// sum takes note of unpacked bytes.
+func (g *gunzip) sum(b []byte) {
+	if p := g.pending; p != nil && p.Out <= g.out+int64(len(b)) {
+		before := b[:p.Out-g.out]
+		p.CRC, p.Size = crc32.Update(g.crc, crc32.IEEETable, before), g.size+uint32(len(before))
+		g.taken, g.pending, g.packed.stretch = append(g.taken, *p), nil, 0
+	}
+	g.crc, g.size = crc32.Update(g.crc, crc32.IEEETable, b), g.size+uint32(len(b))
+	g.out, g.packed.stretch = g.out+int64(len(b)), g.packed.stretch+int64(len(b))
+}
+
+func (g *gunzip) endMember() error {
+	var trailer [8]byte
+	_, err := io.ReadFull(g.in, trailer[:])
+	if err != nil || binary.LittleEndian.Uint32(trailer[:]) != g.crc || binary.LittleEndian.Uint32(trailer[4:]) != g.size {
+		return errDamaged
+	}
+	g.member = nil
+	return nil
+}
+
+func (g *gunzip) checkpoints(offset int64) []checkpoint {
+	for len(g.taken) > 1 && g.taken[1].Out <= offset {
+		g.taken = g.taken[1:]
+	}
+	return append([]checkpoint{g.taken[0]}, g.packed.checkpoints(g.taken[0].In)...)
+}
