@@ -174,7 +174,7 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 // nhsNumberIn returns the value of an identifier that names the system of NHS numbers, or none.
 func nhsNumberIn(identifier *fhir.Value) string {
 	value := identifier.Get("value")
-	if system := strings.TrimSpace(identifier.Get("system").Str()); value == nil || system != "" && !strings.EqualFold(system, people.NumberSystem) {
+	if system := strings.TrimSpace(identifier.Get("system").Str()); value == nil || value.Kind == fhir.KindNull || system != "" && !strings.EqualFold(system, people.NumberSystem) {
 		return ""
 	}
 	return strings.TrimSpace(value.Text) // also of a JSON number

@@ -154,9 +154,12 @@ func (g *gunzip) beginMember() error {
 
 func (g *gunzip) inflate(at checkpoint) {
 	from := flate.InflateCheckpoint{CompressedOffset: at.In, UncompressedOffset: at.Out, BitOffset: at.Bit, Window: at.Window}
+	// flate counts a byte twice that it has read ahead of a stored block. At the end of such a block it holds none, so the excess shows.
+	var excess int64
 	g.member = flate.NewReaderOpts(g.in, flate.WithResumeFrom(from), flate.WithEobCallback(func(end flate.InflateCheckpoint) {
+		excess = max(excess, end.CompressedOffset-g.position())
 		if g.packed.stretch += blockCost; !end.Final && g.isDue(end.UncompressedOffset) {
-			g.pending = &checkpoint{In: end.CompressedOffset, Out: end.UncompressedOffset, Inside: true, Bit: end.BitOffset, Window: bytes.Clone(end.Window)}
+			g.pending = &checkpoint{In: end.CompressedOffset - excess, Out: end.UncompressedOffset, Inside: true, Bit: end.BitOffset, Window: bytes.Clone(end.Window)}
 		}
 	}))
 }
