@@ -103,6 +103,8 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 		return n.AnswerOutboxes(ctx, s)
 	case shard.CallView:
 		return shard.SayVerdict(s.AnswerView(ctx, body))
+	case shard.CallWalk:
+		return shard.SayVerdict(s.AnswerWalk(ctx, body))
 	case shard.CallRead:
 		return shard.SayVerdict(s.AnswerRead(ctx, body))
 	}

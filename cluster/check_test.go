@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -46,22 +47,22 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 	t.Parallel()
 	for problem, plant := range map[string]func(n *Node, r *shard.Replica) error{
 		"lacks a document": func(n *Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Shard: uint16(r.ID), Index: r.State.AppliedIndex(), ID: shard.DocumentID(person("s1")), Profile: 1}})
+			return n.Index.Append([]index.Update{{Slot: uint16(person("s1").Slot()), ID: shard.DocumentID(person("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"does not have": func(n *Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Shard: uint16(r.ID), Index: r.State.AppliedIndex(), ID: shard.DocumentID(person("nobody")), Profile: 1,
-				Document: index.Document{}.With(fieldTown, "hull")}})
+			return n.Index.Append([]index.Update{{Slot: uint16(person("nobody").Slot()), ID: shard.DocumentID(person("nobody")), Profile: 1,
+				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"other terms": func(n *Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Shard: uint16(r.ID), Index: r.State.AppliedIndex(), ID: shard.DocumentID(person("s1")), Profile: 1,
-				Document: index.Document{}.With(fieldTown, "hull")}})
+			return n.Index.Append([]index.Update{{Slot: uint16(person("s1").Slot()), ID: shard.DocumentID(person("s1")), Profile: 1,
+				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 	} {
 		t.Run(problem, func(t *testing.T) {
 			n := startNode(t, testConfig(t.TempDir()))
 			defer closeNode(t, n)
 			decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-			if err := plant(n, n.ShardOf("s1").Held.Load()); err != nil {
+			if err := errors.Join(n.Indexer.Settle(t.Context()), plant(n, n.ShardOf("s1").Held.Load())); err != nil {
 				t.Fatal(err)
 			}
 			report, lines := checked(t, n)
@@ -81,7 +82,7 @@ func TestARemovedIndexIsRebuilt(t *testing.T) {
 		subject := record.Subject(fmt.Sprint("s", i))
 		decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
 	}
-	if err := n.Index.Flush(t.Context()); err != nil { // so that the store's queue is dropped
+	if err := n.Indexer.Settle(t.Context()); err != nil { // so that the store's queue is dropped
 		t.Fatal(err)
 	}
 	closeNode(t, n)

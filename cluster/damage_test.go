@@ -328,7 +328,7 @@ func TestEncryptedFolderHoldsNobody(t *testing.T) {
 			subject := record.Subject(fmt.Sprintf("9990000%03d", i))
 			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 		}
-		if err := errors.Join(n.Store.RollLogs(), n.Index.Flush(t.Context())); err != nil {
+		if err := errors.Join(n.Store.RollLogs(), n.Indexer.Settle(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 20 { // in the log that is written now, and not only in tables

@@ -70,7 +70,7 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 			t.Fatal(answer.Err)
 		}
 	}
-	if err := n.Index.Flush(t.Context()); err != nil { // or the next build gets them anew
+	if err := n.Indexer.Settle(t.Context()); err != nil { // or the next build gets them anew
 		t.Fatal(err)
 	}
 	closeNode(t, n)

@@ -105,7 +105,7 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 		mine[w.Key] = true
 	}
 	m.time = max(m.time, mu.Time)
-	for i, w := range mu.Writes {
+	for _, w := range mu.Writes {
 		written[w.Key] = true
 		before := m.newest(w.Key).write
 		if before.Version == 0 && w.Version == 0 {
@@ -123,11 +123,11 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 		}
 		m.records[w.Key] = append(m.records[w.Key], modelVersion{index: m.applied, time: at, keep: w.KeepHistory, write: w})
 		same := w.Reindexes == 0 && w.Version != 0 && before.Version != 0 // another build's index is never the same
-		if same && len(w.Document) > 0 && bytes.Equal(w.Document, before.Document) {
-			r.SameDocument |= 1 << i
-		} else if w.Version != 0 && len(w.Document) > 0 {
+		switch {
+		case same && len(w.Document) > 0 && bytes.Equal(w.Document, before.Document):
+		case w.Version != 0 && len(w.Document) > 0:
 			m.queue = append(m.queue, Queued{Index: m.applied, Key: w.Key, Document: w.Document})
-		} else if before.Version != 0 && len(before.Document) > 0 {
+		case before.Version != 0 && len(before.Document) > 0:
 			m.queue = append(m.queue, Queued{Index: m.applied, Key: w.Key})
 		}
 	}

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"vertebra/cluster/shard"
@@ -77,12 +78,30 @@ func (a *All) CollectLoop(ctx context.Context) {
 			if collectors[s.ID] == nil {
 				collectors[s.ID] = &collector{}
 			}
+			if len(collectors[s.ID].marks) > 0 {
+				kept, err := a.kept(ctx, r)
+				if err != nil {
+					continue
+				}
+				everywhere = min(everywhere, kept)
+			}
 			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.Changes.Load())
 			if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
 				a.host.Log.Warn("collection put off", "shard", r.ID, "error", err)
 			}
 		}
 	}
+}
+
+// kept is the log index above which a replica's shard must not be collected, for a moment that is being read.
+func (a *All) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
+	if a.host.Places.Version() < shard.VersionBulk {
+		return math.MaxUint64, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, shard.ProofPatience)
+	defer cancel()
+	low, high := r.State.Slots()
+	return a.Kept(ctx, low, high)
 }
 
 // Collect proposes collections until everything up to the floor is collected: one

@@ -2,9 +2,11 @@ package jobs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -54,6 +56,10 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 	}
 	if err := j.mayMerge(ctx, Of(into)); err != nil {
 		return err
+	}
+	// The merged shard has the higher of the two floors, which may be above the moment's index of the other.
+	if kept, err := j.all.kept(ctx, j.Replica); err != nil || kept != math.MaxUint64 {
+		return cmp.Or(err, errors.New("an extract is under way"))
 	}
 	// Only the placement of now will do: an earlier one may have had the other shard end.
 	if err := j.all.AwaitControl(ctx); err != nil || j.Host.Places.Merge(j.ID) != planned {

@@ -296,17 +296,23 @@ func HeldNoMore(err error) error {
 
 // bundleOf collects a subject's records, as far as bundleBytes and bundleRecordBytes go.
 func bundleOf(from Reading, subject record.Subject, request record.RequestID) (b bundle, err error) {
-	if !request.IsZero() {
-		outcome, at, found, err := from.Outcome(subject, request)
-		if err != nil {
-			return b, err
-		}
-		if found {
-			b.outcome, b.index = &outcome, at
-		}
+	tables := make([]record.Table, record.LastTable)
+	for i := range tables {
+		tables[i] = record.Table(i + 1)
 	}
+	if b, err = bundleOfTables(from, subject, tables); err != nil || request.IsZero() {
+		return b, err
+	}
+	outcome, at, found, err := from.Outcome(subject, request)
+	if found {
+		b.outcome, b.index = &outcome, at
+	}
+	return b, err
+}
+
+func bundleOfTables(from Reading, subject record.Subject, tables []record.Table) (b bundle, err error) {
 	size := 0
-	for table := record.Table(1); table < record.Documents && table <= record.LastTable; table++ {
+	for _, table := range tables {
 		for found, err := range from.ScanFrom(subject, table, "") {
 			if err != nil {
 				return b, err

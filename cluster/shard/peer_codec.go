@@ -189,6 +189,8 @@ const (
 	CallSplit byte = 23
 	// CallMerge asks a node whether its replicas are ready for the next step of a merge.
 	CallMerge byte = 24
+	// CallWalk asks a replica for the next subjects at a moment.
+	CallWalk byte = 25
 	// CallBackup is all that the node which takes backups asks of others; see package backup.
 	CallBackup byte = 30
 )

@@ -213,6 +213,8 @@ func CallName(kind byte) string {
 		return "checksum"
 	case CallHistory:
 		return "history"
+	case CallWalk:
+		return "walk"
 	case CallMerge:
 		return "merge"
 	case CallSplit:

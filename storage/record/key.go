@@ -211,19 +211,23 @@ const (
 	QualityQueues Table = 111
 	// QualitySummaries: the count of all people's issues. One record.
 	QualitySummaries Table = 112
-	// BulkJobs: an extract or a call, with its cut and its progress. One subject in the control group; Rest is the job's id, and the
-	// record with an empty Rest changes whenever a job begins.
+	// KeptMoments: a Moment in JSON whose versions must not be collected. In the control group; its writer removes it.
+	KeptMoments Table = 114
+	// BulkJobs: how far an extract or a call has come. Subject stands for the job, in the control group; Rest is empty. One
+	// more record lists those that run.
 	BulkJobs Table = 115
-	// BulkPieces: a piece of a job's file. Subject stands for the job and one turn of its work; Rest is the piece's number.
+	// BulkPieces: a piece of a job's file. Subject stands for a segment of it; Rest is the piece's number.
 	BulkPieces Table = 116
-	// BulkExtracts: what is remembered of an extract after its files have gone. Subject stands for the application, in the control
-	// group; Rest is the time of its cut.
-	BulkExtracts Table = 117
-	// BulkMembers: the people that an extract had in some slots. Subject stands for the extract and the slots; Rest is empty.
+	// BulkNotes: what else is kept of jobs in the control group. Under a job's subject, what was asked for and what each turn has
+	// made; under one for all, the extracts that were completed, by their time.
+	BulkNotes Table = 117
+	// BulkMembers: some of the people that an extract had. Subject stands for the extract; Rest is the last of them.
 	BulkMembers Table = 118
-	// Groups: a cohort. Subject stands for the application, in the control group; Rest is the group's id.
+	// Groups: a cohort. Subject stands for the application, in the control group; Rest is the group's id, or the hash of its name,
+	// and the record with an empty Rest counts them.
 	Groups Table = 119
-	// Communications: an invitation of a person. Rest is the hash of its category and its round.
+	// Communications: an invitation of a person. Rest is the hash of its category, then that of its round; the record with the first
+	// alone changes whenever there is one more.
 	Communications Table = 120
 	// Activities: a resource that a provider has submitted about a person. Rest is its id; Attributes are its type, a zero byte and
 	// the provider's ODS code.

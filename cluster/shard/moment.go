@@ -1,0 +1,179 @@
+package shard
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// A moment (record.Moment) is read like any position, at any replica that shows it. Its versions stay for as long as the control
+// group has it in record.KeptMoments: collections stop short of it, and merges wait. Versions that were replaced stay for a minute
+// anyway, which is the time that a caller has between the cut and that record.
+
+// pageSubjects is how many subjects one call of Walk visits: about two milliseconds of an extract.
+const pageSubjects = 64
+
+// LookAt runs look on a subject's shard as it was at a moment. It returns record.ErrMomentGone where that is collected here.
+func (t *Table) LookAt(ctx context.Context, m record.Moment, subject record.Subject, look func(record.Reader) error) error {
+	s, at := t.ShardOf(subject), m.Of(subject.Slot()).Index
+	state, err := s.stateAt(ctx, at, subject.Slot())
+	if errors.Is(err, ErrNotHeld) || errors.Is(err, ErrMoved) {
+		return look(&View{Reading: &ReadingAway{ctx: ctx, shard: s, at: at}})
+	} else if err != nil {
+		return fromMoment(err)
+	}
+	defer state.Close()
+	return look(&View{Reading: state})
+}
+
+// Walk visits the next subjects that may have had records in some tables at a moment, each with a reader of that moment, and
+// returns where to go on. It reads the replica here, or else the nearest.
+func (t *Table) Walk(ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table, visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
+	span := m.Of(from.Slot)
+	at := slices.IndexFunc(t.Shards(), func(s *Shard) bool { c := s.Claim(); return c.Low <= from.Slot && from.Slot <= c.High })
+	if at < 0 {
+		return from, Retry(ErrUnavailable, time.Second)
+	}
+	s := t.Shards()[at]
+	state, err := s.stateAt(ctx, span.Index, from.Slot)
+	if errors.Is(err, ErrNotHeld) {
+		return s.walkAway(ctx, walkQuestion{span, from, tables}, visit)
+	} else if err != nil {
+		return from, fromMoment(err)
+	}
+	defer state.Close()
+	subjects, next, err := state.Subjects(tables, from, span.High, pageSubjects)
+	for view := (&View{Reading: state}); err == nil && len(subjects) > 0; subjects = subjects[1:] {
+		err = visit(subjects[0], view)
+	}
+	return next, err
+}
+
+// stateAt opens the replica here at a log index, for a slot.
+func (s *Shard) stateAt(ctx context.Context, at uint64, slot record.Slot) (*storage.View, error) {
+	r := s.Serving()
+	if r == nil {
+		return nil, ErrNotHeld
+	}
+	if err := r.awaitLog(ctx, at); err != nil {
+		return nil, HeldNoMore(err)
+	}
+	state, err := r.State.View(at)
+	if err != nil {
+		return nil, HeldNoMore(err)
+	}
+	if hasMoved(state.Bounds(), slot) {
+		state.Close()
+		return nil, ErrMoved
+	}
+	return state, nil
+}
+
+// fromMoment turns an error of reading at a moment into one for callers.
+func fromMoment(err error) error {
+	switch {
+	case errors.Is(err, storage.ErrCollected):
+		return record.ErrMomentGone
+	case errors.Is(err, storage.ErrClosed):
+		return ErrClosed
+	case errors.Is(err, ErrMoved), errors.Is(err, errServedHere):
+		return Retry(ErrUnavailable, time.Second)
+	}
+	return err
+}
+
+// walkQuestion is that of CallWalk.
+type walkQuestion struct {
+	Span   record.Span    `json:"span"`
+	From   record.Cursor  `json:"from"`
+	Tables []record.Table `json:"tables"`
+}
+
+// walkAway is Walk on another node. Each subject comes with its records of the tables; all else is a call of its own.
+func (s *Shard) walkAway(ctx context.Context, q walkQuestion, visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
+	question, err := json.Marshal(q)
+	if err != nil {
+		return q.From, err
+	}
+	answer, server, err := s.askNear(ctx, CallWalk, append(binary.AppendUvarint(nil, uint64(s.ID)), question...))
+	if err != nil {
+		return q.From, fromMoment(err)
+	}
+	var others []byte
+	for table := range record.LastTable + 1 {
+		if !slices.Contains(q.Tables, table) {
+			others = append(others, byte(table))
+		}
+	}
+	c := cutter{record.Cutter{Rest: answer}}
+	next := record.Cursor{Slot: record.Slot(c.Uvarint()), After: string(c.Bytes())}
+	for len(c.Rest) > 0 && !c.Bad {
+		subject := record.Subject(c.Bytes())
+		b, err := cutBundle(c.Bytes(), subject)
+		if b.Complete, b.Partial = false, slices.Concat(b.Partial, others); err == nil {
+			err = visit(subject, &View{Reading: &ReadingAway{ctx: ctx, shard: s, server: server, at: q.Span.Index, subject: subject, Bundle: b}})
+		}
+		if err != nil {
+			return q.From, err
+		}
+	}
+	return next, c.end()
+}
+
+// AnswerWalk answers CallWalk.
+func (s *Shard) AnswerWalk(ctx context.Context, body []byte) ([]byte, error) {
+	var q walkQuestion
+	if json.Unmarshal(body, &q) != nil || len(q.Tables) > int(record.LastTable) {
+		return nil, ErrPeerCodec
+	}
+	state, err := s.stateAt(ctx, q.Span.Index, q.From.Slot)
+	if err != nil {
+		return nil, err
+	}
+	defer state.Close()
+	subjects, next, err := state.Subjects(q.Tables, q.From, q.Span.High, 8*pageSubjects) // a round trip may be long
+	if err != nil {
+		return nil, err
+	}
+	var page []byte
+	for _, subject := range subjects {
+		b, err := bundleOfTables(state, subject, q.Tables)
+		if err != nil {
+			return nil, err
+		}
+		if page = record.AppendBytes(record.AppendBytes(page, string(subject)), appendBundle(nil, b)); len(page) > readBytes {
+			next = record.CursorBehind(subject)
+			break
+		}
+	}
+	return append(record.AppendBytes(binary.AppendUvarint(nil, uint64(next.Slot)), next.After), page...), nil
+}
+
+// Kept returns the lowest log index that a kept moment has of some slots, as the control group has them now; math.MaxUint64 if
+// none is kept.
+func (t *Table) Kept(ctx context.Context, low, high record.Slot) (uint64, error) {
+	view, err := t.View(ctx, record.ControlPrefix, Freshness{})
+	if err != nil {
+		return 0, err
+	}
+	defer view.Close()
+	all, err := view.ControlRecords(record.KeptMoments)
+	lowest := uint64(math.MaxUint64)
+	for _, kept := range all {
+		var m record.Moment
+		err = errors.Join(err, json.Unmarshal(kept.Body, &m))
+		for _, span := range m.Spans {
+			if span.Low <= high && low <= span.High {
+				lowest = min(lowest, span.Index)
+			}
+		}
+	}
+	return lowest, err
+}

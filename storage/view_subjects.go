@@ -1,0 +1,50 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"vertebra/storage/record"
+)
+
+// Subjects lists the subjects behind a cursor, up to a slot, that have a key in one of some tables, and returns where to go on. It
+// lists most at most. A subject's records need not be visible: they may be deleted, or newer than the view.
+func (v *View) Subjects(tables []record.Table, from record.Cursor, high record.Slot, most int) (all []record.Subject, next record.Cursor, err error) {
+	high = min(high, v.bounds.High)
+	it, err := v.clone(slotSpan(from.Slot, high))
+	if err != nil {
+		return nil, from, err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for next = from; it.SeekGE(appendSlot(nil, next.Slot)); next = (record.Cursor{Slot: next.Slot + 1}) {
+		if slot := slotOf(it.Key()); slot != next.Slot {
+			next = record.Cursor{Slot: slot}
+		}
+		var found []record.Subject
+		room := most - len(all)
+		for _, table := range tables {
+			prefix, after := appendSlotTable(nil, next.Slot, table), next.After
+			for range room {
+				if !it.SeekGE(within(appendPart(bytes.Clone(prefix), after)).high) || !bytes.HasPrefix(it.Key(), prefix) {
+					break
+				}
+				subject, _, err := cutPart(it.Key()[recordHeaderLen:])
+				if err != nil {
+					return nil, from, err
+				}
+				after = string(subject)
+				found = append(found, record.Subject(after))
+			}
+			if err := it.Error(); err != nil { // the next seek would forget it
+				return nil, from, err
+			}
+		}
+		slices.Sort(found)
+		if found = slices.Compact(found); len(found) >= room {
+			return append(all, found[:room]...), record.CursorBehind(found[room-1]), nil
+		}
+		all = append(all, found...)
+	}
+	return all, record.Cursor{Slot: high + 1}, nil
+}
