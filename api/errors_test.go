@@ -25,7 +25,7 @@ func TestEveryErrorHasARow(t *testing.T) {
 	found := 0
 	for dir, pkg := range map[string]string{
 		"edge": "api", "access": "access", "audit": "audit", "fhir": "fhir", "demographics": "demographics", "people": "people", "summaries": "summaries", "mailboxes": "mailboxes", "pointers": "pointers", "preferences": "preferences", "safeguarding": "safeguarding", "deidentify": "deidentify", "alias": "alias",
-		"immunisations": "immunisations", "deaths": "deaths", "batchtrace": "batchtrace", "referrals": "referrals", "quality": "quality",
+		"immunisations": "immunisations", "deaths": "deaths", "batchtrace": "batchtrace", "referrals": "referrals", "quality": "quality", "recall": "recall",
 		"submissions": "submissions",
 		"../cluster":  "cluster", "../index": "index", "../storage/record": "record",
 	} {

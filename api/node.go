@@ -39,6 +39,9 @@ func newNode(all edge.Services) *Node { return &Node{declared: all, outbox: newO
 func (n *Node) Stored(c cluster.Config) cluster.Config {
 	for _, s := range n.declared {
 		c.Queries, c.Profiles = with(c.Queries, s.Queries), with(c.Profiles, s.Profiles)
+		if s.Recalled.Profile != nil {
+			c.Recalled = cluster.Recalled(s.Recalled)
+		}
 	}
 	return c
 }

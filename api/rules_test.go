@@ -30,6 +30,8 @@ var tableOf = map[string]string{
 	"Deaths":        "deaths",
 	"Referrals":     "referrals",
 	"Quality":       "quality",
+	"Recall":        "recall",
+	"RecordSearch":  "recordsearch",
 }
 
 // TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
@@ -190,6 +192,8 @@ func samples() []sample {
 		{"quality", "ConfirmRecord", "POST", qualityPath + "/Patient/" + someone + "/confirmation", "", "W", "", "data-quality", "", ""},
 		{"quality", "ListIssues", "GET", qualityPath + "/issues?practice=A83008", "", "W", "", "data-quality", "", ""},
 		{"quality", "SummariseIssues", "GET", qualityPath + "/summary", "", "W", "", "data-quality", "", ""},
+		{"recall", "FindRecipients", "GET", recallPath + "?lot=1", "", "WAP", "recall:read", "", "", ""},
+		{"recordsearch", "SearchRecord", "GET", recordSearchPath + self + "?_content=a", "", "W", "record:search", "", "", ""},
 		{"deidentify", "Pseudonymise", "POST", "/de-id/v1/pseudonymise", `{"domain":"dars-0001","type":"nhs-number","values":["` + self + `"]}`, "WAP", "deid:pseudonymise:dars-0001", "", "Content-Type: application/json", ""},
 		{"deidentify", "Reidentify", "POST", "/de-id/v1/reidentify", `{"domain":"dars-0001","type":"nhs-number","values":[]}`, "WAP", "deid:reidentify:dars-0001", "", "Content-Type: application/json", ""},
 		{"events", "CreateSubscription", "POST", nems + "/Subscription", "{}", "WAP", "patient/Subscription.read patient/Subscription.write patient/Subscription.*", "", "InteractionID: " + synchronising + "Post", ""},

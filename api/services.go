@@ -31,6 +31,8 @@ import (
 	"vertebra/api/prescriptions/operations"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/quality"
+	"vertebra/api/recall"
+	"vertebra/api/recordsearch"
 	"vertebra/api/referrals"
 	"vertebra/api/registry"
 	"vertebra/api/safeguarding"
@@ -51,6 +53,10 @@ func services(e *Edge) edge.Services {
 	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
 	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople)
 	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}}
+	packs := operations.PacksBackfill(cluster.VersionBulk)
+	prescribing := operations.Service()
+	prescribing.Backfills = []service.Backfill{packs}
+	given := recall.Sources{{Table: record.Immunisations, Giving: immunisations.Given}, {Table: record.Prescriptions, Giving: operations.Given, Backfill: packs.Name}}
 	all := e.List(
 		people,
 		edge.Mount(e.Edge, summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
@@ -77,10 +83,11 @@ func services(e *Edge) edge.Services {
 			})
 			return e.mailboxes
 		}),
-		edge.Mount(e.Edge, operations.Service(), func(on service.Edge) vertebrav1.PrescriptionsServer {
+		edge.Mount(e.Edge, prescribing, func(on service.Edge) vertebrav1.PrescriptionsServer {
 			return operations.Serve(on, e.config.Signatures, edge.Version())
 		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
 		edge.Mount(e.Edge, immunisations.Service(cluster.VersionImmunisations), immunisations.Serve, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
+		edge.Mount(e.Edge, given.Service(cluster.VersionBulk), given.Serve, vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer),
 		edge.Mount(e.Edge, deaths.Service(cluster.VersionMatching), func(on service.Edge) vertebrav1.DeathsServer {
 			return deaths.Serve(on, deaths.People{Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath})
 		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
@@ -91,6 +98,7 @@ func services(e *Edge) edge.Services {
 			return quality.Serve(on, demographics.Index{})
 		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
 	)
+	all = append(all, edge.Mount(e.Edge, recordsearch.Service(), sectionsOf(all).Serve, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer))
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))
 	}, vertebrav1.RegisterLocatorServer))
@@ -115,6 +123,16 @@ func kindsOf(all edge.Services) (kinds []locator.Kind) {
 	}
 	slices.SortFunc(kinds, func(a, b locator.Kind) int { return cmp.Compare(a.Kind, b.Kind) })
 	return kinds
+}
+
+// sectionsOf are the parts of a person's record in which text is found.
+func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
+	for _, s := range all {
+		for _, section := range s.Sections {
+			sections = append(sections, recordsearch.Section{Section: section, Line: s.Access.Line(section.Operation)})
+		}
+	}
+	return sections
 }
 
 // operatorCalls lists what operators may ask: of each service, and of what stands beside them.

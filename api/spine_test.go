@@ -64,7 +64,8 @@ func newSpine(t testing.TB) *spine {
 	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
 	s.await("the cluster's version and its backfills", func() bool {
 		done, _ := node.Backfilled(t.Context(), "quality")
-		return done && node.Writes(cluster.VersionQuality)
+		packed, _ := node.Backfilled(t.Context(), "packs")
+		return done && packed && node.Writes(cluster.VersionQuality)
 	})
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
 		Metrics: s.metrics, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})

@@ -244,6 +244,9 @@ func requests() map[string]func(*waysOut) wayOut {
 		"Quality/ListIssues":      reading(qualityPath + "/issues?practice=A83008"),
 		"Quality/SummariseIssues": reading(qualityPath + "/summary"),
 
+		"Recall/FindRecipients":     reading(recallPath + "?lot=1"),
+		"RecordSearch/SearchRecord": reading(recordSearchPath + "NUMBER?_content=hidden"),
+
 		"Deidentify/Pseudonymise": sending("POST", "/de-id/v1/pseudonymise", saying(`{"domain":"dars-0001","type":"nhs-number","values":["NUMBER"]}`), "Content-Type", plain),
 		"Deidentify/Reidentify": with(func(w *waysOut) string { return w.idIn("Deidentify/Pseudonymise", `"values":["`, `"`) },
 			sending("POST", "/de-id/v1/reidentify", saying(`{"domain":"dars-0001","type":"nhs-number","values":["ID!"]}`), "Content-Type", plain)),

@@ -193,7 +193,7 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	w.edge.RegisterGRPC(w.server, nil)
 	scopes := []string{"eps:prescribing", "eps:dispensing", "mns:subscribe", "events:create:gpreg-*", "patient/Subscription.*", "patient/x.write", "cpis:local-authority",
 		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope,
-		"imms:*.CRUDS", "deaths:register", access.ApplicationScope("booking-and-referral")}
+		"imms:*.CRUDS", "deaths:register", "recall:read", "record:search", access.ApplicationScope("booking-and-referral")}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}
 	for name, c := range w.callers {

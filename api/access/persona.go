@@ -26,7 +26,7 @@ const AuditScope = "vertebra:audit"
 func healthcareWorker() Caller {
 	return Caller{Mode: HealthcareWorker, Application: sandboxApplication, User: sandboxUser,
 		RoleIDs: []string{sandboxRoleID}, Roles: []string{"R8000"}, Organisation: sandboxOrganisation,
-		Scopes: []string{LoadScope}}
+		Scopes: []string{LoadScope, "record:search"}}
 }
 
 func application(name string, scopes ...string) Caller {
@@ -39,7 +39,7 @@ func Personas() []string {
 		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:backoffice", "user:dispenser:ORGANISATION",
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
-		"app:imms", "app:imms-flu", "app:registrar", "app:bars:ORGANISATION",
+		"app:imms", "app:imms-flu", "app:registrar", "app:recall", "app:bars:ORGANISATION",
 	}
 }
 
@@ -93,9 +93,11 @@ func plainPersona(persona string) (Caller, bool) {
 	case "user:ndop":
 		return worker("R8010"), true
 	case "user:backoffice":
-		caller := worker(BackOfficeRole)
+		caller := worker(BackOfficeRole, "recall:read")
 		caller.Organisation = "X26"
 		return caller, true
+	case "app:recall":
+		return application("sandbox-recall", "recall:read"), true
 	case "app:registrar":
 		return application("sandbox-registrar", "deaths:register"), true
 	case "application-restricted", "app":

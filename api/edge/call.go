@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 
@@ -126,6 +127,7 @@ func (c *call) Search(ctx context.Context, q *index.Query) (service.Found, error
 	if err == nil && !found.TooMany {
 		c.saw(found.Position, found.Age)
 	}
+	found.TooMany = found.TooMany || errors.Is(err, cluster.ErrTooBroad)
 	return foundBy(found), err
 }
 

@@ -32,6 +32,8 @@ type Mounted struct {
 	Keyed bool
 	// Held is how its records about a person are read and loaded.
 	Held []service.Held
+	// Sections are how a search for text reads them.
+	Sections []service.Section
 	// keeper, where it is not nil, keeps records of published messages.
 	keeper service.Keeper
 	// inbox is the mailbox that it reads, tasks are done when records of it come due, and operate are its operators' calls.
@@ -46,6 +48,9 @@ type Mounted struct {
 func (m Mounted) has(server any) Mounted {
 	if holder, ok := server.(service.Holder); ok {
 		m.Held = holder.Held()
+	}
+	if searched, ok := server.(service.Sectioned); ok {
+		m.Sections = searched.Sections()
 	}
 	if recipient, ok := server.(service.Recipient); ok {
 		m.inbox = recipient.Inbox()

@@ -64,6 +64,9 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 	// Read before the caller is known, since it decides which calls are shed; that it is wrong is said after that, as the contract's
 	// order has it.
 	freshness, unreadable := freshnessOf(c.Exchange)
+	if o.Dated && freshness.Level == cluster.Positioned {
+		freshness.Level = cluster.Linearizable
+	}
 	c.freshness = freshness
 	in, err := e.enter(op.class(freshness), c.Exchange)
 	if err != nil {
@@ -379,7 +382,7 @@ func foundBy(found Found) service.Found {
 		defer view.Close()
 		return look(view)
 	}
-	return service.Found{Matches: found.Matches, TooMany: found.TooMany, Look: look, Away: found.Away}
+	return service.Found{Matches: found.Matches, TooMany: found.TooMany, Look: look, Away: found.Away, Age: found.Age}
 }
 
 // correlate returns the request's correlation id. One that has none is answered with one

@@ -45,3 +45,8 @@ func (s *server) Held() []service.Held {
 	}
 	return []service.Held{{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read, Type: "Immunization", Load: load}}
 }
+
+// Sections implements service.Sectioned.
+func (s *server) Sections() []service.Section {
+	return []service.Section{s.Held()[0].Section("vaccinations")}
+}

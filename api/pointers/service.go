@@ -266,3 +266,8 @@ func (s *consumer) requester(ctx context.Context, c service.Call) (Requester, er
 	}
 	return s.permitted(ctx, c, q)
 }
+
+// Sections implements service.Sectioned.
+func (s *consumer) Sections() []service.Section {
+	return []service.Section{s.Held()[0].Section("pointers")}
+}

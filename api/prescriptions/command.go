@@ -133,6 +133,8 @@ type NotifiedItem struct {
 	Status ItemStatus
 	// Reason is why it was not dispensed.
 	Reason string
+	// Packs are the products that its lines name, each once.
+	Packs []Pack
 }
 
 // Return gives a released prescription back.

@@ -125,6 +125,9 @@ func (p *Prescription) write(version uint64) (record.Write, error) {
 		return record.Write{}, fmt.Errorf("prescription of %d changes: %w", len(p.Changes), err)
 	}
 	w := record.Write{Key: p.ID.key(p.Person), Version: version, Body: body}
+	if w.Attributes, err = p.attributes(); err != nil {
+		return record.Write{}, fmt.Errorf("packs of a prescription: %w", err)
+	}
 	if p.Deleted.IsZero() {
 		issue := p.CurrentIssue()
 		written := p.Written.UTC().Format(dateForm)

@@ -146,7 +146,7 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 		issue.Notifications = issue.Notifications[:len(issue.Notifications)-1]
 	}
 	issue.Notifications = append(issue.Notifications, Notified{
-		Message: n.Message, At: d.now, HandedOver: at, Status: n.Status, before: base,
+		Message: n.Message, At: d.now, HandedOver: at, Status: n.Status, before: base, packs: d.packsOf(sent),
 	})
 	d.settle(place)
 }

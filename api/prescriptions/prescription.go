@@ -123,6 +123,8 @@ type Notified struct {
 	Status     Status
 	// before is the issue as it was.
 	before snapshot
+	// packs are those of each item; nil where an earlier build took the notification.
+	packs [][]Pack
 }
 
 // ClaimMade is a claim that was made.

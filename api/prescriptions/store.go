@@ -48,6 +48,11 @@ func parse(rec record.Record) (*Prescription, error) {
 	if len(p.Issues) == 0 || p.Current >= len(p.Issues) {
 		return nil, ErrCorrupt
 	}
+	if len(rec.Attributes) > 0 {
+		if err := decode(rec.Attributes, p.codePacks); err != nil {
+			return nil, err
+		}
+	}
 	return p, nil
 }
 

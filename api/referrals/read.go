@@ -109,3 +109,20 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 		return s.found(set), nil
 	})
 }
+
+// Sections implements service.Sectioned: a healthcare worker may read every referral and booking by its id.
+func (s *server) Sections() []service.Section {
+	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
+		return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+			states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
+			for i := 0; i < len(states) && err == nil; i++ {
+				var resource *fhir.Value
+				if resource, err = states[i].resource(r); err == nil {
+					err = found(service.TextOf(resource.JSON()))
+				}
+			}
+			return err
+		})
+	}
+	return []service.Section{{Name: "referrals", Operation: "ReadReferral", Read: read, Enabled: s.edge.Enabled}}
+}

@@ -152,6 +152,8 @@ type Found struct {
 	Look people.Shards
 	// Away: some of the matches were found on other nodes, and to read them is a round trip.
 	Away bool
+	// Age is how old the oldest shard may have been when it was searched; 0 when all were linearizable.
+	Age time.Duration
 }
 
 // Edge takes a call from its arrival to its answer: it identifies the caller, applies limits, writes the access down and
@@ -184,6 +186,8 @@ type Operation struct {
 	Name string
 	// Writes: the operation may change something, and is limited as writes are.
 	Writes bool
+	// Dated: the answer says as of when it is. A position alone does not tell that, so such a read is linearizable.
+	Dated bool
 	// Body is the request's body, [Body] of it; nil for an operation without one.
 	Body *httpbody.HttpBody
 	// Uncorrelated is Service.Uncorrelated for the operation.
@@ -250,7 +254,7 @@ type Call interface {
 	ReadPerson(ctx context.Context, n fhir.Number, rule func(record.Reader, access.Caller, fhir.Number) (fhir.Answer, error)) (fhir.Answer, error)
 	DecidePerson(ctx context.Context, n fhir.Number, request record.RequestID, rule func(record.Reader, fhir.Number) (fhir.Decision, error), replay func(record.Reader, record.Outcome) (fhir.Answer, error)) (fhir.Answer, error)
 
-	// Search is as fresh as the client asked for.
+	// Search is as fresh as the client asked for. Too many candidates are an error, and TooMany beside it.
 	Search(context.Context, *index.Query) (Found, error)
 	// Steps are for a call that takes several, which may be on their way at once.
 	Steps() Steps

@@ -13,6 +13,8 @@ type Stored struct {
 	Queries map[string]index.QueryMaker
 	// Profiles are those with Terms, by their table: the search index is fed their records.
 	Profiles map[record.Table]*index.Profile
+	// Recalled is of the one service that finds what people were given.
+	Recalled Recalled
 	// Documents make search records again that an earlier build made in another way.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	// Checks return what is wrong with a record, for vertebra check.

@@ -198,3 +198,8 @@ func (s *server) Held() []service.Held {
 		},
 	}}
 }
+
+// Sections implements service.Sectioned.
+func (s *server) Sections() []service.Section {
+	return []service.Section{s.Held()[0].Section("summary")}
+}

@@ -185,6 +185,10 @@ func TestPagesOfASandbox(t *testing.T) {
 			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")
 		v.open("", "ground", "agreed").sees(200, "Allergies: Penicillin; Latex", "Warfarin 3 mg tablets", "High blood pressure, 2018")
 		v.runCommands(8)
+		find(t, "9995000008").open("", "content", "penicillin").sees(200, "Nothing that was searched", "Not searched: summary", "!Penicillin").
+			open("", "ground", "agreed").sees(200, "Search Summary,", "!Not searched: summary").
+			open("", "content", " INFLUENZA ").sees(200, "Vaccinations, 04-Nov-2025", "Allergies: Penicillin").
+			open("", "content", "?").sees(200, "No search was made").open("", "content", strings.Repeat("x", 201)).sees(400, "too long")
 		find(t, "okafor").open(v.url.Path).sees(404, "no longer valid", "!OKAFOR")
 		v.open("/records/sign-out", "", "").open("/records/").sees(200, "!You are")
 

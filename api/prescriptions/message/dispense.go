@@ -26,7 +26,7 @@ const (
 
 // mostPacks is how many lines a notification may have. An item has several when it was made
 // up from several packs.
-const mostPacks = 100
+const mostPacks = prescriptions.MaxPacks
 
 // commonOfDispenses are what all lines of a notification agree on.
 var commonOfDispenses = [...]path{
@@ -64,7 +64,7 @@ func ParseDispense(b *Bundle) (prescriptions.Notification, error) {
 	if err := readDispense(b, &n, lines[0]); err != nil {
 		return n, err
 	}
-	if err := readDispensed(&n, lines); err != nil {
+	if err := readDispensed(b, &n, lines); err != nil {
 		return n, err
 	}
 	n.ID, err = prescriptionOf(lines)
@@ -192,7 +192,7 @@ func authorising(line *fhir.Value) *fhir.Value {
 
 // readDispensed reads each line's own. Lines of one item are its packs: they have one status,
 // and the item counts once.
-func readDispensed(n *prescriptions.Notification, lines []*fhir.Value) error {
+func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value) error {
 	places := map[string]int{}
 	for _, line := range lines {
 		request := authorising(line)
@@ -211,6 +211,7 @@ func readDispensed(n *prescriptions.Notification, lines []*fhir.Value) error {
 		if item.Reason = reason.Get("code").Str(); item.Reason != "" && nonDispensingReasons[item.Reason] == "" {
 			return badValue("MedicationDispense.statusReasonCodeableConcept must have a system of '" + dispenseReasonSystem + "' and a value from that system.")
 		}
+		item.Packs = []prescriptions.Pack{b.packOf(line)}
 		place, another := places[item.ID]
 		if !another {
 			places[item.ID] = len(n.Items)
@@ -222,11 +223,34 @@ func readDispensed(n *prescriptions.Notification, lines []*fhir.Value) error {
 			return badValue("Expected all packs of an item to have the same value for MedicationDispense.type.")
 		}
 		first.Reason = cmp.Or(first.Reason, item.Reason)
+		if !slices.Contains(first.Packs, item.Packs[0]) {
+			first.Packs = append(first.Packs, item.Packs[0])
+		}
 	}
 	if len(n.Items) > mostItems {
 		return tooMany("MedicationDispense", mostItems)
 	}
 	return nil
+}
+
+// packOf is the product that a line names, and its lot. A text that is longer than any real one is left out: it was never refused.
+func (b *Bundle) packOf(line *fhir.Value) prescriptions.Pack {
+	const longest = 100
+	var pack prescriptions.Pack
+	if code := text(b.medication(line), "coding", "code"); len(code) <= longest {
+		pack.Code = code
+	}
+	if lot := text(b.resolve(line.Get("medicationReference"), line), "batch", "lotNumber"); len(lot) <= longest {
+		pack.Lot = lot
+	}
+	return pack
+}
+
+// DispensedItems returns the items of a notification that was taken before.
+func DispensedItems(b *Bundle) []prescriptions.NotifiedItem {
+	var n prescriptions.Notification
+	_ = readDispensed(b, &n, b.resources("MedicationDispense")) // what this build would refuse has the items before the fault
+	return n.Items
 }
 
 // prescriptionOf reads the prescription that all lines were dispensed for.

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/people"
 	"vertebra/api/prescriptions"
 	"vertebra/api/prescriptions/message"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -147,4 +149,33 @@ func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person reco
 		err = rules.Of(ctx, record.Subject(numbers[i]), do)
 	}
 	return err
+}
+
+// Sections implements service.Sectioned: each prescription as the clinical tracker shows its current issue.
+func (s *server) Sections() []service.Section {
+	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
+		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
+			return err
+		}
+		return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+			for one, err := range prescriptions.All(r, record.Subject(holder.Number)) {
+				shown := message.Shown{Prescription: one}
+				if err == nil {
+					shown.Order, err = one.OrderBody(r)
+				}
+				if err == nil {
+					shown.Notifications, err = one.NotificationBodies(r, 0)
+				}
+				if err == nil {
+					body, _ := message.ClinicalView(shown, 0) // the current issue is always there
+					err = found(service.Text{Type: "RequestGroup", ID: one.ID.String(), Date: one.Written.Format(time.RFC3339), JSON: body})
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return []service.Section{{Name: "prescriptions", Operation: "ViewPrescription", Read: read}}
 }

@@ -32,6 +32,7 @@ type personPage struct {
 	Own, Sandbox bool
 	Console      string
 
+	Content       contentSearch
 	Summary       summary
 	Prescriptions panel[prescription]
 	Pointers      panel[pointer]
@@ -72,7 +73,9 @@ func panelOf[T any](answer web.Answer, resourceType string, read func(gjson.Resu
 type moment struct{ At, What, Detail string }
 
 // person shows a record. The URL has the NHS number, and behind a blank the ground on which the summary was opened, if it was.
+// A second line has the words that are searched for.
 func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about string) {
+	about, words, _ := strings.Cut(about, "\n")
 	asked, ground, _ := strings.Cut(about, " ")
 	client := v.client(r, s)
 	read := client.Do(web.Request{Target: patientsPath + "/" + asked})
@@ -120,6 +123,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
 		p.Referrals, p.Issues = pointedReferrals(client, p.Pointers, p.Number()), readIssues(answers[4])
+		p.Content = searchContent(client, p.Number(), words, p.Summary)
 		if v.Operator != nil {
 			p.operatorPanels = v.readOperatorPanels(r, p.Number())
 		}

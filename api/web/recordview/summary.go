@@ -58,13 +58,18 @@ func findSummary(subject string) web.Request {
 	return web.Request{Target: summariesPath + "/DocumentReference" + query("patient", subject)}
 }
 
-// openSummary takes the ground on which the user opens a summary.
+// openSummary takes the ground on which the user opens a summary, or the words that are searched for: the record has both forms.
 func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, about string) {
+	if r.PostFormValue("ground") == "" {
+		v.findContent(w, r, s, about)
+		return
+	}
+	about, words, _ := strings.Cut(about, "\n")
 	number, _, _ := strings.Cut(about, " ")
 	if ground := r.PostFormValue("ground"); grounds[ground] != "" {
 		number += " " + ground
 	}
-	http.Redirect(w, r, s.seal(personPath, number), http.StatusSeeOther)
+	http.Redirect(w, r, s.seal(personPath, number+"\n"+words), http.StatusSeeOther)
 }
 
 // readSummary fetches the summary that findSummary found. Of a restricted person it keeps only allergies and medicines: other

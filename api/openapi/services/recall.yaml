@@ -1,0 +1,25 @@
+tags: {Recall: Recalls}
+defaults:
+  answers: {schema: Recipients, types: [application/json]}
+schemas:
+  Recipients:
+    type: object
+    properties:
+      asOf: {type: string, description: All that was stored by this instant is in the answer.}
+      total: {type: integer, description: The people on all pages.}
+      withheld: {type: integer, description: Further people of whom only the back office is told.}
+      people:
+        type: array
+        items:
+          type: object
+          properties:
+            nhsNumber: {type: string}
+            when: {type: string}
+            code: {type: string}
+            lot: {type: string}
+            organisation: {type: string}
+            practice: {type: string}
+            withheld: {type: boolean}
+      next: {type: string}
+examples:
+  - {name: recall-lot, summary: Everybody who was given a lot, operation: FindRecipients, as: app:recall, parameters: {lot: LOT-7731}}

@@ -1,0 +1,131 @@
+package prescriptions
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"vertebra/storage/record"
+)
+
+// Pack is a product that a notification names for an item. It is often more exact than what was ordered.
+type Pack struct{ Code, Lot string }
+
+// MaxPacks is how many lines a notification may have.
+const MaxPacks = 100
+
+// Supply is the handing over of an item.
+type Supply struct {
+	// Pack is the zero one where the notification names none.
+	Pack
+	// Ordered is the code of the item.
+	Ordered  string
+	At       time.Time
+	Pharmacy string
+}
+
+// codePacks describes a record's attributes: the packs of each notification that stands. They are not in the body, which earlier
+// builds have to read. Those builds write no attributes, so attributes that are there are always the body's own.
+func (p *Prescription) codePacks(c *coder) {
+	for n := range p.notifications() {
+		list(c, &n.packs, maxPlaceholders, func(packs *[]Pack) {
+			list(c, packs, MaxPacks, func(pack *Pack) {
+				text(c, &pack.Code)
+				text(c, &pack.Lot)
+			})
+		})
+	}
+}
+
+func (p *Prescription) notifications() iter.Seq[*Notified] {
+	return func(yield func(*Notified) bool) {
+		for i := range p.Issues {
+			for k := range p.Issues[i].Notifications {
+				if !yield(&p.Issues[i].Notifications[k]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// attributes are nil for a prescription that has no packs.
+func (p *Prescription) attributes() ([]byte, error) {
+	for n := range p.notifications() {
+		if n.packs != nil {
+			return encode(p.codePacks)
+		}
+	}
+	return nil, nil
+}
+
+// packsOf puts the packs of a notification into the order of the prescription's items.
+func (p *Prescription) packsOf(items []NotifiedItem) [][]Pack {
+	packs := make([][]Pack, len(p.Items))
+	for _, item := range items {
+		if place := p.itemPlace(item.ID); place >= 0 {
+			packs[place] = item.Packs
+		}
+	}
+	return packs
+}
+
+// Supplies returns what a stored prescription says was handed over, also after it is no longer shown. What a withdrawn or
+// amended notification said does not count.
+func Supplies(rec record.Record) (all []Supply) {
+	p, err := parse(rec)
+	if err != nil {
+		return nil // vertebra check reports it
+	}
+	for _, issue := range p.Issues {
+		for k, n := range issue.Notifications {
+			after := issue.snapshot().items
+			if k+1 < len(issue.Notifications) {
+				after = issue.Notifications[k+1].before.items
+			}
+			for place := range min(len(p.Items), len(after), len(n.before.items)) {
+				was, is := n.before.items[place], after[place]
+				// Later notifications repeat an item that is complete. One that has expired since keeps the time of its handing over.
+				if is.dispensed.Equal(was.dispensed) && is.status != ItemPartial && (is.status != ItemDispensed || was.status == ItemDispensed) {
+					continue
+				}
+				packs := []Pack{{}}
+				if place < len(n.packs) && len(n.packs[place]) > 0 {
+					packs = n.packs[place]
+				}
+				for _, pack := range packs {
+					all = append(all, Supply{pack, p.Items[place].Code, n.HandedOver, issue.Dispenser.Organisation})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// OwedPacks returns the rule that gives a prescription the packs of the notifications that an earlier build has taken; nil where
+// it has them. read returns the items of a notification as it was sent.
+func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) func(record.Reader) (record.Mutation, error) {
+	lacking := func(p *Prescription) []*Notified {
+		return slices.DeleteFunc(slices.Collect(p.notifications()), func(n *Notified) bool { return n.packs != nil })
+	}
+	if p, err := parse(rec); err != nil || len(lacking(p)) == 0 {
+		return nil
+	}
+	key := rec.Key
+	return func(r record.Reader) (record.Mutation, error) {
+		p, found, err := load(r, key)
+		if !found || len(lacking(p)) == 0 {
+			return record.Mutation{}, err
+		}
+		for _, n := range lacking(p) {
+			body, err := p.NotificationBody(r, n.Message)
+			if err != nil {
+				return record.Mutation{}, err
+			}
+			n.packs = p.packsOf(read(body))
+		}
+		unchanged := record.Read{Key: key, Version: p.version}
+		write, err := p.write(p.version + 1)
+		return record.Mutation{Subject: p.Person, Reads: []record.Read{unchanged}, Writes: []record.Write{write}}, err
+	}
+}
