@@ -102,6 +102,9 @@ type Config struct {
 	// of a shard have it: reads cost no round trip, and writes wait for every replica that is
 	// read. It relies on the rates of clocks; docs/operations.md says how.
 	ReadLeases bool
+	// AutoLeases has a node without ReadLeases decide by itself: in a cluster of several data centres a replica takes a lease
+	// while its reads outweigh the writes of its shard.
+	AutoLeases bool
 	// Notices says what is wrong with what the node was given, such as its certificates: every node's status has it. It is
 	// asked often, from any goroutine; nil: nothing is.
 	Notices func() []placement.Problem

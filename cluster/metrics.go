@@ -117,7 +117,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		}
 		if r.Established() {
 			leading++
-			if r.Lease.Touched != nil {
+			if m.node.ReadLeases.Begun.Load() {
 				gauge(m.leases, float64(r.Grants.Count(m.node.config.Clock.Now())), shard)
 			}
 		}

@@ -128,6 +128,9 @@ const (
 	Positioned   = shard.Positioned
 )
 
+// LeaseGiven is for how long a read lease can last.
+const LeaseGiven = shard.LeaseGiven
+
 // SpanSnapshot is the span of the copying of a shard.
 const SpanSnapshot = shard.SpanSnapshot
 

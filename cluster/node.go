@@ -103,7 +103,10 @@ func (n *Node) beginHost() {
 	h.Counts = shard.NewCounts()
 	h.Rounds.Host, h.Hedge.Host = h, h
 	h.Rounds.Visible = n.visibleOf
-	h.ReadLeases = c.ReadLeases && c.Network != nil
+	if c.Network != nil {
+		h.ReadLeases.Always, h.ReadLeases.Auto = c.ReadLeases, c.AutoLeases
+		h.ReadLeases.Begun.Store(c.ReadLeases)
+	}
 	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
 	h.Ctx, h.Stop = context.WithCancel(context.Background())
 	n.All = jobs.New(&n.Table, h, c.jobs())

@@ -255,3 +255,39 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 		t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
 	}
 }
+
+// Nodes that decide by themselves begin with leases when a second data centre comes. A follower takes one when it is read, and none
+// while its shard is only written.
+func TestLeasesBeginByThemselves(t *testing.T) {
+	t.Parallel()
+	auto := func(c *Config) { c.Shards, c.ReadLeases, c.AutoLeases = 1, false, true }
+	nodes := startCluster(t, 3, auto, func(c *Config) { c.DataCentre = "leeds" })
+	until(t, "all have registered", func() bool { return !slices.ContainsFunc(nodes, func(n *Node) bool { return !hasRegistered(n) }) })
+	for _, n := range nodes {
+		if n.EarlierLeases() || len(n.Directory.Load().Leasing) > 0 {
+			t.Errorf("%s reckons with leases in one data centre", n.identity.Node)
+		}
+	}
+	follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", auto))
+	until(t, "all know that there are read leases", func() bool {
+		return !slices.ContainsFunc(nodes, func(n *Node) bool {
+			r := n.Shards()[1].Held.Load()
+			return !r.MayBeLeased(r.Group().Members())
+		})
+	})
+	leader, _ := leading(t, nodes)
+	reader := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
+	decide(t, leader, "ann", record.RequestID{}, put("ann", "ann", "leeds"))
+	takeLease(t, reader, "ann")
+	written := 0
+	until(t, "the lease has ended, although the follower is still read", func() bool {
+		for range 3 {
+			written++
+			decide(t, leader, "ann", record.RequestID{}, put("ann", fmt.Sprint(written), "york"))
+		}
+		if body, _ := get(t, reader, "ann", Freshness{}); body != fmt.Sprint(written, "|york") {
+			t.Fatalf("%q was read after write %d", body, written)
+		}
+		return leader.Shards()[1].Held.Load().Grants.Count(time.Now()) == 0
+	})
+}

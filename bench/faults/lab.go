@@ -156,8 +156,8 @@ func (l *lab) arguments(n *node, member string, expect int) []string {
 		arguments = append(arguments, "--lab-disk", n.disk)
 	}
 	arguments = append([]string{"serve"}, l.can.known(arguments)...)
-	if l.config.ReadLeases {
-		arguments = append(arguments, "--read-leases")
+	if l.config.ReadLeases != "" {
+		arguments = append(arguments, "--read-leases="+l.config.ReadLeases)
 	}
 	return arguments
 }

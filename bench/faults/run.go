@@ -30,8 +30,8 @@ type Config struct {
 	Centres int
 	// ElectionTimeout is serve's.
 	ElectionTimeout time.Duration
-	// ReadLeases is serve's; without it the environment decides.
-	ReadLeases bool
+	// ReadLeases is serve's, "true" or "false"; without it the environment decides, or else the nodes do.
+	ReadLeases string
 	// Bare nodes have nothing between them and their links and disks: they cannot be put
 	// apart, cut off or slowed, and cost what they cost an operator.
 	Bare bool

@@ -13,7 +13,7 @@ import (
 )
 
 // Who begins to lead must know whether anybody may hold a read lease. So each node says in the
-// control group whether it was started with them, and
+// control group whether it heeds them, and
 //
 //   - a lease is given only if every server of the shard says so: each of them waits for leases
 //     when it begins to lead;
@@ -21,7 +21,8 @@ import (
 //     the control group says.
 //
 // So leases begin when the last node was restarted with them, and can be ended one node after the
-// other.
+// other. A node that decides by itself says that it heeds them once it knows of a second data centre, and
+// does so until it ends. Every build that has leases reads that as the word of a node that was started with them.
 
 const leasingSubjects = record.ControlPrefix + "read-leases/"
 
@@ -33,7 +34,7 @@ func (g *Control) heedsLeases() bool {
 	if g.Connections.Transport == nil {
 		return false
 	}
-	if g.ReadLeases || !g.registered.Load() {
+	if g.ReadLeases.Begun.Load() || g.leasesAreDue() || !g.registered.Load() {
 		return true
 	}
 	e := g.Directory.Load()
@@ -45,6 +46,13 @@ func (g *Control) heedsLeases() bool {
 	return false
 }
 
+// leasesAreDue reports whether this node decides by itself, has not begun with read leases, and knows of several data centres.
+func (g *Control) leasesAreDue() bool {
+	return g.ReadLeases.Auto && !g.ReadLeases.Begun.Load() && slices.ContainsFunc(g.Directory.Load().Nodes, func(of placement.Node) bool {
+		return of.State != placement.Removed && of.DataCentre != g.DataCentre
+	})
+}
+
 // Retire hands over what the node leads, before it closes, and outlasts the read leases.
 func (g *Control) Retire() {
 	g.Retiring.Store(true)
@@ -52,7 +60,7 @@ func (g *Control) Retire() {
 	// Wait until no read lease is left that this node has or gave. It is a follower by now, and has to get what is
 	// written meanwhile: else writes would wait for the leases to end. Where it is the preferred leader it may be
 	// handed leadership back in that time; ending then, it would leave its shards to an election.
-	if !g.ReadLeases || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
+	if !g.ReadLeases.Begun.Load() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
 		return
 	}
 	for range 3 {

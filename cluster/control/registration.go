@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"time"
+
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -148,14 +149,18 @@ func (g registration) learnCluster(ctx context.Context) error {
 	return nil
 }
 
-// tellLeasing tells the control group whether this node was started with read leases, and
+// tellLeasing tells the control group whether this node heeds read leases, and
 // returns when all is known here that was said before.
 func (g registration) tellLeasing(ctx context.Context) error {
+	if g.leasesAreDue() {
+		g.ReadLeases.Begun.Store(true) // before any other node can count on it
+	}
+	heeds := g.ReadLeases.Begun.Load()
 	err := g.setRecord(ctx, controlKey("read-leases/"+g.identity.Node), func(old []byte) ([]byte, error) {
 		switch said := string(old) == "on"; {
-		case said == g.ReadLeases:
+		case said == heeds:
 			return nil, nil
-		case g.ReadLeases:
+		case heeds:
 			return []byte("on"), nil
 		}
 		return []byte("off"), nil

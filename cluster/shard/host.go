@@ -49,8 +49,8 @@ type Host struct {
 	// Failed is told that a replica's group has ended for good.
 	Failed func(*Replica, error)
 
-	// ReadLeases: replicas here take read leases.
-	ReadLeases bool
+	// ReadLeases says when replicas here take read leases.
+	ReadLeases LeaseSetting
 	// EarlierLeases reports whether leases may last that were given by an earlier leader of a data shard.
 	EarlierLeases func() bool
 	// Retiring: the node is closing, and takes and gives no read leases.

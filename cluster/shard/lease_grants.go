@@ -24,6 +24,8 @@ type leaseGrants struct {
 	Given   map[raft.ServerID]*LeaseGrant
 	// Blocked: what is applied waits for others to have it, and is looked at again when they do.
 	Blocked atomic.Bool
+	// timing: an entry is being timed on its way to a server in Given, so acknowledgements are looked at.
+	timing atomic.Bool
 	// waking: a timer looks again when the next lease ends.
 	waking bool
 	// hold keeps V where it is while a cut is made.
@@ -38,6 +40,9 @@ type LeaseGrant struct {
 	// shunned is until when it gets no lease, and shun for how long the next time.
 	shunned time.Time
 	Shun    time.Duration
+	// asked is when it last asked for a lease. For leaseShun after that it is timed, with a lease or without.
+	asked    time.Time
+	lateness lateness
 }
 
 const (
@@ -106,11 +111,16 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	} else {
 		g.earlier = time.Time{}
 	}
+	g.timing.Store(true) // first, as Blocked
+	timing := false
 	for server, given := range g.Given {
+		has := r.Matches.In(g.term, server)
 		if now.Before(given.Until) {
-			wait(r.Matches.In(g.term, server), given.Until)
+			wait(has, given.Until)
 		}
+		timing = given.time(has, to, now) || timing
 	}
+	g.timing.Store(timing)
 	if free == to {
 		g.Blocked.Store(to < r.Fed.Load()) // a call with more may have been here first, and waits
 	} else {
@@ -158,6 +168,10 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	if !r.MayBeLeased(members) || !hasServer(members.Servers, string(to)) || r.Host.Retiring.Load() {
 		return false
 	}
+	roundTrip, measured := r.Host.Peers.RoundTrip(string(to))
+	if !measured {
+		roundTrip = leaseSlow
+	}
 	g := &r.Grants
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
@@ -166,15 +180,46 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	}
 	now := r.Clock.Base.Now()
 	at := g.of(to)
-	shunned := at.shunned
-	if !at.keepsUp(r.Matches.In(term, to), r.Fed.Load(), now) {
+	at.asked, at.lateness.allowed = now, roundTrip+lateSlack
+	g.timing.Store(true) // until V is raised next
+	has, all, shunned := r.Matches.In(term, to), r.Fed.Load(), at.shunned
+	at.time(has, all, now)
+	if !at.keepsUp(has, all, now) {
 		if at.shunned != shunned {
 			r.Host.Counts.shunned.Inc()
 		}
 		return false
 	}
+	if at.lateness.isSlow(now) {
+		return false
+	}
 	at.Until = now.Add(LeaseGiven)
 	return true
+}
+
+// time begins to time an applied entry that the server lacks, unless another is being timed, and reports whether one is.
+func (at *LeaseGrant) time(has, applied uint64, now time.Time) bool {
+	if now.Sub(at.asked) > leaseShun {
+		at.lateness.index = 0
+	} else if at.lateness.begin(has, applied, now) {
+		at.moved = now // it lacks nothing that was timed before, however long ago it asked
+	}
+	return at.lateness.index != 0
+}
+
+// acknowledged is told how much of the log of a term a server has.
+func (g *leaseGrants) acknowledged(r *Replica, server raft.ServerID, term, has uint64) {
+	if !g.timing.Load() {
+		return
+	}
+	g.Mu.Lock()
+	defer g.Mu.Unlock()
+	if at := g.Given[server]; at != nil && term == g.term {
+		now := r.Clock.Base.Now()
+		if at.lateness.end(has, now) && now.Before(at.Until) {
+			r.Host.Counts.shunned.Inc()
+		}
+	}
 }
 
 // of is what is known of a server; g.mu is held.
@@ -229,9 +274,69 @@ func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 	case has == 0 || has+leaseBehind < all:
 		return false // it will come
 	case now.Sub(at.moved) > leaseSlow:
+		if now.Sub(at.shunned) > leaseShunMost { // the last time was long ago
+			at.Shun = leaseShun
+		}
 		at.shunned = now.Add(at.Shun)
 		at.Shun = min(2*at.Shun, leaseShunMost)
 		return false
 	}
 	return true
 }
+
+// lateness finds a server that gets its entries, but later than its distance explains: its disk is slow, or it has no core. One entry
+// at a time is timed, from when the leader has applied it until the server acknowledges it. A server that is slow gets no lease and is
+// timed on, so writes do not wait for it again to find out whether it has recovered.
+type lateness struct {
+	allowed time.Duration
+	// index is the entry that is being timed, 0 for none, and since when; last is the newest that was judged or is being timed.
+	index, last uint64
+	since       time.Time
+	// count rises with each late entry and falls with each other. The server is slow from lateMost until it is 0 again.
+	count  int
+	slow   bool
+	lateAt time.Time
+}
+
+const (
+	// lateSlack is how much longer than a round trip an entry may take.
+	lateSlack = 20 * time.Millisecond
+	lateMost  = 4
+)
+
+// begin is told what the leader has applied and what the server has, and reports whether it begins to time an entry.
+func (l *lateness) begin(has, applied uint64, now time.Time) bool {
+	if l.index != 0 || applied <= l.last {
+		return false
+	}
+	l.last = applied
+	if has >= applied {
+		l.judge(false, now)
+		return false
+	}
+	l.index, l.since = applied, now
+	return true
+}
+
+// end is told what the server has acknowledged, and reports whether that makes it slow.
+func (l *lateness) end(has uint64, now time.Time) bool {
+	if l.index == 0 || has < l.index {
+		return false
+	}
+	was := l.slow
+	l.index = 0
+	l.judge(now.Sub(l.since) > l.allowed, now)
+	return l.slow && !was
+}
+
+func (l *lateness) judge(late bool, now time.Time) {
+	if late {
+		l.count, l.lateAt = min(l.count+1, lateMost), now
+	} else {
+		l.count = max(l.count-1, 0)
+	}
+	l.slow = l.count == lateMost || l.slow && l.count > 0
+}
+
+// isSlow reports whether the server is to get no lease. Where nothing is written to judge it by, that ends after leaseShun.
+func (l *lateness) isSlow(now time.Time) bool { return l.slow && now.Sub(l.lateAt) < leaseShun }

@@ -142,6 +142,7 @@ func (r *Replica) Votes() bool {
 func (m Machine) effects(c *record.Command, result record.Result) {
 	if c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil {
 		m.Changes.Add(1)
+		m.Lease.demand.countWrite(&c.Mutation)
 		if m.settings != nil {
 			m.settings.FollowControl(&c.Mutation)
 		}

@@ -64,6 +64,7 @@ func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
 	if visible := r.Visible.Load(); leading && leads == term && before < visible && index > before {
 		r.spreadTo(peer, term, marker, visible)
 	}
+	r.Grants.acknowledged(r, peer, term, index)
 	if r.Grants.Blocked.Load() {
 		r.Expose()
 	}

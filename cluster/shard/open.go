@@ -27,7 +27,7 @@ func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Rep
 	if control != nil {
 		return r, control.RecallControl(state)
 	}
-	if h.ReadLeases {
+	if h.ReadLeases.Always || h.ReadLeases.Auto {
 		r.Lease.Touched = newTouched(SlotRange{0, record.Slots - 1}) // a merge may bring any of them
 	}
 	return r, h.Indexer.open(r)

@@ -17,7 +17,8 @@ import (
 // log here. The leader that gave it sees to that (lease_grants.go), and so does every later one.
 //
 // It is asked for with the question that a read asks anyway, and only where reads come, so that
-// writes wait for nobody who does not read. docs/operations.md says what it assumes of clocks.
+// writes wait for no replica that is not read; lease_demand.go says when it pays.
+// docs/operations.md says what it assumes of clocks.
 
 const (
 	// LeaseHeld is how long a lease lasts for its holder, from when it asked; LeaseGiven for the
@@ -34,6 +35,8 @@ const (
 	// leasePatience is how long a read waits for an entry in the log to become visible, before it
 	// asks the leader for what is.
 	leasePatience = 50 * time.Millisecond
+	// leaseMargin is how long before its end a lease is to be renewed at the latest.
+	leaseMargin = 50 * time.Millisecond
 )
 
 // lease is a replica's read lease.
@@ -41,8 +44,10 @@ type lease struct {
 	// Touched is nil where no leases are taken.
 	Touched *Touched
 	Held    atomic.Pointer[HeldLease]
-	// asked is the uptime of the last linearizable read, and wanted until when a lease is.
+	// asked is the uptime of the last linearizable read, and wanted until when a lease is, on a node that always takes them.
 	asked, wanted atomic.Int64
+	// demand decides on the other nodes.
+	demand leaseDemand
 }
 
 // HeldLease is never changed.
@@ -71,18 +76,11 @@ const wholeShard record.Slot = record.ControlSlot
 // What is visible may rise after that: it only has to hold at one moment between question and
 // answer. So the lease may end, or the process stand still, before the state is read.
 func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
-	if r.Lease.Touched == nil {
+	if !r.takesLeases() {
 		return false
 	}
 	now := r.Clock.Base.Now()
-	// Note that a linearizable read came.
-	uptime := r.Host.Uptime(now)
-	if before := r.Lease.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
-		r.Lease.asked.Store(int64(uptime))
-		if before != 0 && uptime-time.Duration(before) < leaseWanted {
-			r.Lease.wanted.Store(int64(uptime + leaseWanted))
-		}
-	}
+	r.countRead(now)
 	held := r.Lease.Held.Load()
 	if !held.Lasts(now) {
 		return false
@@ -102,6 +100,43 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	return r.Visible.Wait(patient, need) == nil
 }
 
+// takesLeases reports whether the replica takes a lease when it wants one.
+func (r *Replica) takesLeases() bool { return r.Lease.Touched != nil && r.Host.ReadLeases.Begun.Load() }
+
+// countRead notes that a linearizable read came.
+func (r *Replica) countRead(now time.Time) {
+	if !r.Host.ReadLeases.Always {
+		r.Lease.demand.reads.Add(1)
+		return
+	}
+	uptime := r.Host.Uptime(now)
+	if before := r.Lease.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
+		r.Lease.asked.Store(int64(uptime))
+		if before != 0 && uptime-time.Duration(before) < leaseWanted {
+			r.Lease.wanted.Store(int64(uptime + leaseWanted))
+		}
+	}
+}
+
+// awaitRenewal is called after a refresh that began at a time. If that brought a lease which would end before the answer to the node's
+// next regular pull, it waits until the lease is to be renewed and returns true. So a far replica keeps its lease between reads.
+func (r *Replica) awaitRenewal(began time.Time) bool {
+	held := r.Lease.Held.Load()
+	if held == nil || held.Since.Before(began) {
+		return false
+	}
+	took := r.Clock.Base.Now().Sub(held.Since)
+	if PullEvery+took+leaseMargin < LeaseHeld {
+		return false
+	}
+	select {
+	case <-r.Clock.Base.After(max(0, LeaseRenewed-took)):
+		return true
+	case <-r.Ctx.Done():
+		return false
+	}
+}
+
 // leads reports whether this node decides what becomes visible, by a lease that it gave itself and
 // that lasted when the question came. Another that leads by now has not shown anything: it waits
 // until the lease has ended, or until this node has its log, and with that its term.
@@ -119,8 +154,15 @@ func (l *lease) covers(now time.Time, visible uint64) bool {
 // wantsLease reports whether to ask for one. A replica that was away is sent nothing for a while, since
 // raft tries it ever more rarely: with a lease it would hold up the next writes.
 func (r *Replica) wantsLease(now time.Time) bool {
-	return r.Lease.Touched != nil && r.Lease.Touched.follows.Load() && !r.Host.Retiring.Load() &&
-		r.Host.Uptime(now) < time.Duration(r.Lease.wanted.Load()) && r.MayBeLeased(r.Group().Members())
+	if !r.takesLeases() || !r.Lease.Touched.follows.Load() || r.Host.Retiring.Load() {
+		return false
+	}
+	uptime := r.Host.Uptime(now)
+	wanted := uptime < time.Duration(r.Lease.wanted.Load())
+	if !r.Host.ReadLeases.Always {
+		wanted = r.Lease.demand.pays(uptime, r.Established())
+	}
+	return wanted && r.MayBeLeased(r.Group().Members())
 }
 
 // MayBeLeased reports whether leases of a shard can be given: every server that could lead it next

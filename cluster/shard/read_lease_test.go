@@ -3,6 +3,8 @@ package shard
 import (
 	"testing"
 	"time"
+	"unicode"
+
 	"vertebra/consensus"
 	"vertebra/storage/record"
 )
@@ -94,6 +96,104 @@ func TestTouched(t *testing.T) {
 	for _, slot := range []record.Slot{wholeShard, 0, 20} {
 		if newest := touched.Newest(slot); newest != 9 {
 			t.Errorf("slot %d: %d", slot, newest)
+		}
+	}
+}
+
+// A holder that asks seldom is not taken for stuck because an entry has just come.
+func TestAHolderThatAsksSeldomKeepsItsLease(t *testing.T) {
+	now := time.Now()
+	at := &LeaseGrant{Shun: leaseShun, asked: now, Until: now.Add(LeaseGiven)}
+	at.keepsUp(5, 5, now)
+	now = now.Add(PullEvery)
+	at.time(5, 6, now.Add(-time.Millisecond))
+	if !at.keepsUp(5, 6, now) {
+		t.Error("it lost its lease for an entry of a millisecond ago")
+	}
+	at.time(5, 7, now.Add(leaseSlow))
+	if at.keepsUp(5, 7, now.Add(leaseSlow)) {
+		t.Error("it is stuck and keeps its lease")
+	}
+}
+
+// Each letter is an entry: the server has it at once (h), after its round trip (f), or late (l). In the capitals it is slow afterwards.
+func TestLateness(t *testing.T) {
+	const roundTrip = 70 * time.Millisecond
+	for name, entries := range map[string]string{
+		"far":             "ffffffff",
+		"late at times":   "llflfflhlf",
+		"slow":            "lllLLL",
+		"mostly slow":     "llfllflL",
+		"recovers":        "lllLLLFHFff",
+		"does not, quite": "lllLFFLFFLL",
+	} {
+		l, now := lateness{allowed: roundTrip + lateSlack}, time.Now()
+		for i, entry := range entries {
+			index := uint64(i + 1)
+			switch unicode.ToLower(entry) {
+			case 'h':
+				l.begin(index, index, now)
+			case 'l':
+				l.begin(index-1, index, now)
+				l.end(index-1, now) // a heartbeat's answer
+				now = now.Add(roundTrip + lateSlack + 1)
+				l.end(index, now)
+			default:
+				l.begin(index-1, index, now)
+				now = now.Add(roundTrip)
+				l.end(index, now)
+			}
+			l.begin(index, index, now) // looking again judges nothing twice
+			if l.isSlow(now) != unicode.IsUpper(entry) {
+				t.Errorf("%s: after entry %d slow is %v", name, index, l.isSlow(now))
+			}
+		}
+		if l.isSlow(now.Add(leaseShun)) {
+			t.Errorf("%s: it is slow for good", name)
+		}
+	}
+}
+
+func TestLeaseDemand(t *testing.T) {
+	// A phase has so many reads, writes and blocks of the audit log in each of its ticks.
+	type phase struct{ ticks, reads, writes, blocks int }
+	const second = int(time.Second / LeaseRenewed)
+	busy := phase{second, 1000, 0, 0}
+	for name, test := range map[string]struct {
+		phases      []phase
+		leads, pays bool
+	}{
+		"not read":                  {[]phase{{second, 0, 0, 0}}, false, false},
+		"read once":                 {[]phase{{1, 1, 0, 0}, {4 * second, 0, 0, 0}}, false, true},
+		"read once, long ago":       {[]phase{{1, 1, 0, 0}, {6 * second, 0, 0, 0}}, false, false},
+		"a pause":                   {[]phase{busy, {15 * second, 0, 0, 0}}, false, true},
+		"no longer read":            {[]phase{busy, {21 * second, 0, 0, 0}}, false, false},
+		"mostly read":               {[]phase{{second, 2000, 1000, 0}}, false, true},
+		"mostly written":            {[]phase{busy, {second, 1000, 2000, 0}}, false, false},
+		"each read for a write":     {[]phase{busy, {5 * second, 1, 1, 0}}, false, false},
+		"a few writes after reads":  {[]phase{busy, {7, 0, 1, 0}}, false, false},
+		"a few reads after writes":  {[]phase{{second, 0, 1000, 0}, {9, 1, 0, 0}}, false, true},
+		"the audit log is written":  {[]phase{{second, 1, 0, 3}}, false, true},
+		"the leader, while written": {[]phase{{second, 1, 1000, 0}}, true, true},
+	} {
+		var d leaseDemand
+		uptime, pays := time.Hour, false
+		for _, p := range test.phases {
+			for range p.ticks {
+				d.reads.Add(int64(p.reads))
+				for i := range p.writes + p.blocks {
+					key := record.Key{Table: record.Demographics}
+					if i < p.blocks {
+						key.Table = record.AuditBlocks
+					}
+					d.countWrite(&record.Mutation{Writes: []record.Write{{Key: key}}})
+				}
+				uptime += LeaseRenewed
+				pays = d.pays(uptime, test.leads)
+			}
+		}
+		if pays != test.pays {
+			t.Errorf("%s: pays is %v", name, pays)
 		}
 	}
 }

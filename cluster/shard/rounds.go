@@ -388,12 +388,16 @@ const PullEvery = 250 * time.Millisecond
 
 // Pull has the shard's leader asked what is visible, beside the caller, unless that is under way.
 func (r *Replica) Pull() {
-	if !r.Pulling.CompareAndSwap(false, true) {
+	if r.Pulling.Load() || !r.Pulling.CompareAndSwap(false, true) { // every leased read calls during a renewal: a load is cheaper
 		return
 	}
 	begun := r.Host.Run(func() {
 		defer r.Pulling.Store(false)
-		_ = r.Refresh(r.Ctx) // asked again in a moment; until then the age grows
+		for again := true; again; {
+			began := r.Clock.Base.Now()
+			// After a failure the leader is asked again in a moment; until then the age grows.
+			again = r.Refresh(r.Ctx) == nil && r.awaitRenewal(began)
+		}
 	})
 	if !begun {
 		r.Pulling.Store(false)

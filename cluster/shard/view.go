@@ -110,7 +110,7 @@ func (v *View) Covers(subject record.Subject) bool {
 	switch {
 	case v.Of == nil || !v.Holds(subject):
 		return false
-	case slot == v.slot || v.Of.Lease.Touched == nil:
+	case slot == v.slot || v.Of.Lease.Held.Load() == nil: // without a lease the whole shard was proved
 		return true
 	}
 	return v.Of.Lease.Touched.Newest(slot) <= v.Place.Index

@@ -51,6 +51,7 @@ type benchReader struct {
 	name, access string
 	audit, tls   bool
 
+	node      *running
 	base      string
 	transport http.Transport
 	headers   http.Header
@@ -71,6 +72,7 @@ func (r *benchReader) start(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+	r.node = node
 	b.Cleanup(func() { r.transport.CloseIdleConnections(); _ = node.stop(context.Background()) })
 	r.headers = http.Header{"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {into.Application}}
 	if r.access == accessStrict {
@@ -85,7 +87,7 @@ func (r *benchReader) start(b *testing.B) {
 	r.base, into.GRPC = scheme+node.httpAddress+demographicsPath+"/Patient/", node.grpcAddress
 	const people = 2000
 	p := &program{people: madeUpPeople, stderr: io.Discard}
-	if err := p.fillWithMadeUp(b.Context(), settings{Seed: 1, Patients: people}, into); err != nil {
+	if err := p.fillWithMadeUp(b.Context(), settings{Seed: 1, Patients: people, temporaryData: true}, into); err != nil {
 		b.Fatal(err)
 	}
 	for i := range people {

@@ -79,7 +79,7 @@ type scenarioSettings struct {
 	MinLoad       float64       `koanf:"min-load"`
 	Faults        bool          `koanf:"faults"`
 	Kill          bool          `koanf:"kill"`
-	Leases        bool          `koanf:"read-leases"`
+	Leases        leaseMode     `koanf:"read-leases"`
 	For           time.Duration `koanf:"for"`
 	Think         time.Duration `koanf:"think"`
 	Steady        time.Duration `koanf:"steady"`

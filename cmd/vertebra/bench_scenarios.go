@@ -62,7 +62,7 @@ Exit status: 0 all runs passed, 1 stopped, 2 wrong use, 3 a run failed or is voi
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
-				f.Bool("read-leases", false, "run nodes that answer reads by leases")
+				addLeaseFlag(f, "whether the nodes answer reads by leases: true, false or auto")
 				f.String("old-binary", "", "an older vertebra that forms the cluster, which is upgraded before the run")
 				f.Float64("min-load", 50, "answered operations a second below which a run is void")
 			},
@@ -319,7 +319,7 @@ Exit status: 0 all found, 1 stopped, 2 wrong use, 3 one was not found.`,
 
 // runFaults carries out several runs, and prints and keeps each as it ends.
 func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases
+	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases.chosen()
 	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
 		// A long history takes long to judge.

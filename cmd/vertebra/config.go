@@ -83,7 +83,7 @@ func (g given) set(flag *pflag.Flag) error {
 			return nil
 		default:
 			if err := flag.Value.Set(decimal(flag.Value.Type(), text)); err != nil {
-				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false"}
+				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false", "mode": ": true, false or auto"}
 				return refuse("%q is no %s%s", text, flag.Value.Type(), hints[flag.Value.Type()])
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/api/sandbox"
+	"vertebra/cluster"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"
 )
@@ -236,7 +237,12 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 		return f.startAgain(ctx, n)
 	case "isolate":
 		f.isolate(n, true)
-		return nil
+		select {
+		case <-time.After(cluster.LeaseGiven): // until then the node may still answer linearizable reads
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	case "heal":
 		f.isolate(n, false)
 		return n.disk.Set(labdisk.Faults{})

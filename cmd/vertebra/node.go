@@ -56,7 +56,8 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	node, err := cluster.Start(ctx, ports.services.Complete(cluster.Config{
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.lab.fs(), Shards: s.Shards,
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: revision(),
-		ElectionTimeout: s.ElectionTimeout, ReadLeases: s.ReadLeases, Logger: with.log, Network: network,
+		ElectionTimeout: s.ElectionTimeout, Logger: with.log, Network: network,
+		ReadLeases: s.ReadLeases == leasesAlways, AutoLeases: s.ReadLeases.chosen() == "",
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, Tracer: tracer, Telling: telling(ports.quotas),
 		Keys: keys, EncryptExisting: s.EncryptExisting, Beside: []string{accessFolder}, Notices: s.certificates().notices,
 	}))
@@ -88,7 +89,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	ports.services.LinkTo(s.links(ports.http.Addr()))
 	return &running{
 		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
-		shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
+		handler: ports.httpServer.Handler, shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
 		adopt: func(now settings) {
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {

@@ -45,6 +45,8 @@ type running struct {
 	// httpAddress and grpcAddress are what was bound, which differs from the settings
 	// where those say port 0.
 	httpAddress, grpcAddress string
+	// handler is what the HTTP port serves.
+	handler http.Handler
 	// url is what clients reach the node by.
 	url string
 	// calls has the metrics of the API alone, which are cheap to gather. May be nil.

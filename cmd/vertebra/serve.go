@@ -141,7 +141,8 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("link-url", "", "URL that links to this service begin with (default the first --public-url, or where the node listens)")
 	flags.Duration("election-timeout", 600*time.Millisecond, "silence after which a shard elects another leader")
 	flags.Int("copy-rate", 32, "MiB a second at most for copies of shards that move; a busy node does a 32nd of it")
-	flags.Bool("read-leases", false, "answer linearizable reads without asking other nodes; writes wait for every replica that is read")
+	addLeaseFlag(flags, "answer linearizable reads without asking other nodes, while writes wait for every replica that does: "+
+		"true, false, or auto for where reads outweigh writes in a cluster of several data centres")
 	flags.Bool("audit", true, "write down every access; false is for measurements only")
 	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long it is kept who looked at whom")
 	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its own log of accesses once their shards have them")

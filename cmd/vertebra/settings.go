@@ -68,7 +68,7 @@ type settings struct {
 	// CopyRate is MiB a second; see cluster.Config.CopyBytesPerSecond.
 	CopyRate int `koanf:"copy-rate"`
 	// ReadLeases is for a whole cluster; see cluster.Config.
-	ReadLeases bool `koanf:"read-leases"`
+	ReadLeases leaseMode `koanf:"read-leases"`
 	// EncryptionKeyFile and EncryptionKeyCommand are where the keys of what is on disk come
 	// from, never the keys; EncryptExisting has a directory encrypted that is in the clear.
 	EncryptionKeyFile    string `koanf:"encryption-key-file"`

@@ -26,6 +26,7 @@ var (
 	election   = flag.Duration("election", 0, "a campaign takes only seeds whose clusters begin with this election timeout: 1s or 2s")
 	rest       = flag.Int("rest", 0, "a campaign takes only seeds whose clients rest 2, 4 or 6 times as long as usual")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
+	autoOnly   = flag.Bool("auto-leases", false, "a campaign takes only seeds whose clusters take read leases by themselves")
 	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
 )
@@ -59,7 +60,8 @@ func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration)
 // isAskedFor reports whether the flags let a campaign run a cluster of a shape.
 func isAskedFor(s shape) bool {
 	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && cmp.Or(*rest, s.Rest) == s.Rest &&
-		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
+		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly) &&
+		(s.AutoLeases && s.Centres > 1 || !*autoOnly)
 }
 
 // totals are those of a campaign.

@@ -267,7 +267,7 @@ func operatorFaults() []faultKind {
 			})
 		}},
 		{name: upgraded, strike: restarted(func(b blow) { b.m.Knows = 0 })},
-		{name: "read leases switched", weight: 1, longest: time.Second, strike: restarted(func(b blow) { b.m.ReadLeases = !b.m.ReadLeases })},
+		{name: "read leases switched", weight: 1, longest: time.Second, strike: restarted(func(b blow) { b.m.drawLeases(b.dice) })},
 		{name: "election timeout changed", weight: 1, longest: time.Second, strike: restarted(func(b blow) {
 			b.m.ElectionTimeout = oneOf(b.dice, electionTimeouts...)
 		})},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -46,9 +47,17 @@ type machine struct {
 // settings are what a node is started with.
 type settings struct {
 	ElectionTimeout time.Duration
-	ReadLeases      bool
+	// ReadLeases and AutoLeases are those of cluster.Config.
+	ReadLeases bool
+	AutoLeases bool `json:",omitempty"`
 	// Knows is the newest cluster version of its build; 0 is this build's.
 	Knows int
+}
+
+// drawLeases has two nodes in five always take read leases, two decide by themselves, and one take none.
+func (s *settings) drawLeases(d *rand.Rand) {
+	mode := d.IntN(5)
+	s.ReadLeases, s.AutoLeases = mode < 2, mode == 2 || mode == 3
 }
 
 // life is the time from when a machine is switched on until it is switched off.

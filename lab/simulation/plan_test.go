@@ -63,8 +63,9 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 		Nodes: oneOf(d, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 6+d.IntN(4)), Shards: oneOf(d, 1, 1, 2, 2, 2, 3, 4), Voters: 3,
 		Centres: oneOf(d, 1, 3, 3), Distance: oneOf(d, 0, 0, 3*time.Millisecond, 12*time.Millisecond),
 		ShortLogs: d.IntN(3) == 0, Rest: oneOf(d, 2, 4, 6),
-		settings: settings{ElectionTimeout: oneOf(d, electionTimeouts...), ReadLeases: d.IntN(5) < 2},
+		settings: settings{ElectionTimeout: oneOf(d, electionTimeouts...)},
 	}
+	s.drawLeases(d)
 	if s.Nodes >= 5 && d.IntN(3) == 0 {
 		s.Voters = 5
 	}

@@ -146,6 +146,7 @@ func (p plant) run(t *testing.T, binary string, seed uint64) faults.Result {
 	t.Helper()
 	c := faults.Default(binary)
 	c.Mix, c.Nodes, c.Duration, c.Seed, c.Dir, c.MinimumLoad = p.mix, p.nodes, p.during, seed, t.TempDir(), 0
+	c.ReadLeases = "false" // a read that a lease answers would hide a bug in the proof
 	r, err := faults.Run(t.Context(), c)
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
