@@ -132,8 +132,10 @@ func (g *Group) openStores() (err error) {
 	g.logs.observe = func(last uint64, entries, bytes int) (done func()) {
 		began := c.Clock.Now()
 		return func() {
+			took := c.Clock.Now().Sub(began)
+			g.queue.synced(took)
 			if tell := c.Observers.Fsync; tell != nil {
-				tell(c.Clock.Now().Sub(began), entries, bytes)
+				tell(took, entries, bytes)
 			}
 			g.compactor.count(entries, bytes)
 			g.watch.appended(last)

@@ -30,7 +30,7 @@ type answer struct {
 // That is not enough where a core is scarcer than the disk is slow: those who were answered
 // come back one by one, the first leaves alone, and an entry with one proposal
 // costs its three nodes nearly what one with twenty does. So an entry is held back while those who
-// are about to propose do; see gather.
+// are about to propose do; see gather. Below saturation a few writers share entries by pace.
 type proposalQueue struct {
 	limits Limits
 	clock  Clock
@@ -42,8 +42,11 @@ type proposalQueue struct {
 	flying  int      // packs taken and not landed
 	idle    int      // lanes that wait
 	flight  quickest // how long packs are under way
-	crowd   int      // how many proposals there were lately, waiting and under way
-	beside  func()   // begins a lane that ends when nothing waits; called with mu held
+	syncing quickest // how long this node's log takes for an append
+	pace    pace
+	due     time.Time // when pace lets the first that waits leave
+	crowd   int       // how many proposals there were lately, waiting and under way
+	beside  func()    // begins a lane that ends when nothing waits; called with mu held
 	closed  error
 	free    sync.Pool
 
@@ -65,6 +68,9 @@ func (q *proposalQueue) push(proposals []Proposal, answers []Answer) []*pending 
 	waiters := make([]*pending, len(proposals))
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if due := q.pace.arrive(q.clock.Now(), q.flying+len(q.waiting) > 0); len(q.waiting) == 0 {
+		q.due = due
+	}
 	for i, p := range proposals {
 		size := p.size()
 		switch {
@@ -121,17 +127,28 @@ func (q *proposalQueue) recycle(p *pending) {
 }
 
 // farFlight is from when on entries wait for the way and not for disks; a further one may
-// then go out for each farBetween that they take.
+// then go out for each farBetween that the way takes, or for each sync if that is longer.
 const (
 	farFlight  = 5 * time.Millisecond
 	farBetween = time.Millisecond
 )
 
+// distance is the part of an entry's time that is not spent on disks. The leader syncs and then a follower, whose disk
+// is taken to be like the leader's. Entries side by side hide a distance, but only add syncs to a slow disk.
+func (q *proposalQueue) distance() quickest { return q.flight - 2*q.syncing }
+
+// synced notes how long an append to this node's log took.
+func (q *proposalQueue) synced(took time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.syncing = q.syncing.after(took)
+}
+
 func (q *proposalQueue) mayTake() bool {
-	switch far := int(time.Duration(q.flight) / farBetween); {
+	switch far := int(time.Duration(q.distance()) / max(farBetween, time.Duration(q.syncing))); {
 	case len(q.waiting) == 0 || q.flying >= maxFlying || q.gathering:
 		return false
-	case q.flying == 0, q.flight.isFar() && q.flying < far:
+	case q.flying == 0, q.distance().isFar() && q.flying < far:
 		return true
 	case q.flying == 1:
 		return len(q.waiting) >= q.limits.DeepQueue || q.bytes >= q.limits.EntryBytes
@@ -170,7 +187,8 @@ const (
 
 // gather holds an entry back, q.mu is held on entry and return: until everybody has proposed
 // who is ready to run, and, where there were many lately, until half of those are back
-// or a part of the time has passed that an entry takes anyway. Nobody who is alone waits.
+// or a part of the time has passed that an entry takes anyway. A few writers wait until pace lets them
+// go instead. A lone client never waits.
 func (q *proposalQueue) gather() {
 	q.gathering = true
 	q.enough = min(q.crowd/2, q.limits.PackPayloads)
@@ -182,11 +200,14 @@ func (q *proposalQueue) gather() {
 		q.mu.Lock()
 		more = len(q.waiting) > before && len(q.waiting) < q.enough
 	}
-	if len(q.waiting) >= q.enough || q.flying > 0 || q.flight.isFar() || q.closed != nil {
+	if q.flying > 0 || q.distance().isFar() || q.closed != nil || q.bytes >= q.limits.EntryBytes {
 		return
 	}
 	linger := min(time.Duration(q.flight)/lingerShare, lingerMost)
-	if linger <= 0 {
+	if held := q.due.Sub(q.clock.Now()); held > 0 && q.crowd < paceCrowd {
+		linger, q.enough = min(held, paceTick), min(paceCrowd, q.limits.PackPayloads)
+	}
+	if len(q.waiting) >= q.enough || linger <= 0 {
 		return
 	}
 	select {

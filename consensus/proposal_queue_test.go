@@ -81,6 +81,7 @@ func TestQueueGathers(t *testing.T) {
 			q.landed(1, flight)
 		}
 		q.flying = 0
+		<-time.After(time.Second)
 		pushed(t, q, 1)
 		if got := <-takeSoon(q); got != (taken{1, 0}) {
 			t.Errorf("took %+v long after the crowd had gone", got)

@@ -18,6 +18,5 @@ func (q quickest) after(took time.Duration) quickest {
 	return min(quickest(took), q+q/quickestRises+1)
 }
 
-// isFar reports whether it is so long because nodes are far from each other, and not for their
-// disks.
+// isFar reports whether it is so long that nodes must be far from each other. It must not include time on disks.
 func (q quickest) isFar() bool { return time.Duration(q) >= farFlight }

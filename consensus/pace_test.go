@@ -1,0 +1,165 @@
+package consensus
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pacedGroups are the queues of some groups whose entries take about a millisecond.
+type pacedGroups struct {
+	queues                []*proposalQueue
+	entries, writes, took atomic.Int64
+}
+
+const pacedRun = pacePeriod
+
+// runPaced lets clients write for pacedRun. Without holding, the queues' clock stands in a probe.
+func runPaced(t *testing.T, groups int, holding bool, clients func(*pacedGroups, *sync.WaitGroup)) *pacedGroups {
+	g := &pacedGroups{}
+	synctest.Test(t, func(*testing.T) {
+		var lanes, writers sync.WaitGroup
+		for i := range groups {
+			q, random := newTestQueue(), rand.New(rand.NewPCG(1, uint64(i)))
+			q.pace.last = time.Now() // the clients have been writing
+			if !holding {
+				q.clock = stoppedClock{}
+			}
+			g.queues = append(g.queues, q)
+			lanes.Go(func() {
+				for pack, ok := q.take(nil); ok; pack, ok = q.take(nil) {
+					flight := around(random, time.Millisecond)
+					<-time.After(flight)
+					g.entries.Add(1)
+					q.landed(len(pack), flight)
+					for _, p := range pack {
+						p.answer <- answer{}
+					}
+				}
+			})
+		}
+		clients(g, &writers)
+		writers.Wait()
+		for _, q := range g.queues {
+			q.close(ErrClosed)
+		}
+		lanes.Wait()
+	})
+	return g
+}
+
+type stoppedClock struct{ systemClock }
+
+func (stoppedClock) Now() time.Time { return time.Unix(0, 0) }
+
+func around(random *rand.Rand, d time.Duration) time.Duration {
+	return d*3/4 + time.Duration(random.Int64N(int64(d/2)))
+}
+
+func (g *pacedGroups) write(group int) {
+	began := time.Now()
+	<-g.queues[group].push(make([]Proposal, 1), make([]Answer, 1))[0].answer
+	g.writes.Add(1)
+	g.took.Add(int64(time.Since(began)))
+}
+
+// TestPaceSharesEntries: writes that arrive whatever the answers do need fewer entries, and wait a part of a tick for it.
+func TestPaceSharesEntries(t *testing.T) {
+	arrivals := func(g *pacedGroups, writers *sync.WaitGroup) {
+		random := rand.New(rand.NewPCG(2, 2))
+		for end := time.Now().Add(pacedRun); time.Now().Before(end); {
+			<-time.After(time.Duration(random.ExpFloat64() * float64(time.Second) / 400))
+			writers.Go(func() { g.write(0) })
+		}
+	}
+	held, free := runPaced(t, 1, true, arrivals), runPaced(t, 1, false, arrivals)
+	if got, without := held.entries.Load(), free.entries.Load(); got > without*3/4 {
+		t.Errorf("%d entries, and %d without holding", got, without)
+	}
+	if later := time.Duration((held.took.Load() - free.took.Load()) / held.writes.Load()); later > paceTick*6/10 {
+		t.Errorf("writes are answered %v later", later)
+	}
+}
+
+// TestPaceKeepsTheRate: clients that write again when they are answered get as much done as without holding.
+func TestPaceKeepsTheRate(t *testing.T) {
+	for _, c := range []struct {
+		clients, groups int
+		between         time.Duration
+		percent         int64
+	}{
+		{1, 1, 300 * time.Microsecond, 100},
+		{2, 1, 300 * time.Microsecond, 96},
+		{4, 1, 2 * time.Millisecond, 96},
+		{4, 4, 300 * time.Microsecond, 96},
+		{2, 4, 300 * time.Microsecond, 96},
+		{8, 4, 2 * time.Millisecond, 96},
+	} {
+		t.Run(fmt.Sprintf("%d clients of %d groups", c.clients, c.groups), func(t *testing.T) {
+			loop := func(g *pacedGroups, writers *sync.WaitGroup) {
+				for i := range c.clients {
+					writers.Go(func() {
+						random := rand.New(rand.NewPCG(3, uint64(i)))
+						for end := time.Now().Add(pacedRun); time.Now().Before(end); {
+							g.write(random.IntN(c.groups))
+							<-time.After(around(random, c.between))
+						}
+					})
+				}
+			}
+			got, without := runPaced(t, c.groups, true, loop).writes.Load(), runPaced(t, c.groups, false, loop).writes.Load()
+			t.Logf("%d writes, and %d without holding", got, without)
+			if got*100 < without*c.percent {
+				t.Error("holding lowers the rate")
+			}
+		})
+	}
+}
+
+// TestPaceLetsALoneClientGo: neither a job of the node that meets its writes now and then holds it, nor a crowd that has left.
+func TestPaceLetsALoneClientGo(t *testing.T) {
+	now := time.Unix(1, 0)
+	p := pace{last: now}
+	held := func(after time.Duration, met bool) bool {
+		now = now.Add(after)
+		return p.arrive(now, met).After(now)
+	}
+	for i := range 200 {
+		if held(time.Millisecond, i%20 < 2) {
+			t.Fatalf("write %d is held", i)
+		}
+	}
+	for range 4 {
+		held(time.Millisecond, true)
+	}
+	if !held(time.Millisecond, true) {
+		t.Error("several writers are not held")
+	}
+	if held(pacePause+1, false) {
+		t.Error("held after the others have left")
+	}
+}
+
+// TestQueueKnowsFarFromASlowDisk: entries go side by side for the time that they spend between nodes only.
+func TestQueueKnowsFarFromASlowDisk(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		flight, sync time.Duration
+		flying       int
+	}{{7 * ms, 3 * ms, 1}, {22 * ms, 10 * ms, 1}, {22 * ms, ms / 2, maxFlying}, {26 * ms, 3 * ms, 6}} {
+		q := newTestQueue()
+		q.synced(c.sync)
+		q.landed(1, c.flight)
+		q.flying = 0
+		for ok := true; ok; _, ok = q.takeBeside(nil) {
+			pushed(t, q, 1)
+		}
+		if q.flying != c.flying {
+			t.Errorf("%d entries of %v under way with syncs of %v, want %d", q.flying, c.flight, c.sync, c.flying)
+		}
+	}
+}
