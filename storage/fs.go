@@ -15,7 +15,7 @@ type FS = vfs.FS
 type CrashableFS = vfs.MemFS
 
 // MachineFS is the machine's file system.
-func MachineFS() FS { return vfs.Default }
+func MachineFS() FS { return zeroing{vfs.Default} }
 
 // ordered is a file system on which a database's marker is on disk when the file is that it names, and
 // the one before it goes when it is there. All are names in one folder, which may get to the disk in any

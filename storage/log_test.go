@@ -118,6 +118,10 @@ func crashLogs(t *testing.T, skipSync bool) (bad []string) {
 // at the end of all acknowledged work, twice over, and says what is missing.
 func crashLog(t *testing.T, seed uint64, skipSync bool) (lost string) {
 	fs := newDisk(seed)
+	on := on
+	if seed%4 >= 2 {
+		on = func(disk *CrashableFS) FS { return onto(disk, zeroing{disk}) }
+	}
 	s := openLog(t, on(fs), skipSync)
 	for life := range uint64(2) {
 		var wg sync.WaitGroup
