@@ -20,11 +20,11 @@ func (n *Node) attend(c *transport.Config) {
 	c.Admits = n.admits
 	c.OnCall, c.OnStream = n.answerPeer, n.serveStream
 	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
-	// Heartbeats wait for each other: raft beats ten times in a timeout, and a fifth less often than that costs idle
-	// groups a quarter of what they do.
-	c.Timing = transport.Timing{BeatLinger: 20 * time.Millisecond}
-	if n.config.ElectionTimeout != 0 {
-		c.Timing.BeatLinger = min(c.Timing.BeatLinger, n.config.ElectionTimeout/30)
+	// Heartbeats wait for each other: raft pauses for a tenth to a fifth of the timeout, and the tick is just above that.
+	// With the default timeout it is that of the node's other periodic work.
+	c.Timing = transport.Timing{BeatLinger: 20 * time.Millisecond, BeatTick: shard.Tick}
+	if timeout := n.config.ElectionTimeout; timeout != 0 {
+		c.Timing.BeatLinger, c.Timing.BeatTick = min(c.Timing.BeatLinger, timeout/30), timeout*5/24
 	}
 }
 
@@ -141,7 +141,7 @@ func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte
 func (h *holder) pullLoop(ctx context.Context) {
 	for {
 		select {
-		case <-h.Clock.Base.After(shard.PullEvery):
+		case <-shard.OnTick(h.Clock.Base, shard.PullEvery):
 		case <-ctx.Done():
 			return
 		}

@@ -16,7 +16,7 @@ import (
 
 const (
 	// watchEvery is how often the watchdog looks.
-	watchEvery = 100 * time.Millisecond
+	watchEvery = shard.Tick
 	// handOverPause is how long a shard's leadership rests between two tries to hand it over.
 	handOverPause = 2 * time.Second
 )
@@ -84,7 +84,7 @@ func (w *watch) run(ctx context.Context) {
 			n.shedLeaders(ctx, why, handing)
 		}
 		select {
-		case <-n.config.Clock.After(watchEvery):
+		case <-shard.OnTick(n.config.Clock, watchEvery):
 		case <-ctx.Done():
 			return
 		}

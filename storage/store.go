@@ -224,7 +224,7 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	log := databaseLogger{logger: o.Logger, fatal: o.Events.Fatal, errors: &errorPace{}}
-	return &pebble.Options{
+	p := &pebble.Options{
 		FS: o.FS, Cache: cache, ReadOnly: o.ReadOnly,
 		FormatMajorVersion:          formats[0].of, // AllKnow raises it
 		MemTableStopWritesThreshold: 4,
@@ -233,6 +233,8 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 		Logger:                      log,
 		EventListener:               newEventListener(o.Events, log),
 	}
+	p.Experimental.CompactionScheduler = newQuietScheduler()
+	return p
 }
 
 // recover checks the layout and finishes what a crash left half done.

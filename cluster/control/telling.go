@@ -11,7 +11,7 @@ import (
 func (g *Control) tellLoop(ctx context.Context, t *Telling) {
 	for {
 		select {
-		case <-g.Clock.Base.After(t.Every):
+		case <-shard.OnTick(g.Clock.Base, t.Every):
 		case <-ctx.Done():
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"path/filepath"
 	"time"
+
+	"vertebra/cluster/shard"
 )
 
 // keptFolders are the folders of the store, and those beside it.
@@ -23,7 +25,7 @@ const placeEvery = time.Second
 func (f *Folder) placeLoop(ctx context.Context) {
 	for missed := false; ; {
 		select {
-		case <-f.Clock.Base.After(placeEvery):
+		case <-shard.OnTick(f.Clock.Base, placeEvery):
 		case <-ctx.Done():
 			return
 		}

@@ -23,7 +23,7 @@ const (
 	// reindexEvery is how often a node looks whether a shard that it leads is to be reindexed: soon,
 	// since one that begins empty is done at once. While something goes wrong it waits longer each
 	// time, up to reindexPause: a record that cannot be written may stay for months.
-	reindexEvery, reindexPause = 100 * time.Millisecond, time.Minute
+	reindexEvery, reindexPause = shard.Tick, time.Minute
 	// reindexAtOnce is about how many records are looked at on one view, and how many decisions
 	// are taken together.
 	reindexAtOnce = 256
@@ -47,7 +47,7 @@ type reindexing struct {
 func (a *All) ReindexLoop(ctx context.Context) {
 	for wait := reindexEvery; ; {
 		select {
-		case <-a.host.Clock.Base.After(wait):
+		case <-shard.OnTick(a.host.Clock.Base, wait):
 		case <-ctx.Done():
 			return
 		}

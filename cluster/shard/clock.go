@@ -22,6 +22,16 @@ func (SystemClock) Now() time.Time { return time.Now() }
 // After implements Clock.
 func (SystemClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
+// Tick is the shortest period of a node's periodic work; longer ones are its multiples.
+const Tick = 125 * time.Millisecond
+
+// OnTick is After for periodic work: it fires at the next multiple of a period on the wall clock, so after the period at
+// the latest. Waking a process costs more than most of that work does, and this way one wake-up serves all that is due.
+func OnTick(clock Clock, period time.Duration) <-chan time.Time {
+	now := clock.Now()
+	return clock.After(period - now.Sub(now.Truncate(period)))
+}
+
 // passed is how much time may lie between two readings of a clock. The monotonic clock stands
 // still while the machine sleeps, and the wall clock may be put back: the one that shows more counts.
 func passed(from, to time.Time) time.Duration {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -70,4 +71,43 @@ func TestAHeartbeatTakesNoTermBack(t *testing.T) {
 			t.Errorf("c is in term %d; it voted in 6: %v", term, vote.Granted)
 		}
 	})
+}
+
+// TestHeartbeatsShareATick: groups that pause as raft does beat in one frame a tick, and a peer far away is not left
+// waiting for longer than without ticks.
+func TestHeartbeatsShareATick(t *testing.T) {
+	const tick, linger, pause, groups, run = 125 * time.Millisecond, 20 * time.Millisecond, 60 * time.Millisecond, 8, 20 * time.Second
+	for _, roundTrip := range []time.Duration{time.Millisecond, 70 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			q := newQueue(Config{Timing: Timing{BeatLinger: linger, BeatTick: tick}}.withDefaults())
+			defer q.close(ErrClosed)
+			random := rand.New(rand.NewPCG(1, 1))
+			beat := func(group uint32, after time.Duration) {
+				time.AfterFunc(after+pause+time.Duration(random.Int64N(int64(pause))), func() { _ = q.beat(group, 1, 1, 1) })
+			}
+			var last [groups]time.Time
+			for group := range uint32(groups) {
+				last[group] = time.Now()
+				beat(group, 0)
+			}
+			frames := 0
+			for end := time.Now().Add(run); time.Now().Before(end); {
+				<-q.wake
+				for _, f := range readAll(t, q.take(nil, func([]byte) {})) {
+					frames++
+					for b := (body{rest: f.body}); len(b.rest) > 0; {
+						group, _, _, _ := b.group(), b.uint(), b.uint(), b.uint()
+						if gap := time.Since(last[group]); gap > roundTrip+2*pause+linger {
+							t.Fatalf("round trip of %v: %v between two heartbeats", roundTrip, gap)
+						}
+						last[group] = time.Now()
+						beat(group, roundTrip)
+					}
+				}
+			}
+			if ticks := int(run / tick); roundTrip == time.Millisecond && frames > ticks*11/10 {
+				t.Errorf("%d frames in %d ticks", frames, ticks)
+			}
+		})
+	}
 }

@@ -101,6 +101,10 @@ type Timing struct {
 	// ten in a heartbeat timeout: a thirtieth of that timeout is worth while with many
 	// groups and does no harm.
 	BeatLinger time.Duration
+	// BeatTick, unless it is zero, has heartbeats leave at its multiples on the wall clock: one frame for all groups, in
+	// a moment when the nodes are awake anyway. A heartbeat waits for no tick but the first after its group's last one, so
+	// two are no further apart than a tick or than without it. It should be a little more than raft's longest pause.
+	BeatTick time.Duration
 }
 
 func setDefault[T comparable](field *T, value T) {

@@ -135,14 +135,15 @@ func (n *Node) accept() {
 func (n *Node) uptime(at time.Time) int64 { return int64(at.Sub(n.began)) }
 
 // tick pings every peer, and looks for answers that are overdue and peers that are
-// silent: one timer for all instead of one for each request.
+// silent: one timer for all instead of one for each request. It keeps to the wall clock, as heartbeats do.
 func (n *Node) tick() {
-	ticker := time.NewTicker(n.config.Timing.Ping)
+	ticker := time.NewTimer(untilTick(time.Now(), n.config.Timing.Ping))
 	defer ticker.Stop()
 	trusted := time.Now()
 	for {
 		select {
 		case now := <-ticker.C:
+			ticker.Reset(untilTick(time.Now(), n.config.Timing.Ping))
 			if now.Sub(trusted) >= trustEvery {
 				trusted = now
 				// Cut the connections that would not be made now.

@@ -44,6 +44,7 @@ func (p priority) of(frame []byte) priority {
 type queue struct {
 	limits Limits
 	linger time.Duration
+	tick   time.Duration
 	wake   chan struct{} // holds one: there may be something to write
 
 	mu     sync.Mutex
@@ -55,7 +56,10 @@ type queue struct {
 	beats  []byte      // bodies of heartbeats, one behind the other
 	ripe   bool        // they have waited long enough
 	timer  *time.Timer // makes them so, and wakes the writer for what is patient
-	armed  bool        // the timer runs
+	due    time.Time   // when; zero while the timer does not run
+
+	beating []uint32             // the groups in beats
+	beaten  map[uint32]time.Time // when each group's last heartbeat was written
 
 	asking map[uint32][]chan<- termAnswer
 	askers int
@@ -63,8 +67,8 @@ type queue struct {
 }
 
 func newQueue(c Config) *queue {
-	return &queue{limits: c.Limits, linger: c.Timing.BeatLinger, wake: make(chan struct{}, 1),
-		asking: map[uint32][]chan<- termAnswer{}}
+	return &queue{limits: c.Limits, linger: c.Timing.BeatLinger, tick: c.Timing.BeatTick, wake: make(chan struct{}, 1),
+		beaten: map[uint32]time.Time{}, asking: map[uint32][]chan<- termAnswer{}}
 }
 
 func (q *queue) signal() {
@@ -91,30 +95,38 @@ func (q *queue) push(frame []byte, p priority) error {
 		q.bulk = append(q.bulk, frame)
 	}
 	if p&patient != 0 {
-		q.await()
+		q.await(q.linger)
 	} else {
 		q.signal()
 	}
 	return nil
 }
 
-// await wakes the writer when the linger is over. The lock is held.
-func (q *queue) await() {
+// await wakes the writer after a wait at the latest. The lock is held.
+func (q *queue) await(wait time.Duration) {
+	due := time.Now().Add(wait)
 	switch {
-	case q.linger <= 0:
+	case wait <= 0:
 		q.ripe = true
 		q.signal()
-	case q.armed:
+		return
+	case !q.due.IsZero() && !due.Before(q.due):
 		return
 	case q.timer == nil:
-		q.timer = time.AfterFunc(q.linger, q.ripen)
+		q.timer = time.AfterFunc(wait, q.ripen)
 	default:
-		q.timer.Reset(q.linger)
+		q.timer.Reset(wait)
 	}
-	q.armed = q.linger > 0
+	q.due = due
 }
 
-// beat takes the body of one heartbeat. It waits a little for those of other groups.
+// untilTick is how long it is to the next multiple of a period on the wall clock.
+func untilTick(now time.Time, period time.Duration) time.Duration {
+	return period - now.Sub(now.Truncate(period))
+}
+
+// beat takes the body of one heartbeat. It waits for those of other groups: until the tick, or a little if it
+// has missed that.
 func (q *queue) beat(group uint32, id, term, version uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -125,14 +137,21 @@ func (q *queue) beat(group uint32, id, term, version uint64) error {
 		return ErrPeerBusy
 	}
 	q.beats = appendUints(q.beats, uint64(group), id, term, version)
-	q.await()
+	q.beating = append(q.beating, group)
+	wait := q.linger
+	if last, ok := q.beaten[group]; ok && q.tick > 0 {
+		if left := untilTick(last, q.tick) - time.Since(last); left > 0 {
+			wait = left
+		}
+	}
+	q.await(wait)
 	return nil
 }
 
 func (q *queue) ripen() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.armed = false
+	q.due = time.Time{}
 	q.ripe = len(q.beats) > 0
 	if q.ripe || len(q.urgent)+len(q.bulk) > 0 {
 		q.signal()
@@ -198,7 +217,11 @@ func (q *queue) take(buf []byte, release func([]byte)) []byte {
 	if len(q.beats) > 0 && (q.ripe || n > 0) {
 		from := len(buf)
 		buf = endFrame(append(beginFrame(buf, kindBeats, 0, 0), q.beats...), from)
-		q.beats, q.ripe = q.beats[:0], false
+		now := time.Now()
+		for _, group := range q.beating {
+			q.beaten[group] = now
+		}
+		q.beats, q.beating, q.ripe = q.beats[:0], q.beating[:0], false
 	}
 	return q.takeBulk(buf, release)
 }

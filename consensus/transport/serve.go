@@ -173,7 +173,7 @@ func (s *session) receiveBeats(f frame) error {
 		}
 	}
 	if len(buf) > empty {
-		_ = s.push(endFrame(buf, 0), urgent|patient)
+		_ = s.push(endFrame(buf, 0), urgent) // they have their company
 	}
 	return b.err
 }
