@@ -161,6 +161,12 @@ func (n *Node) Encryption() (folder.EncryptionStatus, error) { return n.folder.E
 // Shard tells which shard holds a subject.
 func (n *Node) Shard(subject record.Subject) ShardID { return n.ShardOf(subject).ID }
 
+// Together reports whether two subjects are in one shard, and this node serves it. A split may end that at any moment.
+func (n *Node) Together(a, b record.Subject) bool {
+	s := n.ShardOf(a)
+	return s == n.ShardOf(b) && s.Serving() != nil
+}
+
 // Led says where people are led.
 type Led struct {
 	// First and Last are the slots of the people.

@@ -518,3 +518,34 @@ func TestComparingRightAfterASplit(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A mutation of two slots that a split parts between its view and its proposal is refused as a whole, and decided again.
+func TestSplitPartsAMutation(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t.TempDir())
+	oneShard(&config)
+	n := startNode(t, config)
+	t.Cleanup(func() { closeNode(t, n) })
+	var halves [2]record.Subject
+	for i := 0; halves[0] == "" || halves[1] == ""; i++ {
+		halves[trafficSubject(i).Slot()/(record.Slots/2)] = trafficSubject(i)
+	}
+	tell(t, n, halves[0], "1", "m")
+	if !n.Together(halves[0], halves[1]) {
+		t.Fatal("two subjects of the only shard are not together")
+	}
+	apart, once := errors.New("apart"), sync.OnceFunc(func() { split(t, n, 1) })
+	_, err := n.Decide(t.Context(), halves[0], record.RequestID{}, func(r record.Reader) (m record.Mutation, _ error) {
+		if !r.(*View).Covers(halves[1]) {
+			return m, apart
+		}
+		once()
+		for _, subject := range halves {
+			m.Writes = append(m.Writes, record.Write{Key: record.Key{Subject: subject, Table: pictures}, Version: 1})
+		}
+		return m, nil
+	})
+	if !errors.Is(err, apart) || n.Shard(halves[0]) == n.Shard(halves[1]) || n.Together(halves[0], halves[1]) {
+		t.Errorf("the decision came to %v in shard %d, beside %d", err, n.Shard(halves[0]), n.Shard(halves[1]))
+	}
+}

@@ -145,3 +145,39 @@ func TestCorrupt(t *testing.T) {
 		}
 	}
 }
+
+// TestJoin: a new id in the person's shard takes one mutation, a wrong hint the usual two, and after a split either is
+// taken and deleted alike.
+func TestJoin(t *testing.T) {
+	for _, c := range []struct {
+		hint, oneShard bool
+		mutations      uint64
+	}{{true, true, 1}, {true, false, 2}, {false, true, 2}} {
+		w := newWorld(1)
+		w.OneShard = c.oneShard
+		place := func(m alias.Making) error {
+			p, err := alias.NewPlacement(m, w.random, w.now)
+			if err != nil {
+				t.Fatal(err)
+			}
+			p.Join(func(_, _ record.Subject) bool { return c.hint })
+			w.run(p)
+			_, err = p.Result()
+			return err
+		}
+		if err := place(making(thing, people[0], record.RequestID{})); err != nil || w.Index != c.mutations {
+			t.Errorf("%+v: %d mutations, %v", c, w.Index, err)
+		}
+		faulty := making(thing, people[1], record.RequestID{})
+		faulty.Make = func(record.Reader, alias.Name, alias.Attempt) (record.Mutation, error) {
+			return record.Mutation{}, errors.New("no")
+		}
+		if taken, ok := errors.AsType[*alias.TakenError](place(faulty)); !ok || taken.Person != people[0] {
+			t.Errorf("%+v: the id is not reported as taken", c)
+		}
+		w.OneShard = false
+		if w.run(&removal{name: thing}); len(w.Records) != 0 {
+			t.Errorf("%+v: %d records are left", c, len(w.Records))
+		}
+	}
+}

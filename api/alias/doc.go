@@ -3,7 +3,7 @@
 // of the id's own slot leads there.
 //
 // The alias is made first, the record after it, in two shards and so in two
-// decisions. What is guaranteed in spite of crashes, lost answers and proposals that
+// decisions; in one where they share a shard. What is guaranteed in spite of crashes, lost answers and proposals that
 // arrive late is: of one id there is never more than one record, and never one that
 // its alias does not lead to. How, and what may be left behind, is in DESIGN.md.
 //

@@ -43,8 +43,8 @@ type Making struct {
 
 // Placement makes a record. It is a Procedure.
 //
-// With an id that is at home with the person, as the server's are, it is one decision.
-// With any other it is (DESIGN.md says why that is safe):
+// With an id that is at home with the person, as the server's are, it is one decision. So it is
+// with a new id that is in the person's shard for now (Join). With any other it is (DESIGN.md says why that is safe):
 //
 //	take    the alias, in the shard of the id's own slot
 //	refuse  the attempt that the alias names, if it is another's, in that one's shard
@@ -57,7 +57,9 @@ type Placement struct {
 
 	phase phase
 	// home: alias and record are made in one mutation.
-	home    bool
+	home bool
+	// joined: they are so only because they share a shard, which a split may end.
+	joined  bool
 	name    Name
 	ours    Alias
 	held    *Alias
@@ -95,6 +97,15 @@ func NewPlacement(m Making, random io.Reader, now time.Time) (*Placement, error)
 	return p, p.renew(now)
 }
 
+// Join has alias and record made in one mutation if together reports that their subjects are in
+// one shard. It is called before the first step. The report is a hint: the view of the decision has the
+// last word, and where that does not cover the alias the placement takes its usual steps.
+func (p *Placement) Join(together func(a, b record.Subject) bool) {
+	if !p.home && together(p.name.Subject(), p.making.Person) {
+		p.home, p.joined, p.phase = true, true, phasePlace
+	}
+}
+
 // Name is the id that the record is made under.
 func (p *Placement) Name() Name { return p.name }
 
@@ -120,7 +131,7 @@ func (p *Placement) renew(now time.Time) (err error) {
 	// A client's id is at home where it was drawn by the server that it is loaded from. One
 	// that is taken over from another attempt goes the long way.
 	p.home = p.making.Draw != nil || p.tries == 1 && p.name.AtHome(p.making.Person)
-	if p.phase = phaseTake; p.home {
+	if p.phase, p.joined = phaseTake, false; p.home {
 		p.phase = phasePlace
 	}
 	p.refused = Attempt{}
@@ -155,6 +166,15 @@ func (p *Placement) take(r record.Reader) (m record.Mutation, err error) {
 
 // place is the rule that makes the record.
 func (p *Placement) place(r record.Reader) (record.Mutation, error) {
+	if p.joined {
+		// Before Make: the answer for an id that is in use must not depend on where shards begin and end.
+		if view, ok := r.(covering); !ok || !view.Covers(p.name.Subject()) {
+			return record.Mutation{}, errApart
+		}
+		if err := p.unused(r); err != nil {
+			return record.Mutation{}, err
+		}
+	}
 	m, err := p.making.Make(r, p.name, p.ours.Attempt)
 	if p.refusal = err; err != nil {
 		return record.Mutation{}, err
@@ -166,14 +186,27 @@ func (p *Placement) place(r record.Reader) (record.Mutation, error) {
 	if !p.home {
 		return m, nil
 	}
-	if _, version, err := load(r, p.name); err != nil {
-		return record.Mutation{}, err
-	} else if version != 0 {
-		return record.Mutation{}, errElsewhere
+	if !p.joined {
+		if err := p.unused(r); err != nil {
+			return record.Mutation{}, err
+		}
 	}
 	m.Reads = append(m.Reads, record.Read{Key: p.name.key()})
 	m.Writes = append(m.Writes, p.ours.write(p.name))
 	return m, nil
+}
+
+// covering is a view that can tell whether it has another subject than its own, and as fresh: a split may have
+// taken the slot, and under a read lease a view is fresh slot by slot.
+type covering interface{ Covers(record.Subject) bool }
+
+// unused returns errElsewhere if the id has an alias.
+func (p *Placement) unused(r record.Reader) error {
+	_, version, err := load(r, p.name)
+	if err == nil && version != 0 {
+		return errElsewhere
+	}
+	return err
 }
 
 // Heard implements Procedure.
@@ -191,7 +224,7 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 		p.phase, p.wait = phaseTake, min(max(2*p.wait, holdFirst), holdMost)
 	case errors.As(err, &taken) && p.making.Draw == nil:
 		p.end(nil, err, false)
-	case taken != nil, errors.Is(err, errRefused), errors.Is(err, errElsewhere):
+	case taken != nil, errors.Is(err, errRefused), errors.Is(err, errElsewhere), errors.Is(err, errApart):
 		if err := p.renew(p.begun); err != nil {
 			p.end(nil, err, false)
 		}

@@ -20,6 +20,8 @@ var (
 	errHeld = errors.New("alias: the id is held")
 	// errElsewhere: the id's alias is another attempt's.
 	errElsewhere = errors.New("alias: the id has an alias")
+	// errApart: the view of the person does not cover the alias.
+	errApart = errors.New("alias: the id is in another shard")
 	// errRefused: this attempt was refused.
 	errRefused = errors.New("alias: the attempt was refused")
 )

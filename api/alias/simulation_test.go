@@ -139,7 +139,7 @@ type simulation struct {
 // TestNeverTwoRecordsOfOneID runs some clients on one id, step by step in any order:
 // they make it about several people, delete it, abandon what they find. Between any two
 // steps a client may crash or hear that the outcome of a step is unknown; what it
-// proposed then may still be applied, at any later time, or never. After every mutation
+// proposed then may still be applied, at any later time, or never. Shards split and merge. After every mutation
 // there is at most one record, where the alias leads; and whoever comes last finds
 // the id in order.
 func TestNeverTwoRecordsOfOneID(t *testing.T) {
@@ -148,6 +148,7 @@ func TestNeverTwoRecordsOfOneID(t *testing.T) {
 		for home, n := rapid.Bool().Draw(t, "at home"), 0; home && !s.name.AtHome(people[0]); n++ {
 			s.name.ID = strconv.Itoa(n)
 		}
+		s.OneShard = rapid.Bool().Draw(t, "one shard")
 		clients := make([]alias.Procedure, rapid.IntRange(2, 4).Draw(t, "clients"))
 		for i := range clients {
 			clients[i] = s.client()
@@ -155,6 +156,9 @@ func TestNeverTwoRecordsOfOneID(t *testing.T) {
 		for range 100 {
 			s.act(rapid.SampledFrom(clients).Draw(t, "client"))
 			s.look()
+			if rapid.IntRange(0, 9).Draw(t, "split or merge") == 9 {
+				s.OneShard = !s.OneShard
+			}
 		}
 		s.settle()
 	})
@@ -181,6 +185,7 @@ func (s *simulation) maker(person record.Subject, request record.RequestID) *ali
 	if err != nil {
 		s.Fatal(err)
 	}
+	p.Join(func(_, _ record.Subject) bool { return rapid.Bool().Draw(s.T, "hint") })
 	return p
 }
 
@@ -202,7 +207,7 @@ func (r *repair) Next(now time.Time) (alias.Step, bool) {
 
 func (s *simulation) act(p alias.Procedure) {
 	if len(s.limbo) > 0 && rapid.IntRange(0, 3).Draw(s.T, "late") == 0 {
-		if err := s.apply(s.limbo[0]); err != nil && !errors.Is(err, recordtest.ErrCondition) {
+		if err := s.apply(s.limbo[0]); err != nil && !errors.Is(err, recordtest.ErrCondition) && !errors.Is(err, recordtest.ErrSlots) {
 			s.Fatal(err)
 		}
 		s.limbo = s.limbo[1:]
@@ -223,7 +228,7 @@ func (s *simulation) act(p alias.Procedure) {
 	default:
 		s.now = s.now.Add(step.Wait)
 		replay, err := s.decide(step)
-		if errors.Is(err, recordtest.ErrCondition) {
+		if errors.Is(err, recordtest.ErrCondition) || errors.Is(err, recordtest.ErrSlots) {
 			s.Fatal("decided on what was just read, and refused")
 		}
 		p.Heard(replay, err)

@@ -238,6 +238,14 @@ func (s *served) Now() time.Time { return s.edge.cluster.Now() }
 // Random implements service.Cluster.
 func (s *served) Random() io.Reader { return s.edge.random }
 
+// Together implements service.Cluster.
+func (s *served) Together(a, b record.Subject) bool {
+	node, ok := s.edge.unwatched().(interface {
+		Together(a, b record.Subject) bool
+	})
+	return ok && node.Together(a, b)
+}
+
 // Correlate implements service.Edge.
 func (s *served) Correlate(ctx context.Context) { s.edge.correlate(exchangeOf(ctx)) }
 

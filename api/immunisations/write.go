@@ -198,6 +198,7 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 	if err != nil {
 		return fhir.Answer{}, err
 	}
+	placement.Join(ch.edge.Together)
 	if err := ch.call.Walk(ctx, placement); err != nil && !placement.Ended() {
 		return fhir.Answer{}, err
 	}

@@ -61,6 +61,9 @@ func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Read
 	return p, err
 }
 
+// Join is alias.Placement.Join, for an id of the client's.
+func (p *Placement) Join(together func(a, b record.Subject) bool) { p.making.Join(together) }
+
 // exists is an alias.Exists.
 func exists(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
 	p, found, err := load(r, person, ID(n.ID))

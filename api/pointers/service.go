@@ -247,6 +247,7 @@ func (s *consumer) Held() []service.Held {
 				if err != nil {
 					return fhir.Answer{}, err
 				}
+				making.Join(s.edge.Together)
 				return carryOut(ctx, c, NewLoad(draft, making, now))
 			}}, err
 		},

@@ -48,6 +48,7 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err != nil {
 			return fhir.Answer{}, err
 		}
+		p.Join(s.edge.Together)
 		return carryOut(ctx, c, p)
 	})
 }

@@ -236,6 +236,7 @@ func (w *world) oneDispenser(rec record.Record) {
 func TestAnySequenceObeysTheTable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
+		w.OneShard = rapid.Bool().Draw(t, "one shard")
 		t.Repeat(w.steps())
 	})
 }
@@ -433,6 +434,7 @@ func TestNominatedReleaseGivesTheOldestFirst(t *testing.T) {
 func TestOrderSurvivesLostAnswers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newShelf(t)
+		s.OneShard = rapid.Bool().Draw(t, "one shard")
 		o := acute(1, s.now)
 		lose := func(record.Subject) error {
 			if rapid.IntRange(0, 2).Draw(t, "lost") == 0 {

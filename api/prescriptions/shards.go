@@ -20,6 +20,8 @@ type Shards interface {
 	// that it returns. Where the outcome of request is known the rule is not run and the
 	// outcome is returned. An error of the rule is returned as it is.
 	Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error)
+	// Together reports whether two subjects are in one shard for now: a hint.
+	Together(a, b record.Subject) bool
 	// Unchanged reports whether an error of View or Decide says that nothing was changed, and
 	// may not be in the way for long.
 	Unchanged(err error) bool
@@ -365,7 +367,7 @@ func (d *Decision) remember(person record.Subject, request record.RequestID) {
 	}
 }
 
-// place makes the record of an id that has none: alias first, record after it. Make is
+// place makes the record of an id that has none: with its alias, or after it. Make is
 // given the record's first version.
 func (s Service) place(ctx context.Context, id ID, person record.Subject, request record.RequestID, made func(record.Reader, uint64) (Decision, error)) (result Result, err error) {
 	rule := func(r record.Reader, version uint64) (Decision, error) {
@@ -387,6 +389,7 @@ func (s Service) place(ctx context.Context, id ID, person record.Subject, reques
 	if err != nil {
 		return Result{}, err
 	}
+	placement.Join(s.Shards.Together)
 	if err := s.run(ctx, placement, placement.Ended); err != nil {
 		return Result{}, err
 	}

@@ -63,6 +63,8 @@ func (s *shelf) Decide(_ context.Context, subject record.Subject, request record
 	return nil, nil
 }
 
+func (s *shelf) Together(a, b record.Subject) bool { return s.Covers(a) && s.Covers(b) }
+
 // apply makes a mutation about a subject.
 func (s *shelf) apply(m *record.Mutation, subject record.Subject) {
 	s.writes++

@@ -117,6 +117,8 @@ type Cluster interface {
 	Change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error
 	// ChangeAll is Change for many subjects, in no order and at a fraction of the cost. After an error any of them may have been made.
 	ChangeAll(ctx context.Context, changes []SubjectRule) error
+	// Together reports whether two subjects are in one shard now, and this node serves it. It is a hint for alias.Placement.Join.
+	Together(a, b record.Subject) bool
 	// Unchanged reports whether an error of Change says that nothing was changed, and may not be in the way for long. Unknown
 	// reports whether it says that nobody can tell.
 	Unchanged(err error) bool

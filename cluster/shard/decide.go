@@ -138,6 +138,8 @@ type Decision struct {
 	waited bool
 	// Remembered: the last mutation is found again by its request.
 	Remembered bool
+	// spread: the last mutation writes several slots, all of which its view held.
+	spread bool
 	// unknown is the error of an attempt of which nobody knows what became.
 	unknown error
 }
@@ -252,6 +254,7 @@ func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decide
 	if refusal == nil && view.shares {
 		refusal = view.shareDocuments(&mutation)
 	}
+	d.spread = view.spreads(d.Subject, &mutation)
 	if version < VersionCovers {
 		// Older nodes cannot read postings that cover. The rule's own writes stay as they are: it may have kept them.
 		writes := slices.Clone(mutation.Writes)
@@ -264,6 +267,18 @@ func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decide
 		mutation.Writes = writes
 	}
 	return mutation, decided, view.refusal(refusal)
+}
+
+// spreads reports whether a mutation writes beyond a subject's slot, and only what the view holds.
+func (v *View) spreads(subject record.Subject, m *record.Mutation) (spread bool) {
+	for i := range m.Writes {
+		if other := m.Writes[i].Key.Subject; other != subject && other.Slot() != subject.Slot() {
+			if spread = v.Holds(other); !spread {
+				break
+			}
+		}
+	}
+	return spread
 }
 
 // refusal is what a rule came to on the view: nothing yet, if it could not read it.
@@ -289,6 +304,8 @@ func (d *Decision) Made(result record.Result, err error) (Decided, error) {
 		return Decided{}, err
 	case errors.Is(err, ErrNotLeader), err == nil && result.Conflict != nil:
 		return Decided{}, ErrAgain
+	case errors.Is(err, storage.ErrMisplaced) && d.spread:
+		return Decided{}, ErrAgain // a split has taken another slot than the subject's since the view
 	case err != nil:
 		return Decided{}, err
 	}

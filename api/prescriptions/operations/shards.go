@@ -30,6 +30,9 @@ func (s shards) Decide(ctx context.Context, subject record.Subject, request reco
 	return s.steps.Decide(ctx, subject, request, rule)
 }
 
+// Together implements prescriptions.Shards.
+func (s shards) Together(a, b record.Subject) bool { return s.edge.Together(a, b) }
+
 // Unchanged implements prescriptions.Shards.
 func (s shards) Unchanged(err error) bool { return s.steps.Unchanged(err) }
 

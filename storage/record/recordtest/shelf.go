@@ -36,6 +36,8 @@ type Shelf struct {
 	Index uint64
 	// Strict: a record that is written was read by the same mutation, so that two clients cannot cross.
 	Strict bool
+	// OneShard: all slots are in one shard for now, so a mutation may have keys of several.
+	OneShard bool
 
 	replaced map[record.Key][]version // oldest first
 }
@@ -69,6 +71,9 @@ func (s *Shelf) Get(key record.Key) (record.Record, bool, error) {
 	r, ok := s.Records[key]
 	return r, ok, nil
 }
+
+// Covers reports whether a view of one subject has any other too.
+func (s *Shelf) Covers(record.Subject) bool { return s.OneShard }
 
 // Scan implements record.Reader.
 func (s *Shelf) Scan(subject record.Subject, table record.Table) iter.Seq2[record.Record, error] {
@@ -183,7 +188,7 @@ func (s *Shelf) refused(m *record.Mutation) error {
 			slots = append(slots, uint64(r.Key.Slot()))
 		}
 	}
-	if len(slots) > 1 {
+	if len(slots) > 1 && !s.OneShard {
 		return ErrSlots
 	}
 	for _, r := range m.Reads {
