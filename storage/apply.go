@@ -95,6 +95,7 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	if s.heads.at != a.next.index {
 		s.heads.forget() // they are of another state: an import has come between
 	}
+	s.prepareRecent()
 	for i := range entries {
 		if i > 0 && (a.indexed || isUpkeep(entries[i].Commands) || a.batch.Len() > batchBytes) {
 			break
@@ -130,6 +131,7 @@ type applier struct {
 	indexed bool // reader is the batch
 	wiped   bool // so heads that were kept are no more
 	it      *pebble.Iterator
+	tables  *pebble.Iterator // leaves out the memtables
 
 	next     bookkeeping
 	born     *bookkeeping     // of the shard that a split of this batch makes
@@ -160,12 +162,13 @@ type outcomeAt struct {
 	index uint64
 }
 
-func (a *applier) closeIterator() error {
-	if a.it == nil {
-		return nil
+func (a *applier) closeIterator() (err error) {
+	for _, it := range [...]*pebble.Iterator{a.it, a.tables} {
+		if it != nil {
+			err = errors.Join(err, it.Close())
+		}
 	}
-	err := a.it.Close()
-	a.it = nil
+	a.it, a.tables = nil, nil
 	return err
 }
 
@@ -196,6 +199,9 @@ func (a *applier) commit() error {
 	a.shard.store.reads.wrote(a.shard, a.written, a.next.index)
 	a.shard.publish(a.next)
 	a.keep()
+	if a.shard.recent.at = a.next.index; a.absorbed != nil {
+		a.shard.recent = recentKeys{} // it lacks what the neighbour wrote
+	}
 	return nil
 }
 
@@ -319,7 +325,7 @@ func (a *applier) write(m *record.Mutation) error {
 // in an entry.
 func (a *applier) conflict(m *record.Mutation) (*record.Conflict, error) {
 	for i := range m.Reads {
-		h, err := a.head(m.Reads[i].Key)
+		h, err := a.head(m.Reads[i].Key, m.Reads[i].Version == 0)
 		if err != nil {
 			return nil, err
 		}
@@ -328,7 +334,7 @@ func (a *applier) conflict(m *record.Mutation) (*record.Conflict, error) {
 		}
 	}
 	for i := range m.Writes {
-		h, err := a.head(m.Writes[i].Key)
+		h, err := a.head(m.Writes[i].Key, m.Writes[i].Version == 1)
 		if err != nil {
 			return nil, err
 		}
@@ -363,8 +369,8 @@ func (a *applier) iterator() (*pebble.Iterator, error) {
 	return it, err
 }
 
-// head finds the newest version of a record, in the batch or in the database.
-func (a *applier) head(k record.Key) (*head, error) {
+// head finds the newest version of a record, in the batch or in the database. likelyNew changes the cost alone.
+func (a *applier) head(k record.Key, likelyNew bool) (*head, error) {
 	a.key = appendRecord(a.key[:0], k)
 	if h, ok := a.heads[string(a.key)]; ok {
 		return h, nil
@@ -375,6 +381,11 @@ func (a *applier) head(k record.Key) (*head, error) {
 		if kept, ok := a.shard.heads.get(a.key); ok {
 			h.versionHeader, h.index, h.encoded = kept.versionHeader, kept.index, kept.document
 			return h, nil
+		}
+	}
+	if likelyNew {
+		if absent, err := a.absent(); absent || err != nil {
+			return h, err
 		}
 	}
 	it, err := a.iterator()
@@ -398,6 +409,9 @@ func (a *applier) outcome(subject record.Subject, id record.RequestID) (outcomeA
 	a.key = appendRecord(a.key[:0], outcomeKey(subject, id))
 	if o, ok := a.outcomes[string(a.key)]; ok {
 		return o, true, nil
+	}
+	if absent, err := a.absent(); absent || err != nil {
+		return outcomeAt{}, false, err
 	}
 	it, err := a.iterator()
 	if err != nil {

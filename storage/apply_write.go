@@ -13,7 +13,7 @@ const comparePostings = 1024
 
 // writeRecord writes one version of a record and all that goes with it.
 func (a *applier) writeRecord(w *record.Write) error {
-	h, err := a.head(w.Key)
+	h, err := a.head(w.Key, false)
 	if err != nil {
 		return err
 	}
@@ -99,6 +99,7 @@ func (a *applier) putVersion(k record.Key, h versionHeader, attributes, body []b
 func (a *applier) setVersion(k record.Key) error {
 	a.key = appendRecord(a.key[:0], k)
 	a.written = append(a.written, a.shard.store.reads.version(a.key, a.next.index, a.value))
+	a.shard.recent.add(a.written[len(a.written)-1].hash)
 	a.key = appendVersion(a.key, a.next.index)
 	return a.batch.Set(a.key, a.value, nil)
 }

@@ -30,6 +30,7 @@ type Shard struct {
 	taken                         atomic.Pointer[Shard]
 	failed                        error        // of Apply, which goes no further
 	heads                         headCache    // Apply's
+	recent                        recentKeys   // Apply's
 	writes                        stripeWrites // of the store's readCache
 }
 
