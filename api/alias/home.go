@@ -5,14 +5,15 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"math/bits"
 	"unsafe"
 
 	"vertebra/storage/record"
 )
 
 // DrawAtHome draws an id that is AtHome with a subject: the prefix and a UUID of version 4 whose
-// last 48 bits are counted on until the id's slot is the subject's. That takes 4,096 hashes on
-// average, about 60 µs.
+// last 48 bits are counted on until the id's slot is the subject's. That takes 4,096 tries on
+// average, sixteen at a time (lastDigits).
 //
 // The slot is not written into the UUID: a client may choose an id of that form too, and every
 // look-up would have to ask in two places.
@@ -26,11 +27,15 @@ func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (
 	home, last := subject.Slot(), text[len(text)-12:]
 	counter := binary.BigEndian.Uint64(seed[8:])
 	const tries = 1 << 18 // all fail once in e^64
-	for range tries {
-		if record.Subject(unsafe.String(&text[0], len(text))).Slot() == home {
-			return Name{Kind: kind, ID: string(text[len(kind)+1:])}, nil
+	for range tries / len(hexDigits) {
+		passed := counter % 16
+		for digits := lastDigits(text, home) >> passed << passed; digits != 0; digits &= digits - 1 {
+			text[len(text)-1] = hexDigits[bits.TrailingZeros16(digits)]
+			if record.Subject(unsafe.String(&text[0], len(text))).Slot() == home {
+				return Name{Kind: kind, ID: string(text[len(kind)+1:])}, nil
+			}
 		}
-		counter++
+		counter += 16 - passed
 		binary.BigEndian.PutUint64(seed[8:], counter)
 		hex.Encode(last, seed[10:])
 	}
