@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -234,7 +235,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadC
 	if s, rest := g.edge.services.At(r.URL.Path); s != nil {
 		most = max(most, s.Large[rest])
 	}
-	data, err := io.ReadAll(http.MaxBytesReader(w, arriving, int64(most)))
+	data, err := readAnnounced(http.MaxBytesReader(w, arriving, int64(most)), r.ContentLength)
 	var over *http.MaxBytesError
 	switch {
 	case errors.As(err, &over):
@@ -245,6 +246,19 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadC
 		return nil, ErrBodyUnread
 	}
 	return &rawBody{contentType: r.Header.Get(headerContentType), data: data}, nil
+}
+
+// announcedBytes is the largest body that gets its room before it has arrived. The headers of a request may take as much.
+const announcedBytes = 32 << 10
+
+// readAnnounced is io.ReadAll without copies for a small body of known length.
+func readAnnounced(body io.Reader, length int64) ([]byte, error) {
+	if length <= 0 || length > announcedBytes {
+		return io.ReadAll(body)
+	}
+	data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
+	_, err := data.ReadFrom(body)
+	return data.Bytes(), err
 }
 
 // arrivingBody is a body whose bytes count among those in memory as they come: who announces

@@ -47,10 +47,17 @@ func (e *SyntaxError) Error() string {
 //
 // The texts of the value share one copy of body. Whoever keeps one of them for long clones it.
 func ParseJSON(body []byte) (*Value, error) {
+	v, _, err := ParseCompactJSON(body)
+	return v, err
+}
+
+// ParseCompactJSON is ParseJSON that also reports whether body has neither white space nor escapes. It then is what AppendJSON
+// would write of the value.
+func ParseCompactJSON(body []byte) (v *Value, compact bool, _ error) {
 	var members [16]Property
 	var items [8]*Value
 	p := parser{body: body, text: string(body), members: members[:0], items: items[:0]}
-	v := p.newValue()
+	v = p.newValue()
 	err := p.into(v, 0)
 	if err == nil {
 		p.space()
@@ -59,15 +66,17 @@ func ParseJSON(body []byte) (*Value, error) {
 		}
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	return v, nil
+	return v, !p.loose, nil
 }
 
 type parser struct {
 	body []byte
 	text string // the same; what needs no decoding is cut from it
 	at   int
+	// loose: there was white space or an escape.
+	loose bool
 	// values is how many were begun.
 	values int
 	// spare are Values allocated together: one by one they were 500 of the 1,300
@@ -126,7 +135,7 @@ func (p *parser) space() {
 	for p.at < len(p.body) {
 		switch p.body[p.at] {
 		case ' ', '\t', '\n', '\r':
-			p.at++
+			p.at, p.loose = p.at+1, true
 		default:
 			return
 		}
@@ -333,6 +342,7 @@ func (p *parser) rune() *SyntaxError {
 
 // escaped reads the rest of a string from its first backslash on.
 func (p *parser) escaped(start int) (string, *SyntaxError) {
+	p.loose = true
 	text := append([]byte(nil), p.body[start:p.at]...)
 	for p.at < len(p.body) {
 		switch c := p.body[p.at]; {

@@ -243,6 +243,9 @@ func FuzzStrictJSON(f *testing.F) {
 			t.Fatalf("took %q, which is not JSON", body)
 		}
 		text := v.JSON()
+		if _, compact, _ := fhir.ParseCompactJSON(body); compact != (bytes.Equal(text, body) && !bytes.Contains(body, []byte(`\`))) {
+			t.Fatalf("%q is written as %q, and compact: %t", body, text, compact)
+		}
 		back, err := fhir.ParseJSON(text)
 		if err != nil || !bytes.Equal(back.JSON(), text) {
 			t.Fatalf("%q was written as %q and read back as %v, %v", body, text, back, err)

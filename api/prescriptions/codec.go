@@ -34,12 +34,16 @@ type coder struct {
 
 // encode returns the record that describe describes.
 func encode(describe func(*coder)) ([]byte, error) {
-	c := &coder{writing: true, places: map[string]int{}}
+	c := &coder{writing: true, data: make([]byte, 0, 256), texts: make([]string, 0, 32), places: make(map[string]int, 32)}
 	describe(c)
 	if c.err != nil {
 		return nil, c.err
 	}
-	head := binary.AppendUvarint([]byte{codecFormat}, uint64(len(c.texts)))
+	size := 4 + len(c.data)
+	for _, text := range c.texts {
+		size += 2 + len(text)
+	}
+	head := binary.AppendUvarint(append(make([]byte, 0, size), codecFormat), uint64(len(c.texts)))
 	for _, text := range c.texts {
 		if raw, form := packUUID(text); form != formPlain {
 			head = append(binary.AppendUvarint(head, uint64(len(raw)*forms+form)), raw...)
@@ -55,7 +59,7 @@ func decode(data []byte, describe func(*coder)) error {
 	if len(data) == 0 || data[0] != codecFormat {
 		return ErrCorrupt
 	}
-	c := &coder{data: data[1:]}
+	c := &coder{data: data[1:], texts: make([]string, 0, 32)}
 	for range c.uvarint(uint64(len(data))) {
 		c.texts = append(c.texts, c.cutText())
 	}
@@ -111,6 +115,9 @@ func (c *coder) cutText() string {
 }
 
 func packUUID(text string) ([]byte, int) {
+	if len(text) != len("00000000-0000-0000-0000-000000000000") {
+		return nil, formPlain
+	}
 	raw, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
 	if err != nil || len(raw) != 16 {
 		return nil, formPlain

@@ -1,6 +1,7 @@
 package message
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,6 +34,8 @@ func (e Event) Use() Use {
 // Bundle is a message that was read but not yet found right.
 type Bundle struct {
 	root *fhir.Value
+	// compact is the body as it came, where that is the root's compact JSON; nil otherwise.
+	compact []byte
 	// Event is what MessageHeader says; any text.
 	Event Event
 	// byURL finds the resource of an entry by its fullUrl.
@@ -42,11 +45,23 @@ type Bundle struct {
 // ReadBundle reads a body as far as is needed to say what it is about. What is wrong
 // with it is said by the parser of the event: who may call is looked at before.
 func ReadBundle(body []byte) (*Bundle, error) {
-	root, err := parse(body)
+	root, compact, err := fhir.ParseCompactJSON(body)
 	if err != nil {
-		return &Bundle{}, err
+		return &Bundle{}, unparsed(err)
 	}
-	return bundleOf(root)
+	b, err := bundleOf(root)
+	if compact {
+		b.compact = slices.Clip(body)
+	}
+	return b, err
+}
+
+// json is the message as it is stored.
+func (b *Bundle) json() []byte {
+	if b.compact != nil {
+		return b.compact
+	}
+	return b.root.JSON()
 }
 
 func bundleOf(root *fhir.Value) (*Bundle, error) {
@@ -141,6 +156,9 @@ func messageIDOf(uuid string) prescriptions.MessageID {
 
 // agree refuses resources that do not all have the same value at a path.
 func agree(what string, resources []*fhir.Value, path string, of func(*fhir.Value) *fhir.Value) error {
+	if !slices.ContainsFunc(resources[min(1, len(resources)):], func(r *fhir.Value) bool { return !fhir.Equal(of(resources[0]), of(r)) }) {
+		return nil
+	}
 	var different []*fhir.Value
 	seen := map[string]bool{}
 	for i, r := range resources {

@@ -43,7 +43,7 @@ func ParseCancel(b *Bundle) (prescriptions.Cancel, error) {
 	if c.ID, err = shortForm("MedicationRequest", "groupIdentifier", r.Get("groupIdentifier")); err != nil {
 		return c, err
 	}
-	c.Body = b.root.AppendJSON(nil)
+	c.Body = b.json()
 	return c, nil
 }
 

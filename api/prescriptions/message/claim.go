@@ -47,7 +47,7 @@ func ParseClaim(body []byte) (c prescriptions.Claim, err error) {
 	}
 	_, issued := claimRepeats(claim)
 	c.Issue = spineCount(issued)
-	c.Body = claim.AppendJSON(nil)
+	c.Body = claim.JSON()
 	c.Same = func(body []byte) bool {
 		other, err := parse(body)
 		return err == nil && slices.Equal(claimed(other), claimed(claim))

@@ -68,7 +68,7 @@ func ParseDispense(b *Bundle) (prescriptions.Notification, error) {
 		return n, err
 	}
 	n.ID, err = prescriptionOf(lines)
-	n.Body, n.Same = b.root.AppendJSON(nil), b.sameBy(handedOver)
+	n.Body, n.Same = b.json(), b.sameBy(handedOver)
 	return n, err
 }
 

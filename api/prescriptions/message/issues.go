@@ -66,11 +66,15 @@ func requiredField(name string) *fhir.Issue {
 // parse reads JSON, and puts what is wrong with it into the service's words.
 func parse(body []byte) (*fhir.Value, error) {
 	root, err := fhir.ParseJSON(body)
-	var syntax *fhir.SyntaxError
-	if errors.As(err, &syntax) {
-		return nil, inWords("fatal", "invalid", "Failed to parse JSON encoded FHIR content: "+syntax.Error())
+	return root, unparsed(err)
+}
+
+// unparsed is the refusal of a body that is no JSON; nil for nil.
+func unparsed(err error) error {
+	if syntax, ok := errors.AsType[*fhir.SyntaxError](err); ok {
+		return inWords("fatal", "invalid", "Failed to parse JSON encoded FHIR content: "+syntax.Error())
 	}
-	return root, err
+	return err
 }
 
 // The codes that stand in more than one place.

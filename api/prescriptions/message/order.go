@@ -44,7 +44,7 @@ func ParseOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.
 	if o.ID, err = shortForm("MedicationRequest", "groupIdentifier", requests[0].Get("groupIdentifier")); err != nil {
 		return prescriptions.Order{}, err
 	}
-	o.Body = b.root.AppendJSON(nil)
+	o.Body = b.json()
 	o.Same = b.sameBy(said)
 	return o, nil
 }

@@ -1,14 +1,13 @@
 package message
 
 import (
-	"bytes"
 	"crypto"
 	"crypto/rsa"
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/xml"
+	"slices"
 	"strings"
 	"time"
 
@@ -115,7 +114,7 @@ func fragments(b *Bundle) []byte {
 	requests := b.resources("MedicationRequest")
 	r := requests[0]
 	role := b.resolve(r.Get("requester"), r)
-	out := []byte(`<FragmentsToBeHashed><Fragment>`)
+	out := append(make([]byte, 0, len(b.compact)+1024), `<FragmentsToBeHashed><Fragment>`...)
 	out = leaf(out, "time", text(r, "authoredOn"))
 	out = leaf(out, "id", upper(text(extension(r.Get("groupIdentifier"), extLongID), "valueIdentifier", "value")))
 	out = leaf(out, "shortForm", upper(text(r, "groupIdentifier", "value")))
@@ -152,7 +151,10 @@ func element(out []byte, name string, v *fhir.Value) []byte {
 		return out
 	case fhir.KindObject:
 		out = append(append(append(out, '<'), name...), '>')
-		for _, p := range sortedMembers(v) {
+		var room [24]fhir.Property
+		members := append(room[:0], v.Properties...)
+		slices.SortFunc(members, func(a, b fhir.Property) int { return strings.Compare(a.Name, b.Name) })
+		for _, p := range members {
 			out = element(out, p.Name, p.Value)
 		}
 		return append(append(append(out, "</"...), name...), '>')
@@ -161,25 +163,9 @@ func element(out []byte, name string, v *fhir.Value) []byte {
 }
 
 func leaf(out []byte, name, value string) []byte {
-	var escaped bytes.Buffer
-	_ = xml.EscapeText(&escaped, []byte(value)) // a Buffer takes everything
 	out = append(append(append(out, '<'), name...), '>')
-	out = append(out, escaped.Bytes()...)
+	out = appendText(out, value)
 	return append(append(append(out, "</"...), name...), '>')
-}
-
-// xmlSignature is what is read of a Provenance's signature.
-type xmlSignature struct {
-	XMLName         xml.Name `xml:"Signature"`
-	SignatureMethod struct {
-		Algorithm string `xml:",attr"`
-	} `xml:"SignedInfo>SignatureMethod"`
-	DigestMethod struct {
-		Algorithm string `xml:",attr"`
-	} `xml:"SignedInfo>Reference>DigestMethod"`
-	DigestValue string `xml:"SignedInfo>Reference>DigestValue"`
-	Value       string `xml:"SignatureValue"`
-	Certificate string `xml:"KeyInfo>X509Data>X509Certificate"`
 }
 
 // The reasons why a signature fails.
@@ -205,8 +191,11 @@ const maxSignerBits = 8192
 // writes any date. Where came is zero it is one that came long ago, and counts by its date.
 func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 	raw, err := base64.StdEncoding.DecodeString(stripped(data))
-	var x xmlSignature
-	if err != nil || xml.Unmarshal(raw, &x) != nil {
+	if err != nil {
+		return signatureUnreadable
+	}
+	x, ok := readSignature(raw)
+	if !ok {
 		return signatureUnreadable
 	}
 	for _, a := range algorithms {
@@ -272,9 +261,6 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 	}
 	return ""
 }
-
-// stripped is text without white space, which base64 in XML may have anywhere.
-func stripped(s string) string { return strings.Join(strings.Fields(s), "") }
 
 // Hold reports whether a stored order still is what its prescriber signed, where signatures are verified.
 func (s Signatures) Hold(order []byte) bool {

@@ -14,7 +14,7 @@ const ContentType = "application/fhir+json; fhirVersion=4.0"
 
 // object makes a JSON object; members without a value are left out.
 func object(members ...fhir.Property) *fhir.Value {
-	v := fhir.NewObject()
+	v := &fhir.Value{Kind: fhir.KindObject, Properties: make([]fhir.Property, 0, len(members))}
 	for _, m := range members {
 		if m.Value != nil {
 			v.Properties = append(v.Properties, m)
@@ -109,13 +109,12 @@ func repeatInformation(allowed, issued int) *fhir.Value {
 
 // nameUUID makes a UUID out of what it is of: the same again for the same.
 func nameUUID(of ...string) string {
-	h := sha256.New()
+	named := make([]byte, 0, 256)
 	for _, s := range of {
-		h.Write([]byte(strconv.Itoa(len(s))))
-		h.Write([]byte{':'})
-		h.Write([]byte(s))
+		named = append(append(strconv.AppendInt(named, int64(len(s)), 10), ':'), s...)
 	}
-	b := h.Sum(nil)[:16]
+	sum := sha256.Sum256(named)
+	b := sum[:16]
 	b[6], b[8] = b[6]&0x0f|0x50, b[8]&0x3f|0x80
 	x := hex.EncodeToString(b)
 	return x[:8] + "-" + x[8:12] + "-" + x[12:16] + "-" + x[16:20] + "-" + x[20:]
