@@ -34,7 +34,7 @@ func (g *Control) heedsLeases() bool {
 	if g.Connections.Transport == nil {
 		return false
 	}
-	if g.ReadLeases.Begun.Load() || g.leasesAreDue() || !g.registered.Load() {
+	if g.ReadLeases.Begun.Load() || (registration{g}).leasesAreDue() || !g.registered.Load() {
 		return true
 	}
 	e := g.Directory.Load()
@@ -47,7 +47,7 @@ func (g *Control) heedsLeases() bool {
 }
 
 // leasesAreDue reports whether this node decides by itself, has not begun with read leases, and knows of several data centres.
-func (g *Control) leasesAreDue() bool {
+func (g registration) leasesAreDue() bool {
 	return g.ReadLeases.Auto && !g.ReadLeases.Begun.Load() && slices.ContainsFunc(g.Directory.Load().Nodes, func(of placement.Node) bool {
 		return of.State != placement.Removed && of.DataCentre != g.DataCentre
 	})

@@ -43,7 +43,7 @@ func (g *Control) planLoop(ctx context.Context) {
 			return
 		}
 		wait = planEvery
-		if !registered || g.leasesAreDue() {
+		if !registered || (registration{g}).leasesAreDue() {
 			if registered = (registration{g}).registerSoon(ctx); !registered {
 				wait = planSoon // until then the cluster writes what the oldest build can read
 			}

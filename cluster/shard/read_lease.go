@@ -76,11 +76,11 @@ const wholeShard record.Slot = record.ControlSlot
 // What is visible may rise after that: it only has to hold at one moment between question and
 // answer. So the lease may end, or the process stand still, before the state is read.
 func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
-	if !r.takesLeases() {
+	if !r.Lease.isTaken(r.Host) {
 		return false
 	}
 	now := r.Clock.Base.Now()
-	r.countRead(now)
+	r.Lease.countRead(r.Host, now)
 	held := r.Lease.Held.Load()
 	if !held.Lasts(now) {
 		return false
@@ -100,28 +100,28 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	return r.Visible.Wait(patient, need) == nil
 }
 
-// takesLeases reports whether the replica takes a lease when it wants one.
-func (r *Replica) takesLeases() bool { return r.Lease.Touched != nil && r.Host.ReadLeases.Begun.Load() }
+// isTaken reports whether the replica takes a lease when it wants one.
+func (l *lease) isTaken(h *Host) bool { return l.Touched != nil && h.ReadLeases.Begun.Load() }
 
 // countRead notes that a linearizable read came.
-func (r *Replica) countRead(now time.Time) {
-	if !r.Host.ReadLeases.Always {
-		r.Lease.demand.reads.Add(1)
+func (l *lease) countRead(h *Host, now time.Time) {
+	if !h.ReadLeases.Always {
+		l.demand.reads.Add(1)
 		return
 	}
-	uptime := r.Host.Uptime(now)
-	if before := r.Lease.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
-		r.Lease.asked.Store(int64(uptime))
+	uptime := h.Uptime(now)
+	if before := l.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
+		l.asked.Store(int64(uptime))
 		if before != 0 && uptime-time.Duration(before) < leaseWanted {
-			r.Lease.wanted.Store(int64(uptime + leaseWanted))
+			l.wanted.Store(int64(uptime + leaseWanted))
 		}
 	}
 }
 
 // awaitRenewal is called after a refresh that began at a time. If that brought a lease which would end before the answer to the node's
 // next regular pull, it waits until the lease is to be renewed and returns true. So a far replica keeps its lease between reads.
-func (r *Replica) awaitRenewal(began time.Time) bool {
-	held := r.Lease.Held.Load()
+func (l *lease) awaitRenewal(r *Replica, began time.Time) bool {
+	held := l.Held.Load()
 	if held == nil || held.Since.Before(began) {
 		return false
 	}
@@ -154,7 +154,7 @@ func (l *lease) covers(now time.Time, visible uint64) bool {
 // wantsLease reports whether to ask for one. A replica that was away is sent nothing for a while, since
 // raft tries it ever more rarely: with a lease it would hold up the next writes.
 func (r *Replica) wantsLease(now time.Time) bool {
-	if !r.takesLeases() || !r.Lease.Touched.follows.Load() || r.Host.Retiring.Load() {
+	if !r.Lease.isTaken(r.Host) || !r.Lease.Touched.follows.Load() || r.Host.Retiring.Load() {
 		return false
 	}
 	uptime := r.Host.Uptime(now)

@@ -396,7 +396,7 @@ func (r *Replica) Pull() {
 		for again := true; again; {
 			began := r.Clock.Base.Now()
 			// After a failure the leader is asked again in a moment; until then the age grows.
-			again = r.Refresh(r.Ctx) == nil && r.awaitRenewal(began)
+			again = r.Refresh(r.Ctx) == nil && r.Lease.awaitRenewal(r, began)
 		}
 	})
 	if !begun {
