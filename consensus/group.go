@@ -53,16 +53,18 @@ func newGroup(c Config) *Group {
 	shared.ctx, shared.cancel = context.WithCancel(context.Background())
 	proposals := &proposer{core: shared, queue: newProposalQueue(c.Limits, c.Clock), watch: stopwatch{now: c.Clock.Now}}
 	proposals.queue.beside = func() { shared.lanes.Go(proposals.runBeside) } // closing waits for the lanes only after it closed the queue
-	return &Group{
+	g := &Group{
 		core:       shared,
 		proposer:   proposals,
-		leadership: leadership{proposer: proposals, notify: make(chan bool, 64), tenure: tenure{changed: make(chan struct{})}},
+		leadership: leadership{proposer: proposals, notify: make(chan bool, 64)},
 		membership: membership{shared},
 		history:    history{core: shared},
 		compactor:  compactor{core: shared, due: make(chan struct{}, 1)},
 		backlog:    backlog{core: shared, less: make(chan struct{}, 1)},
 		term:       ownTerm{turn: make(chan struct{}, 1)},
 	}
+	g.tenure.set(0, 0, false)
+	return g
 }
 
 func (g *Group) start() error {

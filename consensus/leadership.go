@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 // leadership is what this node knows of its own leadership, which raft says too early and too long:
@@ -25,35 +26,35 @@ type leadership struct {
 	proofs proofs
 }
 
-// tenure is the term that this node has established.
-type tenure struct {
-	mu        sync.Mutex
+// tenure is the term that this node has established. Every read asks for it, so reading it takes no lock.
+type tenure struct{ state atomic.Pointer[tenureState] }
+
+// tenureState is never changed.
+type tenureState struct {
 	term      uint64 // 0: none
 	marker    uint64 // its index
 	announced bool   // OnLeadership knows: readers may be let in
 	changed   chan struct{}
 }
 
-// set returns the term that was established until now, 0 for none.
+// set returns the term that was established until now, 0 for none. The first call comes before the tenure is read.
 func (t *tenure) set(term, marker uint64, announced bool) (before uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	before = t.term
-	t.term, t.marker, t.announced = term, marker, announced
-	close(t.changed)
-	t.changed = make(chan struct{})
-	return before
+	was := t.state.Swap(&tenureState{term, marker, announced, make(chan struct{})})
+	if was == nil {
+		return 0
+	}
+	close(was.changed)
+	return was.term
 }
 
 // announcement returns the term that readers may be let in to, 0 for none, and
 // what is closed when that changes.
 func (t *tenure) announcement() (term uint64, changed <-chan struct{}) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.announced {
-		return 0, t.changed
+	now := t.state.Load()
+	if !now.announced {
+		return 0, now.changed
 	}
-	return t.term, t.changed
+	return now.term, now.changed
 }
 
 // followLeadership establishes each term that raft says was won.
@@ -116,9 +117,7 @@ func (l *leadership) Established() bool {
 // marker, so a reader after ProveLeader must read at or above it. A caller that raises what is
 // visible to AppliedIndex in OnLeadership has done that.
 func (l *leadership) Tenure() (term, marker uint64, ok bool) {
-	t := &l.tenure
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	t := l.tenure.state.Load()
 	return t.term, t.marker, t.term != 0 && t.term == l.raft.CurrentTerm()
 }
 

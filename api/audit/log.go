@@ -59,6 +59,9 @@ type Options struct {
 type Log struct {
 	options Options
 	key     ed25519.PrivateKey
+	// hasher has the key for those of the drafts, which are kept in a pool.
+	hasher *hasher
+	drafts sync.Pool
 	disk
 
 	mu      sync.Mutex // guards all that follows but the channels
@@ -89,13 +92,13 @@ type disk struct {
 
 // encoder makes frames.
 type encoder struct {
-	buf    []byte // encoded and not yet written
-	spare  []byte
-	plain  []byte
-	chain  *chain
-	hasher *hasher
-	seal   cipher.AEAD
-	nonce  [12]byte
+	buf   []byte // encoded and not yet written
+	spare []byte
+	// company waits for buf to be written; nil while no caller has taken that on. flying waits for the write under way.
+	company, flying *company
+	chain           *chain
+	seal            cipher.AEAD
+	nonce           [12]byte
 }
 
 // files are where frames go.
@@ -152,21 +155,40 @@ type segment struct {
 // The error is ErrUnwritable with its cause: they are not known to be, and must not be
 // answered.
 func (l *Log) Append(entries ...Entry) error {
+	d := l.draft(entries...)
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.admit(); err != nil {
-		return err
-	}
-	for i := range entries {
+	err := l.admit()
+	for i := 0; err == nil && i < len(entries); i++ {
 		if e := &entries[i]; e.Mode != "" || e.Status < 400 { // all but refusals of callers that were not identified
-			l.encode(e)
+			l.encode(d, i)
 		} else if now := l.options.Now(); l.strangers.take(now) {
-			l.encode(&entries[i])
+			l.encode(d, i)
 		} else {
 			l.countStrangers(now, false)
 		}
 	}
-	return l.await(l.epoch, l.chain.number)
+	l.keep(d)
+	if err == nil && l.company != nil {
+		c, done := l.company, l.company.join()
+		l.mu.Unlock()
+		<-done
+		return c.err
+	}
+	defer l.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if len(l.buf) == 0 { // all were only counted
+		return l.await(l.epoch, l.chain.number)
+	}
+	c := &company{}
+	l.company = c
+	err = l.await(l.epoch, l.chain.number)
+	if l.company == c { // it gave up before the write began
+		l.company = nil
+	}
+	c.release(err)
+	return err
 }
 
 // Ready returns nil when accesses can be written down now, as far as can be told, and
@@ -239,27 +261,16 @@ func (l *Log) admit() error {
 	return nil
 }
 
-// encode appends an access to what is to be written: a frame for every maxSubjects people.
-func (l *Log) encode(e *Entry) {
-	for rest := e.Subjects; ; {
-		some := rest[:min(len(rest), maxSubjects)]
-		rest = rest[len(some):]
-		at := len(l.buf)
-		b := l.chain.begin(l.buf, kindAccess)
-		b = binary.BigEndian.AppendUint64(b, uint64(e.Time))
-		b = append(b, byte(len(some)))
-		for _, s := range some {
-			b = l.hasher.append(b, s)
-		}
-		l.plain = appendEntry(l.plain[:0], e, some)
+// encode appends the frames of one access of a draft to what is to be written.
+func (l *Log) encode(d *draft, access int) {
+	for _, f := range d.framesOf(access) {
+		at, plain := len(l.buf), d.data[f.plain:f.end]
+		b := append(l.chain.begin(l.buf, kindAccess), d.data[f.front:f.plain]...)
 		binary.BigEndian.PutUint64(l.nonce[4:], l.chain.number)
-		b = l.seal.Seal(b, l.nonce[:], l.plain, b[at+4:])
+		b = l.seal.Seal(b, l.nonce[:], plain, b[at+4:])
 		l.buf = l.chain.end(b, at)
-		l.recent.note(Line{l.chain.number, e.Time, l.plain})
+		l.recent.note(Line{l.chain.number, f.time, plain})
 		l.counts.Accesses++
-		if len(rest) == 0 {
-			return
-		}
 	}
 }
 
@@ -289,6 +300,7 @@ func (l *Log) writeOut() {
 	l.mu.Lock()
 	out, number, last, file := l.buf, l.chain.number, l.chain.last, l.file
 	l.buf, l.spare = l.spare[:0], nil
+	l.flying, l.company = l.company, nil
 	l.writeBegan.Store(l.elapsed())
 	l.late.Reset(stalledAfter + time.Millisecond)
 	l.mu.Unlock()
@@ -338,6 +350,7 @@ func (l *Log) fail(err error) {
 	l.counts.Failures++
 	l.epoch++
 	l.broken, l.retry, l.file = err, l.options.Now().Add(retryAfter), nil
+	l.company = nil   // its first caller tells the others
 	l.buf = l.buf[:0] // the next segment begins its chain at what was written
 	l.recent.giveUp(l.written)
 	l.changed.Broadcast()

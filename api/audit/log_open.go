@@ -55,6 +55,9 @@ func Open(o Options) (_ *Log, err error) {
 	l.late = time.AfterFunc(stalledAfter, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		if err := l.stalled(); err != nil && l.writing {
+			l.flying.release(err) // its first caller may be the one that is stuck in the write
+		}
 		l.changed.Broadcast()
 	})
 	err = o.FS.MakeDir(o.Dir)

@@ -307,3 +307,58 @@ func TestAnyChangedByte(t *testing.T) {
 		}
 	}
 }
+
+// Callers that share a write which hangs are told so, although the caller that makes the write cannot tell them.
+func TestASharedWriteHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &heldFS{memoryFS: newMemoryFS()}
+		l := openLog(t, testOptions(fs))
+		fs.writes = make(chan struct{})
+		const sharing = 5
+		answers := make(chan error, 1+sharing)
+		for i := range 1 + sharing { // the others come during the write of the first
+			go func() { answers <- l.Append(anAccess(i)) }()
+			synctest.Wait()
+		}
+		fs.writes <- struct{}{}
+		if err := <-answers; err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(stalledAfter + time.Second)
+		if len(answers) != sharing-1 {
+			t.Errorf("%d callers were answered", len(answers))
+		}
+		for len(answers) > 0 {
+			if err := <-answers; !errors.Is(err, ErrUnwritable) {
+				t.Errorf("append: %v", err)
+			}
+		}
+		close(fs.writes)
+		if err := errors.Join(<-answers, l.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// heldFS lets a write through for each value of writes, unless that is nil.
+type heldFS struct {
+	*memoryFS
+	writes chan struct{}
+}
+
+func (fs *heldFS) Create(path string) (File, error) {
+	f, err := fs.memoryFS.Create(path)
+	return heldFile{f, fs}, err
+}
+
+type heldFile struct {
+	File
+	fs *heldFS
+}
+
+func (f heldFile) Write(b []byte) (int, error) {
+	if f.fs.writes != nil {
+		<-f.fs.writes
+	}
+	return f.File.Write(b)
+}

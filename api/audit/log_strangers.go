@@ -47,9 +47,11 @@ func (l *Log) countStrangers(now time.Time, atOnce bool) {
 	if s.unlisted == 0 || !atOnce && now.Sub(s.since) < strangersCounted {
 		return
 	}
-	l.encode(&Entry{
+	d := l.draft(Entry{
 		Time: now.UnixMicro(), Service: "edge", Operation: "refused", Status: 401,
 		Code: fmt.Sprintf("and %d more refusals of callers who were not identified", s.unlisted),
 	})
+	l.encode(d, 0)
+	l.keep(d)
 	s.unlisted = 0
 }

@@ -24,6 +24,7 @@ type SubjectHash [hashBytes]byte
 
 // hasher makes keyed hashes. One goroutine uses it.
 type hasher struct {
+	key     []byte
 	mac     hash.Hash
 	scratch [sha256.Size]byte
 	subject []byte
@@ -34,8 +35,10 @@ func newHasher(secret []byte) (*hasher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
 	}
-	return &hasher{mac: hmac.New(sha256.New, key)}, nil
+	return hasherOf(key), nil
 }
+
+func hasherOf(key []byte) *hasher { return &hasher{key: key, mac: hmac.New(sha256.New, key)} }
 
 func (h *hasher) append(b []byte, s record.Subject) []byte {
 	h.mac.Reset()

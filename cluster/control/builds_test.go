@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -126,9 +127,7 @@ func TestTheLastOlderBuildGoesBeforeAnotherIsLetIn(t *testing.T) {
 		refused <- answer.Refused
 	}()
 	for waiting := 0; waiting == 0; runtime.Gosched() {
-		queue.Mu.Lock()
-		waiting = len(queue.Lines[line].Waiting)
-		queue.Mu.Unlock()
+		waiting = queue.Waiting(line)
 	}
 	err := upgrade()
 	queue.Leave(line)

@@ -2,7 +2,9 @@ package shard
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/storage/record"
@@ -17,42 +19,61 @@ import (
 type SubjectQueue struct {
 	perSubject, total int
 
-	Mu     sync.Mutex
-	Inside int
-	Lines  map[record.Subject]*line
+	inside atomic.Int64
+	// stripes are chosen by a subject's slot, so that decisions on different people seldom share a lock.
+	stripes [subjectStripes]subjectStripe
+}
+
+const subjectStripes = 64
+
+type subjectStripe struct {
+	mu    sync.Mutex
+	lines map[record.Subject]*line
+	_     [48]byte // a cache line each
 }
 
 // line is the queue of one subject; waiting holds a channel for each that is not
 // first. It exists only while a decision is in it.
-type line struct{ Waiting []chan struct{} }
+type line struct{ waiting []chan struct{} }
 
 // NewSubjectQueue returns a queue for so many waiting decisions of a subject, and of all together.
 func NewSubjectQueue(perSubject, total int) *SubjectQueue {
-	return &SubjectQueue{perSubject: perSubject, total: total, Lines: map[record.Subject]*line{}}
+	return &SubjectQueue{perSubject: perSubject, total: total}
+}
+
+// lock returns the subject's stripe, locked.
+func (q *SubjectQueue) lock(s record.Subject) *subjectStripe {
+	stripe := &q.stripes[s.Slot()%subjectStripes]
+	stripe.mu.Lock()
+	return stripe
+}
+
+// admit counts a caller in, unless the whole is full.
+func (q *SubjectQueue) admit() bool {
+	if q.inside.Add(1) <= int64(q.total) {
+		return true
+	}
+	q.inside.Add(-1)
+	return false
 }
 
 // Enter returns when the caller is first in the subject's line; the caller must
 // then call leave. When the line or the whole is full it returns ErrOverloaded.
 func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
-	q.Mu.Lock()
-	if q.Inside >= q.total {
-		q.Mu.Unlock()
+	stripe := q.lock(s)
+	l := stripe.lines[s]
+	if l != nil && len(l.waiting) >= q.perSubject || !q.admit() {
+		stripe.mu.Unlock()
 		return Retry(ErrOverloaded, time.Second)
 	}
-	l := q.Lines[s]
 	if l == nil {
-		q.let(s)
-		q.Mu.Unlock()
+		stripe.begin(s)
+		stripe.mu.Unlock()
 		return nil
 	}
-	if len(l.Waiting) >= q.perSubject {
-		q.Mu.Unlock()
-		return Retry(ErrOverloaded, time.Second)
-	}
 	turn := make(chan struct{})
-	l.Waiting = append(l.Waiting, turn)
-	q.Inside++
-	q.Mu.Unlock()
+	l.waiting = append(l.waiting, turn)
+	stripe.mu.Unlock()
 	select {
 	case <-turn:
 		return nil
@@ -64,48 +85,58 @@ func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 
 // enterFree is enter without waiting: it reports whether the subject's line was empty.
 func (q *SubjectQueue) enterFree(s record.Subject) bool {
-	q.Mu.Lock()
-	defer q.Mu.Unlock()
-	if q.Lines[s] != nil || q.Inside >= q.total {
+	stripe := q.lock(s)
+	defer stripe.mu.Unlock()
+	if stripe.lines[s] != nil || !q.admit() {
 		return false
 	}
-	q.let(s)
+	stripe.begin(s)
 	return true
 }
 
-// let begins the subject's line with a caller; q.mu is held.
-func (q *SubjectQueue) let(s record.Subject) {
-	q.Inside++
-	q.Lines[s] = &line{}
+// begin begins the subject's line with a caller; the stripe is locked.
+func (stripe *subjectStripe) begin(s record.Subject) {
+	if stripe.lines == nil {
+		stripe.lines = map[record.Subject]*line{}
+	}
+	stripe.lines[s] = &line{}
 }
 
 // Leave lets the next in the subject's line in.
 func (q *SubjectQueue) Leave(s record.Subject) {
-	q.Mu.Lock()
-	defer q.Mu.Unlock()
-	q.Inside--
-	l := q.Lines[s]
-	if len(l.Waiting) == 0 {
-		delete(q.Lines, s)
+	stripe := q.lock(s)
+	defer stripe.mu.Unlock()
+	q.inside.Add(-1)
+	l := stripe.lines[s]
+	if len(l.waiting) == 0 {
+		delete(stripe.lines, s)
 		return
 	}
-	close(l.Waiting[0])
-	l.Waiting = l.Waiting[1:]
+	close(l.waiting[0])
+	l.waiting = l.waiting[1:]
 }
 
 // abandon takes a caller out of the line whose context ended. Its turn may have
 // come in the meantime: then it is passed on.
 func (q *SubjectQueue) abandon(s record.Subject, turn chan struct{}) {
-	q.Mu.Lock()
-	l := q.Lines[s]
-	for i, other := range l.Waiting {
-		if other == turn {
-			l.Waiting = append(l.Waiting[:i], l.Waiting[i+1:]...)
-			q.Inside--
-			q.Mu.Unlock()
-			return
-		}
+	stripe := q.lock(s)
+	l := stripe.lines[s]
+	if i := slices.Index(l.waiting, turn); i >= 0 {
+		l.waiting = slices.Delete(l.waiting, i, i+1)
+		q.inside.Add(-1)
+		stripe.mu.Unlock()
+		return
 	}
-	q.Mu.Unlock()
+	stripe.mu.Unlock()
 	q.Leave(s)
+}
+
+// Waiting is how many callers wait behind the first of a subject.
+func (q *SubjectQueue) Waiting(s record.Subject) int {
+	stripe := q.lock(s)
+	defer stripe.mu.Unlock()
+	if l := stripe.lines[s]; l != nil {
+		return len(l.waiting)
+	}
+	return 0
 }

@@ -54,8 +54,8 @@ func TestSubjectQueueLetsOneInAtATime(t *testing.T) {
 			if served+gaveUp != 200 || served < 100 || gaveUp == 0 {
 				t.Errorf("seed %d: %d served, %d gave up", seed, served, gaveUp)
 			}
-			if q.Inside != 0 || len(q.Lines) != 0 {
-				t.Errorf("seed %d: left behind: %d inside, %d lines", seed, q.Inside, len(q.Lines))
+			if q.inside.Load() != 0 || linesOf(q) != 0 {
+				t.Errorf("seed %d: left behind: %d inside, %d lines", seed, q.inside.Load(), linesOf(q))
 			}
 		})
 	}
@@ -84,8 +84,15 @@ func TestSubjectQueueIsBounded(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		q.Leave("a")
-		if q.Inside != 0 || len(q.Lines) != 0 {
-			t.Errorf("left behind: %d inside, %d lines", q.Inside, len(q.Lines))
+		if q.inside.Load() != 0 || linesOf(q) != 0 {
+			t.Errorf("left behind: %d inside, %d lines", q.inside.Load(), linesOf(q))
 		}
 	})
+}
+
+func linesOf(q *SubjectQueue) (lines int) {
+	for i := range q.stripes {
+		lines += len(q.stripes[i].lines)
+	}
+	return lines
 }

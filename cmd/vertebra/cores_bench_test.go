@@ -28,7 +28,7 @@ func BenchmarkCores(b *testing.B) {
 	// Each goroutine takes a share of the people, so that no two change the same person. The gate sheds none of so many.
 	const callers = 48
 	shares, statuses := make([][]*benchPerson, callers), map[int]int{}
-	for i, number := range r.numbers {
+	for i, number := range r.numbers[:10*callers] {
 		p := &benchPerson{handler: r.node.handler, request: httptest.NewRequest(http.MethodGet, demographicsPath+"/Patient/"+number, nil)}
 		p.request.Header = http.Header{"Authorization": {"Bearer " + token}, "Nhsd-Session-Urid": clinician.RoleIDs, "X-Request-Id": {uuid.NewString()}}
 		if p.read() == http.StatusOK && p.change() == http.StatusOK { // not one that is merged away or restricted
