@@ -183,7 +183,7 @@ func (b *mailboxBench) sendChunk(ctx context.Context, id string, n int, size int
 		}
 		body := chunkContent(n, size)
 		if b.run.Kill && b.result.Killed == "" && n == (b.result.Chunks+1)/2 {
-			body = &tripwire{Reader: body, left: size / 2, trip: func() { b.kill(ctx) }}
+			body = &tripwire{Reader: body, left: size / 2, trip: func() { b.result.Killed = b.lab.killLeaderOf(ctx, bigRecipient) }}
 		}
 		path := bigSender + "/outbox"
 		if id != "" {
@@ -226,31 +226,31 @@ func (t *tripwire) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// kill kills the node that leads the mailbox's shard, and has it come back.
-func (b *mailboxBench) kill(ctx context.Context) {
-	standing, err := b.lab.status(ctx)
+// killLeaderOf kills the node that leads a mailbox's shard, and has it come back. It returns the node's id, "" for none.
+func (l *lab) killLeaderOf(ctx context.Context, mailbox string) string {
+	standing, err := l.status(ctx)
 	if err != nil {
-		b.lab.config.say("nobody is killed: %v", err)
-		return
+		l.config.say("nobody is killed: %v", err)
+		return ""
 	}
-	slot := int(record.Subject("mailbox/" + bigRecipient).Slot())
-	shard := uint32(slot*b.lab.config.Shards/record.Slots) + 1
-	victim := b.lab.nodes[0]
+	slot := int(record.Subject("mailbox/" + mailbox).Slot())
+	shard := uint32(slot*l.config.Shards/record.Slots) + 1
+	victim := l.nodes[0]
 	for _, s := range standing.Shards {
-		for _, n := range b.lab.nodes {
+		for _, n := range l.nodes {
 			if uint32(s.ID) == shard && n.now() == s.Leader {
 				victim = n
 			}
 		}
 	}
-	b.result.Killed = victim.id
-	b.lab.config.say("killing %s", victim.id)
+	l.config.say("killing %s", victim.id)
 	victim.kill()
 	time.AfterFunc(time.Second, func() {
 		if err := victim.start(); err != nil {
-			b.lab.config.say("not started again: %v", err)
+			l.config.say("not started again: %v", err)
 		}
 	})
+	return victim.id
 }
 
 // post sends a message or a chunk and returns the message's id.

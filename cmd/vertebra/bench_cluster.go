@@ -73,6 +73,7 @@ type scenarioSettings struct {
 	Webhooks      int           `koanf:"webhooks"`
 	Pharmacies    int           `koanf:"pharmacies"`
 	Tills         int           `koanf:"tills"`
+	Lines         int           `koanf:"lines"`
 	MiB           int64         `koanf:"mib"`
 	Chunk         int64         `koanf:"chunk-mib"`
 	Refusing      float64       `koanf:"refusing"`

@@ -303,6 +303,26 @@ Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 			},
 		},
 		{
+			name: "submit", short: "Submit a file of activity to real processes: records a second, each stored once with its person", nodes: 1, voters: 1,
+			long: `A cluster of 'vertebra serve' processes is started on loopback and given --people. A provider
+sends --lines Encounters as one gzip file. One in twenty has a name in place of an NHS number,
+and one in twenty moves an earlier Encounter to another person. The time is from the first byte
+sent to the report. With --kill, the node that works on the file is killed half way.
+
+The report has to count the lines as an undisturbed run does. Then the nodes are stopped and
+their folders read: each Encounter has to be there once, with the person of its last line.
+
+Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
+			numbers: []numberFlag{{"lines", 200_000, 1, 10_000_000, "lines of the file"}, {"people", 50_000, 100, maxPatients, "people who are loaded before"}},
+			flags:   func(f *pflag.FlagSet) { f.Bool("kill", false, "kill the node that works on the file, half way") },
+			check: func(s *scenarioSettings, f *faults) {
+				f.check(!s.Kill || s.Nodes >= 3 && s.Voters >= 3, "kill", "needs three nodes and three replicas")
+			},
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+				return faultlab.Submit(ctx, c, faultlab.SubmitRun{Lines: s.Lines, People: s.People, Kill: s.Kill})
+			},
+		},
+		{
 			name: "pointers", short: "Create pointers on real processes and search for each at once through every node", nodes: 2, voters: 1,
 			long: `A cluster of 'vertebra serve' processes is started on loopback. --times pointers are
 created through one node after another; as soon as one is acknowledged, a consumer

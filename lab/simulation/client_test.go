@@ -47,6 +47,7 @@ func workloads() map[string]workload {
 		"opt-outs":      &optOuts{},
 		"vaccinations":  &vaccinations{},
 		"deaths":        &deaths{},
+		"submissions":   &submissions{},
 		"bookings":      &bookings{},
 		"backups":       &backups{},
 	}
@@ -240,6 +241,7 @@ const (
 	firstVaccinated = 8000
 	firstRegistered = 8100
 	firstBooked     = 8200
+	firstSubmitted  = 8700
 	firstOptedOut   = 9000
 )
 

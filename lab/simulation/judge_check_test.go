@@ -24,6 +24,7 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 			`"Losses":[{"Node":"n1","From":4,"To":6}],"Logged":{"a":true}}`
 		vaccinations = `{"Doses":[{"Told":[201,422]}],"Searches":[{"Want":{"a":2},"Got":{"a":2}}]}`
 		deaths       = `{"Looks":[{"Status":"matched","Dead":true,"HasIssues":false},{"Status":"cancelled","Dead":false,"HasIssues":true}]}`
+		submissions  = `{"Rounds":[{"Reports":[{"Want":{"stored":2},"Got":{"stored":2}}],"Due":["a 1"],"Held":["a 1"]}]}`
 		bookings     = `{"Slots":[{"Told":[409,200],"Stands":1,"Busy":1}],"Acknowledged":[{"Number":"1","ID":"a","Status":"booked"}],` +
 			`"Mailed":[{"ID":"a","Number":"1","Status":"booked"}]}`
 		// Two people are changed, at 1 s and at 3 s. The moment at 4 s is restored, and a disk that was lost at 5 s is recovered.
@@ -57,6 +58,8 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"vaccinations", vaccinations, `"Got":{"a":2}`, `"Got":{"a":1}`, "vaccinations shown wrongly"},
 		{"deaths", deaths, `"Dead":false`, `"Dead":true`, "death shown wrongly"},
 		{"deaths", deaths, `"HasIssues":false`, `"HasIssues":true`, "death shown wrongly"},
+		{"submissions", submissions, `"Got":{"stored":2}`, `"Got":{"stored":1,"unchanged":1}`, "submission counted wrongly"},
+		{"submissions", submissions, `"Held":["a 1"]`, `"Held":["a 1","a 2"]`, "submission not stored once"},
 		{"bookings", bookings, `409`, `200`, "slot not booked once"},
 		{"bookings", bookings, `"Busy":1`, `"Busy":0`, "slot shown wrongly"},
 		{"bookings", bookings, `{"ID":"a"`, `{"ID":"b"`, "not once and in order"},

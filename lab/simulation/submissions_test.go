@@ -1,0 +1,152 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// submissions are small files that store, move and delete a few Encounters of two people. Each report counts the lines as a map
+// would, and when it has come the people hold what the map does.
+type submissions struct{ Rounds []submissionRound }
+
+// submissionRound is one or two files that were sent together. Due and Held list an identifier, its person and its status.
+type submissionRound struct {
+	At        time.Duration
+	Reports   []submissionReport
+	Due, Held []string
+}
+
+// submissionReport has the counts that are not 0.
+type submissionReport struct{ Want, Got map[string]int64 }
+
+const (
+	provider, submissionService = "PROVIDER", "X26HC038"
+	submittedPeople             = 2
+)
+
+func (s *submissions) work(w *world, ready func()) {
+	c := w.client("provider", http.Header{})
+	defer c.Close()
+	c.openMailbox(provider)
+	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort,
+		post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":"X26","password":"password","shared_key":"key","service":true}`, submissionService)))
+	for i := range submittedPeople {
+		c.load(patient{Place: firstSubmitted + i}.resource("P99999"))
+	}
+	ready()
+	for model := map[int]string{}; c.rest(2 * time.Minute); {
+		var round submissionRound
+		for range 1 + c.dice.IntN(2) {
+			r, want := s.draw(c, model)
+			if !c.expect(http.StatusAccepted, "a submission", c.asOwner(provider, r)) {
+				return
+			}
+			round.Reports = append(round.Reports, submissionReport{Want: want})
+		}
+		if !s.fetch(c, &round) || !s.read(c, &round) {
+			return
+		}
+		round.At, round.Due = w.bus.now(), slices.Sorted(maps.Values(model))
+		s.Rounds = append(s.Rounds, round)
+	}
+}
+
+// draw makes a file, and has the model take it.
+func (*submissions) draw(c *client, model map[int]string) (call.Request, map[string]int64) {
+	r, counts := call.New(http.MethodPost, "/messageexchange/"+provider+"/outbox"), map[string]int64{}
+	r.Header = http.Header{"Mex-To": {submissionService}, "Mex-Workflowid": {"DSP_SUBMISSION"}}
+	for range 3 {
+		id, number := c.dice.IntN(3), patient{Place: firstSubmitted + c.dice.IntN(submittedPeople)}.number()
+		status := oneOf(c.dice, "planned", "finished", "entered-in-error")
+		r.Body = fmt.Appendf(r.Body, `{"resourceType":"Encounter","identifier":[{"value":"%d"}],"status":%q,"subject":{"identifier":{"value":%q}}}`+"\n", id, status, number)
+		before := model[id]
+		if model[id] = fmt.Sprint(id, " ", number, " ", status); status == "entered-in-error" {
+			delete(model, id)
+		}
+		switch after := model[id]; {
+		case after == before:
+			counts["unchanged"]++
+		case after == "":
+			counts["deleted"]++
+		case before == "":
+			counts["stored"]++
+		default:
+			counts["replaced"]++
+		}
+	}
+	return r, counts
+}
+
+// fetch waits for the reports of a round.
+func (*submissions) fetch(c *client, round *submissionRound) bool {
+	come := 0
+	return c.until("the reports of submissions", func(*machine) error {
+		c.w.pass(time.Second)
+		c.empty(provider, func(report []byte) {
+			if come == len(round.Reports) {
+				round.Reports = append(round.Reports, submissionReport{})
+			}
+			got := map[string]int64{}
+			for _, name := range []string{"stored", "replaced", "unchanged", "deleted", "refused", "unmatched"} {
+				if n := gjson.GetBytes(report, name).Int(); n != 0 {
+					got[name] = n
+				}
+			}
+			round.Reports[come].Got = got
+			come++
+		})
+		if come < len(round.Reports) {
+			return errors.New("one is missing")
+		}
+		return nil
+	})
+}
+
+// read looks at what the people hold.
+func (*submissions) read(c *client, round *submissionRound) bool {
+	return c.until("submitted resources are read", func(m *machine) error {
+		round.Held = nil
+		return m.ask(func(ctx context.Context, node *cluster.Node) error {
+			for i := range submittedPeople {
+				number := patient{Place: firstSubmitted + i}.number()
+				view, err := node.View(ctx, record.Subject(number), cluster.Freshness{})
+				if err != nil {
+					return err
+				}
+				defer view.Close()
+				for rec, err := range view.Scan(record.Subject(number), record.Activities) {
+					if err != nil {
+						return err
+					}
+					round.Held = append(round.Held, fmt.Sprint(gjson.GetBytes(rec.Body, "identifier.0.value"), " ", number, " ", gjson.GetBytes(rec.Body, "status")))
+				}
+			}
+			slices.Sort(round.Held)
+			return nil
+		})
+	})
+}
+
+func (s *submissions) judge(v *verdict) {
+	for _, round := range s.Rounds {
+		for _, report := range round.Reports {
+			if v.checked++; !maps.Equal(report.Got, report.Want) {
+				v.find("submission counted wrongly", "at %v: %v, not %v", round.At, report.Got, report.Want)
+			}
+		}
+		if v.checked++; !slices.Equal(round.Held, round.Due) {
+			v.find("submission not stored once", "at %v: %q, not %q", round.At, round.Held, round.Due)
+		}
+	}
+}
