@@ -199,9 +199,19 @@ func TestSubmissions(t *testing.T) {
 		holds(george.number, "a", "b")
 		holds(harold.number)
 		s.pass(30 * 24 * time.Hour)
-		const last = "activity/2ae0a58e6ad4a580fd7fc81113da0a16"
 		s.await("the last to expire", func() bool {
-			return s.version(last, record.ActivityOwners) != 0 && s.version(last, record.Unmatched) == 0
+			for part := range 64 {
+				subject := record.Subject(fmt.Sprint("activity/RR8/", part))
+				view, err := s.View(t.Context(), subject, cluster.Freshness{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer view.Close()
+				for range view.Scan(subject, record.Unmatched) {
+					return false
+				}
+			}
+			return true
 		})
 	})
 }

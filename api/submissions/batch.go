@@ -21,8 +21,9 @@ const (
 	batchLines, batchBytes, nameCost = 1024, 1 << 20, 1
 	// readers hides the round trips to shards that other nodes hold.
 	readers = 16
-	// personBytes bounds the lines of one mutation. Redirected references can make a resource twice as long as its line.
-	personBytes = 192 << 10
+	// decisionBytes bounds the lines of one mutation: redirected references can make a resource twice as long as its line. stepBytes
+	// stands for the keys and conditions beside one.
+	decisionBytes, stepBytes = 192 << 10, 512
 )
 
 // readBatch parses the next lines, and reports whether the file has ended with them.
@@ -63,7 +64,6 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 	}
 	now := s.edge.Now()
 	claims, byID := make([]*claim, 0, len(lines)), make(map[string]*claim, len(lines))
-	changes := make([]service.SubjectRule, 0, len(lines))
 	for _, l := range lines {
 		c := byID[l.id]
 		switch {
@@ -72,12 +72,15 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 		case c == nil:
 			c = new(claim)
 			byID[l.id], claims = c, append(claims, c)
-			changes = append(changes, service.SubjectRule{Subject: ownerKey(l.id).Subject,
-				Rule: func(r record.Reader) (record.Mutation, error) { return c.decide(r, stamp, from, now) }})
 		}
 		c.lines = append(c.lines, l)
 	}
-	if err := s.edge.ChangeAll(ctx, changes); err != nil {
+	var owners decisions
+	for _, c := range claims {
+		last := c.lines[len(c.lines)-1]
+		owners.add(last.owner.Subject, len(last.text), func(r record.Reader, m *record.Mutation) error { return c.decide(r, m, stamp, from, now) })
+	}
+	if err := s.edge.ChangeAll(ctx, owners.rules); err != nil {
 		for _, c := range claims {
 			ahead = max(ahead, c.owner.stamp)
 		}
@@ -153,39 +156,47 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 	if err := s.edge.AccountChange("Submit", from.caller(), touched); err != nil {
 		return err
 	}
-	if err := s.edge.ChangeAll(ctx, byPerson(all[:len(removals)], from.organisation, now)); err != nil {
-		return err
+	for _, placements := range [...][]placement{all[:len(removals)], all[len(removals):]} {
+		var changes decisions
+		for i := range placements {
+			if p := &placements[i]; p.needed {
+				changes.add(record.Subject(p.person), p.bytes(), func(r record.Reader, m *record.Mutation) error { return p.add(r, m, from.organisation, now) })
+			}
+		}
+		if err := s.edge.ChangeAll(ctx, changes.rules); err != nil {
+			return err
+		}
 	}
-	return s.edge.ChangeAll(ctx, byPerson(all[len(removals):], from.organisation, now))
+	return nil
 }
 
-// byPerson makes one decision of a person's placements, or several where they are large.
-func byPerson(all []placement, organisation string, now time.Time) (changes []service.SubjectRule) {
-	type group struct {
-		placements []placement
-		bytes      int
+// decisions makes one rule of all the steps that are about a subject, or several where they write much.
+type decisions struct {
+	rules []service.SubjectRule
+	open  map[record.Subject]*decision
+}
+
+type decision struct {
+	steps []func(record.Reader, *record.Mutation) error
+	bytes int
+}
+
+// add adds a step that writes a line of so many bytes.
+func (all *decisions) add(subject record.Subject, bytes int, step func(record.Reader, *record.Mutation) error) {
+	d := all.open[subject]
+	if d == nil || d.bytes > decisionBytes {
+		if d = new(decision); all.open == nil {
+			all.open = map[record.Subject]*decision{}
+		}
+		all.open[subject] = d
+		all.rules = append(all.rules, service.SubjectRule{Subject: subject, Rule: func(r record.Reader) (m record.Mutation, err error) {
+			for i := 0; i < len(d.steps) && err == nil; i++ {
+				err = d.steps[i](r, &m)
+			}
+			return m, err
+		}})
 	}
-	open := make(map[fhir.Number]*group, len(all))
-	for _, p := range all {
-		if !p.needed {
-			continue
-		}
-		g := open[p.person]
-		if g == nil || g.bytes > personBytes {
-			g = new(group)
-			open[p.person] = g
-			changes = append(changes, service.SubjectRule{Subject: record.Subject(p.person), Rule: func(r record.Reader) (m record.Mutation, err error) {
-				for i := 0; i < len(g.placements) && err == nil; i++ {
-					err = g.placements[i].add(r, &m, organisation, now)
-				}
-				return m, err
-			}})
-		}
-		if g.placements, g.bytes = append(g.placements, p), g.bytes+256; p.line != nil {
-			g.bytes += len(p.line.text)
-		}
-	}
-	return changes
+	d.steps, d.bytes = append(d.steps, step), d.bytes+bytes+stepBytes
 }
 
 // inStripes is Each with a goroutine for many calls: a read costs less than a goroutine's stack takes to grow.

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +20,7 @@ type line struct {
 	text   []byte
 	// id stands for the organisation and the identifier. A line that is refused has none.
 	id      string
+	owner   record.Key
 	deletes bool
 	// resource has no subject, no id and no contained Patient, and content is its type and hash.
 	resource *fhir.Value
@@ -87,15 +89,23 @@ func (l *line) parse(organisation string) reason {
 		sum := sha256.Sum256(v.AppendJSON(make([]byte, 0, len(l.text))))
 		l.resource, l.content = v, content{kind, [16]byte(sum[:])}
 	}
-	l.id = resourceID(organisation, strings.TrimSpace(identifier.Get("system").Str()), value)
+	l.id, l.owner = identify(organisation, strings.TrimSpace(identifier.Get("system").Str()), value)
 	return 0
 }
 
-func resourceID(organisation, system, value string) string {
+// identify returns the id of a resource and the key of its owner. Both are on disk.
+//
+// An organisation's owners have 64 subjects, so that a batch takes few decisions. Within one they stand in the order of their
+// identifiers, which providers mostly count up: a seek near the last one costs a fraction of one at random.
+func identify(organisation, system, value string) (id string, owner record.Key) {
+	const subjects, orderedBytes = 64, 40
 	var room [192]byte
 	b := record.AppendBytes(record.AppendBytes(room[:0], []byte(organisation)), []byte(system))
 	sum := sha256.Sum256(append(b, value...))
-	return hex.EncodeToString(sum[:16])
+	return hex.EncodeToString(sum[:16]), record.Key{
+		Subject: record.Subject("activity/" + organisation + "/" + strconv.Itoa(int(sum[16]%subjects))),
+		Table:   record.ActivityOwners, Rest: value[:min(len(value), orderedBytes)] + "\x00" + string(sum[:16]),
+	}
 }
 
 // isEnteredInError looks at verificationStatus too: a Condition has no status.

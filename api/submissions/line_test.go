@@ -62,6 +62,9 @@ func TestWhatIsStoredOfALine(t *testing.T) {
 	if !reflect.DeepEqual(l.details, details) || l.byNumber {
 		t.Errorf("%+v", l.details)
 	}
+	if l.owner.Subject != "activity/RR8/26" || !strings.HasPrefix(l.owner.Rest, "o-1\x00") {
+		t.Errorf("the owner is %s, %q", string(l.owner.Subject), l.owner.Rest)
+	}
 	// The id is on disk: another way to make it would store each resource a second time.
 	want := `{"resourceType":"Observation","id":"07baa4e60f26ee5b532c6253ee55fe5a","meta":{"lastUpdated":"2026-11-04T12:00:00.000Z","source":"lab"},"identifier":[{"value":"o-1"}],` +
 		`"performer":[{"reference":"Patient/9993997404"}],"contained":[{"resourceType":"Device","id":"d"}],` +

@@ -43,10 +43,6 @@ type departure struct {
 	state  uint64
 }
 
-func ownerKey(id string) record.Key {
-	return record.Key{Subject: record.Subject("activity/" + id), Table: record.ActivityOwners}
-}
-
 func readOwner(r record.Reader, key record.Key) (o owner, err error) {
 	rec, found, err := r.Get(key)
 	if err != nil || !found {
@@ -73,8 +69,8 @@ func readOwner(r record.Reader, key record.Key) (o owner, err error) {
 	return o, nil
 }
 
-// mutation writes the owner in place of the version that was read.
-func (o *owner) mutation(key record.Key) record.Mutation {
+// write adds the owner to a mutation, in place of the version that was read.
+func (o *owner) write(m *record.Mutation, key record.Key) {
 	var waits uint64
 	if o.waits {
 		waits = 1
@@ -89,7 +85,8 @@ func (o *owner) mutation(key record.Key) record.Mutation {
 	for _, d := range o.departures {
 		b = binary.AppendUvarint(record.AppendBytes(b, []byte(d.person)), d.state)
 	}
-	return record.Mutation{Reads: []record.Read{{Key: key, Version: o.version}}, Writes: []record.Write{{Key: key, Version: o.version + 1, Body: b}}}
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: o.version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: o.version + 1, Body: b})
 }
 
 // become moves on to the next state, if it is another, and reports whether it is. A resource that changes its type is deleted
@@ -115,22 +112,23 @@ type claim struct {
 	changed bool
 }
 
-// decide is the rule that gives each line its verdict, and the owner the state that the last one leaves.
-func (c *claim) decide(r record.Reader, stamp uint64, from sender, now time.Time) (m record.Mutation, err error) {
-	key, o := ownerKey(c.lines[0].id), &c.owner
+// decide gives each line its verdict, and adds to a mutation the state that the last one leaves.
+func (c *claim) decide(r record.Reader, m *record.Mutation, stamp uint64, from sender, now time.Time) (err error) {
+	key, o := c.lines[0].owner, &c.owner
 	c.changed = false
 	switch *o, err = readOwner(r, key); {
 	case err != nil:
-		return m, err
+		return err
 	case o.stamp > stamp:
-		return m, errOvertaken
+		return errOvertaken
 	case o.stamp == stamp && len(o.verdicts) == len(c.lines):
-		return o.mutation(key), nil // written again, since a follower proves a mutation sooner than a read
+		o.write(m, key) // again, since a follower proves a mutation sooner than a read
+		return nil
 	}
 	var before record.Record
 	if o.waits || slices.ContainsFunc(c.lines, func(l *line) bool { return l.verdict.outcome == unmatched }) {
-		if before, _, err = r.Get(keptKey(key.Subject)); err != nil {
-			return m, err
+		if before, _, err = r.Get(keptKey(key)); err != nil {
+			return err
 		}
 	}
 	person, held, waits := o.person, o.content, o.waits && before.Version != 0
@@ -151,17 +149,17 @@ func (c *claim) decide(r record.Reader, stamp uint64, from sender, now time.Time
 		}
 	}
 	c.changed, o.waits = o.become(person, held), waits
-	m = o.mutation(key)
+	o.write(m, key)
 	if waits {
 		k := kept{stamp: stamp, until: now.Add(keepTime), from: from, text: c.lines[len(c.lines)-1].text}
-		m.Writes = append(m.Writes, k.write(key.Subject, before.Version+1, now))
+		m.Writes = append(m.Writes, k.write(key, before.Version+1, now))
 	} else if before.Version != 0 {
-		m.Writes = append(m.Writes, record.Write{Key: keptKey(key.Subject)})
+		m.Writes = append(m.Writes, record.Write{Key: keptKey(key)})
 	}
-	if len(m.Writes) > 1 {
-		m.Reads = append(m.Reads, record.Read{Key: keptKey(key.Subject), Version: before.Version})
+	if waits || before.Version != 0 {
+		m.Reads = append(m.Reads, record.Read{Key: keptKey(key), Version: before.Version})
 	}
-	return m, nil
+	return nil
 }
 
 // placement brings a person's records up to a state of an owner: it stores a line, or without one removes the resource.
@@ -184,6 +182,13 @@ func (c *claim) placements(removals, stores []placement) (_, _ []placement) {
 		stores = append(stores, placement{person: o.person, id: id, state: o.state, line: c.lines[i], needed: c.changed})
 	}
 	return removals, stores
+}
+
+func (p placement) bytes() int {
+	if p.line == nil {
+		return 0
+	}
+	return len(p.line.text)
 }
 
 // add adds the placement to a mutation, unless the person has that state or a later one. Once it adds nothing it never will, so

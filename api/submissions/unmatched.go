@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"vertebra/api/access"
 	"vertebra/api/service"
 	"vertebra/storage/record"
@@ -14,7 +16,7 @@ import (
 const (
 	day      = 24 * time.Hour
 	keepTime = 30 * day
-	// The night is from nightBegins UTC on. Lines are spread over it by their slots.
+	// The night is from nightBegins UTC on. Lines are spread over it by their keys.
 	nightBegins, nightLasts = time.Hour, 4 * time.Hour
 )
 
@@ -34,9 +36,12 @@ type kept struct {
 	text  []byte
 }
 
-func keptKey(of record.Subject) record.Key { return record.Key{Subject: of, Table: record.Unmatched} }
+// keptKey is given the key of an owner, or of a kept line.
+func keptKey(of record.Key) record.Key {
+	return record.Key{Subject: of.Subject, Table: record.Unmatched, Rest: of.Rest}
+}
 
-func readKept(r record.Reader, of record.Subject) (k kept, version uint64, err error) {
+func readKept(r record.Reader, of record.Key) (k kept, version uint64, err error) {
 	rec, found, err := r.Get(keptKey(of))
 	if err != nil || !found {
 		return k, 0, err
@@ -50,8 +55,8 @@ func readKept(r record.Reader, of record.Subject) (k kept, version uint64, err e
 }
 
 // write keeps the line until the next night, or its end.
-func (k kept) write(of record.Subject, version uint64, now time.Time) record.Write {
-	due := now.Truncate(day).Add(nightBegins + nightLasts/record.Slots*time.Duration(of.Slot()))
+func (k kept) write(of record.Key, version uint64, now time.Time) record.Write {
+	due := now.Truncate(day).Add(nightBegins + time.Duration(xxhash.Sum64String(of.Rest)%uint64(nightLasts)).Truncate(time.Second))
 	if !due.After(now) {
 		due = due.Add(day)
 	}
@@ -66,9 +71,9 @@ func (k kept) write(of record.Subject, version uint64, now time.Time) record.Wri
 // Tasks implements service.Worker: an unmatched line is tried again.
 func (s *server) Tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-		tried, _, err := readKept(r, key.Subject)
+		tried, _, err := readKept(r, key)
 		return func(ctx context.Context) service.Timer {
-			matched, failed := s.retry(ctx, key.Subject, tried)
+			matched, failed := s.retry(ctx, tried)
 			switch {
 			case failed != nil:
 			case matched:
@@ -79,7 +84,7 @@ func (s *server) Tasks() map[record.Table]service.Task {
 				s.retries.WithLabelValues("expired").Inc()
 			}
 			return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-				k, version, err := readKept(r, key.Subject)
+				k, version, err := readKept(r, key)
 				switch {
 				case failed != nil:
 					return record.Mutation{}, failed
@@ -90,7 +95,7 @@ func (s *server) Tasks() map[record.Table]service.Task {
 				case matched || !now.Before(k.until):
 					return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
 				}
-				return record.Mutation{Writes: []record.Write{k.write(key.Subject, version+1, now)}}, nil
+				return record.Mutation{Writes: []record.Write{k.write(key, version+1, now)}}, nil
 			}
 		}, err
 	}}
@@ -98,7 +103,7 @@ func (s *server) Tasks() map[record.Table]service.Task {
 
 // retry matches a kept line, stores it if it has a person now, and reports whether it is done with. The line stays until then: if
 // its owner does not wait any more, an earlier try has matched it and may not have stored it.
-func (s *server) retry(ctx context.Context, of record.Subject, k kept) (matched bool, err error) {
+func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
 	l := &line{text: k.text}
 	if l.parse(k.from.organisation) != 0 {
 		return false, nil // a later build may refuse what an earlier one kept
@@ -106,8 +111,8 @@ func (s *server) retry(ctx context.Context, of record.Subject, k kept) (matched 
 	if err := s.match(ctx, l, time.Second); err != nil {
 		return false, err
 	}
-	c, key := &claim{lines: []*line{l}}, ownerKey(l.id)
-	err = s.edge.Change(ctx, of, func(r record.Reader) (m record.Mutation, err error) {
+	c, key := &claim{lines: []*line{l}}, l.owner
+	err = s.edge.Change(ctx, key.Subject, func(r record.Reader) (m record.Mutation, err error) {
 		if c.owner, err = readOwner(r, key); err != nil || !c.owner.waits || l.person == "" {
 			return m, err
 		}
@@ -116,7 +121,8 @@ func (s *server) retry(ctx context.Context, of record.Subject, k kept) (matched 
 		}
 		c.owner.become(l.person, l.content)
 		c.owner.waits = false
-		return c.owner.mutation(key), nil
+		c.owner.write(&m, key)
+		return m, nil
 	})
 	if err != nil || c.owner.waits {
 		return false, err

@@ -232,12 +232,12 @@ const (
 	// Activities: a resource that a provider has submitted about a person. Rest is its id; Attributes are its type, a zero byte and
 	// the provider's ODS code.
 	Activities Table = 121
-	// ActivityOwners: whom such a resource is about. Subject stands for its id; Rest is empty. With a person as Subject and the id as
-	// Rest: a fence without a body, which says that the resource has left the person.
+	// ActivityOwners: whom such a resource is about. Subject stands for a part of an organisation's resources; Rest is the beginning
+	// of the identifier, and its hash. With a person as Subject and the id as Rest: a fence, which says that the resource has left.
 	ActivityOwners Table = 122
 	// Submissions: how far an organisation's submission has come. Subject stands for the organisation; Rest is empty.
 	Submissions Table = 123
-	// Unmatched: a submitted line whose person is not found. Subject stands for its id; Rest is empty.
+	// Unmatched: a submitted line whose person is not found. Subject and Rest are those of its owner.
 	Unmatched Table = 124
 	// Removals: that a resource of a person was deleted. Rest is its type and id.
 	Removals Table = 125
