@@ -32,8 +32,7 @@ func (r *rig) dial(t testing.TB) *grpc.ClientConn {
 func (r *rig) dialWhen(t testing.TB, ready func() error) *grpc.ClientConn {
 	t.Helper()
 	listener := bufconn.Listen(1 << 20)
-	server := grpc.NewServer(r.edge.ServerOptions()...)
-	r.edge.RegisterGRPC(server, ready)
+	server := r.edge.GRPCServer(nil, ready)
 	go func() { _ = server.Serve(r.edge.Listener(listener)) }()
 	t.Cleanup(server.Stop)
 	connection, err := grpc.NewClient("passthrough:///edge", grpc.WithTransportCredentials(insecure.NewCredentials()),

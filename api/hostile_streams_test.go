@@ -357,8 +357,7 @@ func (r *rig) listen(t testing.TB) (address string, connection *grpc.ClientConn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer(r.edge.ServerOptions()...)
-	r.edge.RegisterGRPC(server, nil)
+	server := r.edge.GRPCServer(nil, nil)
 	go func() { _ = server.Serve(r.edge.Listener(listener)) }()
 	t.Cleanup(server.Stop)
 	connection, err = grpc.NewClient(listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))

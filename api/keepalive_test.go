@@ -30,8 +30,7 @@ func TestQuietClientsMayPing(t *testing.T) {
 func pingQuietly(t *testing.T, watches bool) {
 	r := newRig(t, edge.Limits{})
 	listener := bufconn.Listen(1 << 16)
-	server := grpc.NewServer(r.edge.ServerOptions()...)
-	r.edge.RegisterGRPC(server, nil)
+	server := r.edge.GRPCServer(nil, nil)
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
 	conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()),

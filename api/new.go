@@ -67,7 +67,7 @@ type Config struct {
 }
 
 // Edge serves the services of one node over HTTP (Handler) and gRPC
-// (RegisterGRPC). It is safe for concurrent use and has no goroutines of its own.
+// (GRPCServer). It is safe for concurrent use and has no goroutines of its own.
 type Edge struct {
 	*edge.Edge
 	config Config

@@ -61,8 +61,7 @@ func TestTokenBoundToCertificate(t *testing.T) {
 	server.TLS = settings.Clone()
 	server.StartTLS()
 	defer server.Close()
-	rpc := grpc.NewServer(append(r.edge.ServerOptions(), grpc.Creds(credentials.NewTLS(settings)))...)
-	r.edge.RegisterGRPC(rpc, nil)
+	rpc := r.edge.GRPCServer(credentials.NewTLS(settings), nil)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -68,7 +68,7 @@ func exchangeOf(ctx context.Context) *Exchange {
 	// The metadata as receipts noted it: gRPC itself copies it at each request for it, which takes two microseconds of a call.
 	// It is not written to.
 	in, ok := ctx.Value(sentKey{}).(metadata.MD)
-	if !ok { // a server without ServerOptions
+	if !ok { // a server that GRPCServer did not make
 		in, _ = metadata.FromIncomingContext(ctx)
 	}
 	return &Exchange{carrier: metadataCarrier{ctx, in}, method: http.MethodPost, path: method}

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/encoding"
 	protobuf "google.golang.org/grpc/encoding/proto"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
@@ -17,6 +18,8 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/status"
+
+	"vertebra/api/edge/unary"
 )
 
 // windowBytes is what a client may have on its way to a node, on a stream and on a connection. It is
@@ -41,30 +44,34 @@ const (
 	pongWithin = 20 * time.Second
 )
 
-// ServerOptions are the limits of a native gRPC server. The services need no
-// interceptor: see serve. Those that are here tell when a message has come.
-func (e *Edge) ServerOptions() []grpc.ServerOption {
+// GRPCServer returns a native gRPC server with the edge's limits and all that RegisterGRPC adds. Without credentials
+// its connections are plain. The services need no interceptor: see served.Serve. Those that are here tell when a
+// message has come.
+func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() error) *unary.Server {
 	receipts := newReceipts(e.limits, func(header metadata.MD) string {
 		return e.known.good(metadataCarrier{in: header}, e.cluster.Now())
 	})
 	receipts.sending = e.sending
-	return []grpc.ServerOption{
-		grpc.MaxRecvMsgSize(e.limits.MessageBytes),
-		grpc.MaxHeaderListSize(uint32(e.limits.HeaderBytes)),
-		grpc.MaxConcurrentStreams(1000),
+	s := unary.NewServer(
+		unary.Config{
+			Credentials: secure, Codec: answerCodec{encoding.GetCodecV2(protobuf.Name)}, Interceptor: receipts.unary,
+			MessageBytes: e.limits.MessageBytes, HeaderBytes: e.limits.HeaderBytes, Streams: 1000, WindowBytes: windowBytes,
+			// A direct call needs no receipt: its message came with its header.
+			Context: func(ctx context.Context, header metadata.MD) context.Context {
+				return context.WithValue(ctx, sentKey{}, header)
+			},
+		},
 		grpc.ConnectionTimeout(connectionTimeout),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingsApart, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pongWithin}),
 		//lint:ignore SA1019 what replaces it is for the whole program, and traces are sent packed
 		grpc.RPCDecompressor(packed{}),
-		grpc.InitialWindowSize(windowBytes),
-		grpc.InitialConnWindowSize(windowBytes),
 		grpc.NumStreamWorkers(callWorkers),
-		grpc.ForceServerCodecV2(answerCodec{encoding.GetCodecV2(protobuf.Name)}),
 		grpc.InTapHandle(receipts.begin),
-		grpc.UnaryInterceptor(receipts.unary),
 		grpc.StreamInterceptor(receipts.stream),
-	}
+	)
+	e.RegisterGRPC(s, ready)
+	return s
 }
 
 // packed refuses messages that gzip has packed. A server unpacks what any package of the program has registered
@@ -80,9 +87,9 @@ func (packed) Type() string { return "gzip" }
 var errPacked = errors.New("messages are taken as they are")
 
 // RegisterGRPC adds the services, server reflection and the standard health
-// service to a gRPC server made with ServerOptions. ready is asked at each health
+// service to a gRPC server. ready is asked at each health
 // check; nil means always.
-func (e *Edge) RegisterGRPC(s *grpc.Server, ready func() error) {
+func (e *Edge) RegisterGRPC(s reflection.GRPCServer, ready func() error) {
 	for _, service := range e.services {
 		service.Calls(s)
 	}

@@ -13,12 +13,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"vertebra/api"
 	"vertebra/api/access"
 	"vertebra/api/edge"
+	"vertebra/api/edge/unary"
 	"vertebra/api/quota"
 	"vertebra/api/tokens"
 	"vertebra/cluster"
@@ -127,7 +127,7 @@ type ports struct {
 	quotas     *quota.Ledger // nil: nobody is limited
 	http, grpc net.Listener
 	httpServer *http.Server
-	grpcServer *grpc.Server
+	grpcServer *unary.Server
 	greeting   *handshakes // of grpcServer
 	tokens     access.Tokens
 	operator   http.Handler
@@ -222,15 +222,14 @@ func (p *ports) listen(s settings, with parts, edge *api.Edge, handler http.Hand
 	}
 	p.httpServer = edge.Server(handler)
 	web, rpc := p.http, edge.Listener(p.grpc)
-	options := edge.ServerOptions()
+	var secure credentials.TransportCredentials
 	if s.certs != nil && s.certs.ServesTLS() {
 		web, rpc = s.certs.Listener(web), s.certs.Listener(rpc)
 		p.httpServer.TLSConfig = s.certs.Server("h2", "http/1.1")
-		options = append(options, grpc.Creds(credentials.NewTLS(s.certs.Server("h2"))))
+		secure = credentials.NewTLS(s.certs.Server("h2"))
 	}
 	p.greeting = &handshakes{Listener: rpc, under: map[*greeted]struct{}{}}
-	p.grpcServer = grpc.NewServer(options...)
-	edge.RegisterGRPC(p.grpcServer, with.ready)
+	p.grpcServer = edge.GRPCServer(secure, with.ready)
 	go func() {
 		if p.httpServer.TLSConfig == nil {
 			p.served <- p.httpServer.Serve(web)

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"vertebra/api"
 	"vertebra/api/access"
 	"vertebra/api/audit"
@@ -113,8 +111,7 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	if err != nil {
 		return err
 	}
-	web, admin, rpc := e.Server(handler), &http.Server{Handler: e.Operator()}, grpc.NewServer(e.ServerOptions()...)
-	e.RegisterGRPC(rpc, nil)
+	web, admin, rpc := e.Server(handler), &http.Server{Handler: e.Operator()}, e.GRPCServer(nil, nil)
 	shipper := &archive.Shipper{
 		Cluster: over, Log: accesses, Keep: 365 * 24 * time.Hour, KeepLocal: 24 * time.Hour, Logger: log,
 		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },

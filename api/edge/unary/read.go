@@ -1,0 +1,339 @@
+package unary
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+)
+
+const (
+	readBytes = 32 << 10
+	// mostRunning bounds the direct calls of a connection. gRPC gets those beyond, and counts cancelled calls until
+	// they return, so a client gains no more than this by cancelling.
+	mostRunning = 128
+	// pingsPerAnswer: clients ping on receiving data, to size their windows. gRPC forgives that many after an answer of its own.
+	pingsPerAnswer = 3
+	// signOfLife is how often gRPC gets a frame from a client that makes only direct calls. Else it would take it for silent.
+	signOfLife = time.Second
+	// frameIgnored is a type of frame that is reserved for experiments.
+	frameIgnored http2.FrameType = 0xff
+)
+
+var (
+	errHeaderBlock = errors.New("unary: a header block is too large")
+	errUnread      = errors.New("unary: the client sends on and opens no window")
+)
+
+// input is the state of reading a connection.
+type input struct {
+	socket  *bufio.Reader
+	framer  *http2.Framer // reads socket
+	greeted bool          // the client's preface has passed
+	lastID  uint32        // of a stream
+	taken   int           // bytes of direct calls that the client has not been given back
+
+	decoder    *hpack.Decoder
+	fields     []hpack.HeaderField // of the latest header block, up to the first that is over the limit
+	fieldsRoom int
+
+	// Header blocks are encoded anew for gRPC, which has not seen those that filled the client's table.
+	encoder *hpack.Encoder
+	block   bytes.Buffer
+
+	forward     []byte // frames for gRPC
+	lastForward time.Time
+}
+
+func (in *input) open(socket io.Reader, headerBytes int) {
+	in.socket = bufio.NewReaderSize(socket, readBytes)
+	in.framer = http2.NewFramer(nil, in.socket)
+	in.framer.SetMaxReadFrameSize(frameBytes)
+	in.framer.SetReuseFrames()
+	in.encoder = hpack.NewEncoder(&in.block)
+	in.decoder = hpack.NewDecoder(tableBytes, func(f hpack.HeaderField) {
+		in.fields = append(in.fields, f)
+		if in.fieldsRoom -= int(f.Size()); in.fieldsRoom < 0 {
+			in.decoder.SetEmitEnabled(false)
+		}
+	})
+	in.decoder.SetMaxStringLength(headerBytes)
+}
+
+// Read implements net.Conn. Direct calls begin within it.
+func (c *conn) Read(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for len(c.forwarded) == 0 {
+		switch {
+		case c.err != nil:
+			return 0, c.err
+		case c.reading:
+			c.readable.Wait()
+		default:
+			c.readTurn()
+		}
+	}
+	n := copy(p, c.forwarded)
+	switch {
+	case n < len(c.forwarded):
+		c.forwarded = c.forwarded[n:]
+	case cap(c.forwarded) <= readBytes:
+		c.forwarded = c.forwarded[:0]
+	default:
+		c.forwarded = nil
+	}
+	return n, nil
+}
+
+// readTurn reads until there are frames for gRPC and no more have arrived. mu is held, but released meanwhile.
+func (c *conn) readTurn() {
+	in := &c.in
+	if len(c.forwarded) == 0 {
+		in.forward, c.forwarded = c.forwarded, nil
+	}
+	c.reading = true
+	c.mu.Unlock()
+	var err error
+	for err == nil && (len(in.forward) == 0 || len(in.forward) < frameBytes && in.arrived()) {
+		err = c.readFrame()
+		if err == nil && len(in.forward) == 0 && !in.arrived() && time.Since(in.lastForward) >= signOfLife {
+			in.forward = appendHead(in.forward, 0, frameIgnored, 0, 0)
+		}
+	}
+	in.lastForward = time.Now()
+	c.mu.Lock()
+	c.reading = false
+	if len(c.forwarded) > 0 {
+		in.forward = append(c.forwarded, in.forward...)
+	}
+	c.forwarded, in.forward = in.forward, nil
+	if err != nil {
+		c.fail(err)
+	}
+	c.readable.Broadcast()
+}
+
+// buffered returns what can be read without waiting.
+func (in *input) buffered() []byte {
+	b, _ := in.socket.Peek(in.socket.Buffered())
+	return b
+}
+
+// arrived reports whether readFrame would not wait for the client.
+func (in *input) arrived() bool {
+	h, _, whole := cutFrame(in.buffered())
+	return whole && (h.Type != http2.FrameHeaders || h.Flags.Has(http2.FlagHeadersEndHeaders))
+}
+
+// readFrame reads one frame, or the frames of one header block, or a whole direct call.
+func (c *conn) readFrame() error {
+	in := &c.in
+	if !in.greeted {
+		in.greeted = true
+		preface, err := in.socket.Peek(len(http2.ClientPreface))
+		if err != nil {
+			return err
+		}
+		return in.pass(preface) // gRPC checks it
+	}
+	head, err := in.socket.Peek(frameHeadBytes)
+	if err != nil {
+		return err
+	}
+	h, _, _ := cutFrame(head)
+	if h.Length > frameBytes {
+		return http2.ErrFrameTooLarge
+	}
+	raw, err := in.socket.Peek(frameHeadBytes + int(h.Length))
+	if err != nil {
+		return err
+	}
+	if h.Type == http2.FrameData { // the framer would only copy it
+		c.mu.Lock()
+		if call := c.calls[h.StreamID]; call != nil {
+			call.reset(http2.ErrCodeStreamClosed)
+			c.throttle()
+		}
+		c.mu.Unlock()
+		return in.pass(raw)
+	}
+	frame, err := in.framer.ReadFrame() // raw stays valid: the frame is in the buffer
+	if headers, ok := frame.(*http2.HeadersFrame); ok && err == nil {
+		return c.readCall(headers)
+	}
+	if _, ofStream := err.(http2.StreamError); err != nil && (!ofStream || h.Type == http2.FrameHeaders) {
+		return err
+	}
+	if err != nil || !c.control(frame) {
+		in.forward = append(in.forward, raw...)
+	}
+	return nil
+}
+
+// pass forwards the next bytes, which have been peeked at.
+func (in *input) pass(peeked []byte) error {
+	in.forward = append(in.forward, peeked...)
+	_, err := in.socket.Discard(len(peeked))
+	return err
+}
+
+// control heeds a frame that carries no part of a call, and reports whether gRPC is to be spared it.
+func (c *conn) control(frame http2.Frame) (spared bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	call := c.calls[frame.Header().StreamID]
+	switch f := frame.(type) {
+	case *http2.RSTStreamFrame:
+		delete(c.streams, f.StreamID)
+		if call != nil {
+			call.end()
+		}
+	case *http2.WindowUpdateFrame:
+		c.writable.Broadcast()
+		if call != nil {
+			call.credit += int64(f.Increment)
+		} else if f.StreamID == 0 {
+			if rest := c.out.credit(int64(f.Increment)); rest > 0 {
+				c.in.forward = appendWord(c.in.forward, http2.FrameWindowUpdate, 0, uint32(rest))
+			}
+			return true
+		}
+	case *http2.SettingsFrame:
+		if !f.IsAck() {
+			c.client.apply(f)
+			c.writable.Broadcast()
+		}
+	case *http2.PingFrame:
+		if f.IsAck() || c.pings == 0 && !c.out.stalled {
+			return false
+		}
+		c.pings = max(0, c.pings-1)
+		c.out.queue(append(appendHead(c.out.buffer(), len(f.Data), http2.FramePing, http2.FlagPingAck, 0), f.Data[:]...))
+		c.throttle()
+		return true
+	}
+	return call != nil
+}
+
+// ordinary reports whether gRPC has accepted the connection and its settings, and direct calls can keep to them.
+func (s *settings) ordinary() bool {
+	return s.acknowledged > 0 && s.acknowledged == s.received && !s.smallTable
+}
+
+func (s *settings) apply(f *http2.SettingsFrame) {
+	s.received++
+	for i := range f.NumSettings() {
+		switch setting := f.Setting(i); setting.ID {
+		case http2.SettingInitialWindowSize:
+			s.streamWindow = int64(setting.Val)
+		case http2.SettingMaxHeaderListSize:
+			s.headerBytes = int64(setting.Val)
+		case http2.SettingHeaderTableSize:
+			s.smallTable = s.smallTable || setting.Val < tableBytes
+		}
+	}
+}
+
+// readCall reads the rest of a header block, and begins a direct call or forwards the block.
+func (c *conn) readCall(first *http2.HeadersFrame) error {
+	in, config := &c.in, &c.server.config
+	id, ended := first.StreamID, first.StreamEnded()
+	if err := in.readFields(first, config.HeaderBytes); err != nil {
+		return err
+	}
+	if id%2 == 0 || id <= in.lastID {
+		in.forwardFields(2, ended) // gRPC does not know all ids that were used, but refuses an even one for the same reason
+		return nil
+	}
+	in.lastID = id
+	var direct *call
+	message, frames, whole := wholeMessage(in.buffered(), id)
+	if whole && !ended && in.fieldsRoom >= 0 && len(message) <= config.MessageBytes {
+		direct = c.newCall(id, in.fields, message)
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	full := len(c.calls)+len(c.streams) >= config.Streams
+	if direct != nil && !full && c.running < mostRunning && c.err == nil && !c.draining && c.client.ordinary() {
+		c.begin(direct)
+		if in.taken += messageHeadBytes + len(message); in.taken >= config.WindowBytes/8 {
+			c.out.queue(appendWord(c.out.buffer(), http2.FrameWindowUpdate, 0, uint32(in.taken)))
+			in.taken = 0
+			c.throttle()
+		}
+		_, err := in.socket.Discard(frames)
+		return err
+	}
+	if full {
+		c.out.queue(appendWord(c.out.buffer(), http2.FrameRSTStream, id, uint32(http2.ErrCodeRefusedStream)))
+		c.throttle()
+		return nil
+	}
+	c.streams[id] = struct{}{}
+	in.forwardFields(id, ended)
+	return nil
+}
+
+// readFields decodes a header block.
+func (in *input) readFields(first *http2.HeadersFrame, headerBytes int) error {
+	clear(in.fields)
+	in.fields, in.fieldsRoom = in.fields[:0], headerBytes
+	in.decoder.SetEmitEnabled(true)
+	fragment, ended := first.HeaderBlockFragment(), first.HeadersEnded()
+	for left := 2 * headerBytes; ; {
+		if left -= frameHeadBytes + len(fragment); left < 0 {
+			return errHeaderBlock
+		}
+		if _, err := in.decoder.Write(fragment); err != nil {
+			return err
+		}
+		if ended {
+			return in.decoder.Close()
+		}
+		frame, err := in.framer.ReadFrame()
+		if err != nil {
+			return err
+		}
+		next := frame.(*http2.ContinuationFrame) // the framer lets nothing else follow
+		fragment, ended = next.HeaderBlockFragment(), next.HeadersEnded()
+	}
+}
+
+// forwardFields forwards the latest header block, valid or not: gRPC judges it.
+func (in *input) forwardFields(id uint32, endStream bool) {
+	for _, f := range in.fields {
+		_ = in.encoder.WriteField(f) // to memory
+	}
+	in.forward = appendBlock(in.forward, id, in.block.Bytes(), endStream)
+	in.block.Reset()
+}
+
+// messageHeadBytes precede a message: whether it is compressed, and its length.
+const messageHeadBytes = 5
+
+// wholeMessage returns a copy of the message that b begins with and the length of its frames, if those are all that
+// the stream will ever bring: one message, not compressed, not padded.
+func wholeMessage(b []byte, id uint32) (message []byte, frames int, ok bool) {
+	for {
+		h, payload, whole := cutFrame(b[frames:])
+		if !whole || h.Type != http2.FrameData || h.StreamID != id || h.Length > frameBytes || h.Flags.Has(http2.FlagDataPadded) {
+			return nil, 0, false
+		}
+		message = append(message, payload...)
+		frames += frameHeadBytes + len(payload)
+		if h.Flags.Has(http2.FlagDataEndStream) {
+			break
+		}
+	}
+	if len(message) < messageHeadBytes || message[0] != 0 || int64(binary.BigEndian.Uint32(message[1:])) != int64(len(message)-messageHeadBytes) {
+		return nil, 0, false
+	}
+	return message[messageHeadBytes:], frames, true
+}

@@ -1,0 +1,148 @@
+package unary
+
+import (
+	"context"
+	"net"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+)
+
+// Config is what holds for a call whichever way it is answered. NewServer passes it on to gRPC's server.
+type Config struct {
+	// Credentials secure connections; nil leaves them plain.
+	Credentials credentials.TransportCredentials
+	Codec       encoding.CodecV2
+	// Interceptor surrounds every unary call; it may be nil.
+	Interceptor grpc.UnaryServerInterceptor
+	// MessageBytes bounds a request, HeaderBytes its metadata, and Streams the open calls of a connection.
+	MessageBytes, HeaderBytes, Streams int
+	// WindowBytes is what a client may have on its way, on a stream and on a connection: at least 64 KiB.
+	WindowBytes int
+	// Context makes the context of a direct call, as a tap does for gRPC's calls. It must not block, and may be nil.
+	Context func(ctx context.Context, header metadata.MD) context.Context
+}
+
+// Server is a grpc.Server whose small unary calls are answered directly. Its methods are safe for concurrent use, but
+// services are registered before Serve.
+type Server struct {
+	*grpc.Server
+	config  Config
+	methods map[string]method // by full name
+	workers workers
+	buffers sync.Pool // of *[]byte, for frames that wait for a socket
+
+	mu      sync.Mutex
+	conns   map[*conn]struct{} // until they are closed and their calls have returned
+	gone    sync.Cond          // one has left conns
+	stopped bool
+}
+
+// method is a unary method with its receiver.
+type method struct {
+	handler grpc.MethodHandler
+	service any
+}
+
+// NewServer returns a server without services. The options are for what Config does not have: of them, taps, stats
+// handlers, chained interceptors and a limit on answers do not see direct calls.
+func NewServer(c Config, options ...grpc.ServerOption) *Server {
+	s := &Server{config: c, methods: map[string]method{}, conns: map[*conn]struct{}{}}
+	s.gone.L = &s.mu
+	secure := c.Credentials
+	if secure == nil {
+		secure = insecure.NewCredentials()
+	}
+	s.Server = grpc.NewServer(append(c.options(), append(options, grpc.Creds(handshake{secure, s}))...)...)
+	return s
+}
+
+func (c Config) options() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.ForceServerCodecV2(c.Codec),
+		grpc.UnaryInterceptor(c.Interceptor),
+		grpc.MaxRecvMsgSize(c.MessageBytes),
+		grpc.MaxHeaderListSize(uint32(c.HeaderBytes)),
+		grpc.MaxConcurrentStreams(uint32(c.Streams)),
+		grpc.StaticStreamWindowSize(int32(c.WindowBytes)),
+		grpc.StaticConnWindowSize(int32(c.WindowBytes)),
+	}
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (s *Server) RegisterService(desc *grpc.ServiceDesc, service any) {
+	s.Server.RegisterService(desc, service)
+	for _, m := range desc.Methods {
+		s.methods["/"+desc.ServiceName+"/"+m.MethodName] = method{m.Handler, service}
+	}
+}
+
+// GracefulStop has clients leave, and returns when all calls have.
+func (s *Server) GracefulStop() {
+	s.Server.GracefulStop()
+	s.mu.Lock()
+	for len(s.conns) > 0 {
+		s.gone.Wait()
+	}
+	s.mu.Unlock()
+	s.workers.close()
+}
+
+// Stop closes all connections and cancels their calls.
+func (s *Server) Stop() {
+	s.mu.Lock()
+	s.stopped = true
+	conns := make([]*conn, 0, len(s.conns))
+	for c := range s.conns {
+		conns = append(conns, c)
+	}
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.mu.Lock()
+		c.fail(net.ErrClosed)
+		c.mu.Unlock()
+	}
+	s.Server.Stop()
+	s.workers.close()
+}
+
+func (s *Server) forget(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+	s.gone.Broadcast()
+}
+
+// handshake puts a conn between gRPC's server and each connection, above TLS.
+type handshake struct {
+	credentials.TransportCredentials
+	server *Server
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	secured, info, err := h.TransportCredentials.ServerHandshake(raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	s := h.server
+	client := &peer.Peer{Addr: secured.RemoteAddr(), LocalAddr: secured.LocalAddr(), AuthInfo: info}
+	c := newConn(peer.NewContext(context.Background(), client), s, secured)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
+		return nil, nil, net.ErrClosed // gRPC closes the connection
+	}
+	s.conns[c] = struct{}{}
+	return c, info, nil
+}
+
+// Clone implements credentials.TransportCredentials.
+func (h handshake) Clone() credentials.TransportCredentials {
+	return handshake{h.TransportCredentials.Clone(), h.server}
+}
