@@ -1,9 +1,12 @@
 package care
 
 import (
+	"cmp"
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"vertebra/bench/call"
 	"vertebra/bench/people"
@@ -18,6 +21,20 @@ type Vaccination struct {
 	Identifier string
 	// Nth gives the vaccine and the day.
 	Nth int
+	// Lot is LotOf the dose where it is empty.
+	Lot string
+}
+
+// LargeDose is the dose of a person whose lots are ten times as large as the others'.
+const LargeDose = 9
+
+// LotOf is the lot of a person's nth dose. It has a 500th of all people.
+func LotOf(number string, nth int) string {
+	lots := uint32(500)
+	if nth == LargeDose {
+		lots /= 10
+	}
+	return "L" + strconv.Itoa(nth) + "X" + strconv.Itoa(int(crc32.ChecksumIEEE([]byte(number))%lots))
 }
 
 // VaccinationsEach is how many a person has where a measurement needs them.
@@ -26,7 +43,7 @@ const VaccinationsEach = 10
 // AppendVaccinations appends the lines that load the first doses of a person.
 func AppendVaccinations(dst []byte, p people.Person, doses int) []byte {
 	for nth := 0; nth < doses && p.Live; nth++ {
-		dst = append(Vaccination{string(p.Number), fmt.Sprint(p.Number, "-", nth), nth}.append(dst, "", 1), '\n')
+		dst = append(Vaccination{Number: string(p.Number), Identifier: fmt.Sprint(p.Number, "-", nth), Nth: nth}.append(dst, "", 1), '\n')
 	}
 	return dst
 }
@@ -34,7 +51,7 @@ func AppendVaccinations(dst []byte, p people.Person, doses int) []byte {
 // append appends the Immunization. Its contained Patient is the same for everybody but for the number: the service does not
 // compare it with the person's record.
 func (v Vaccination) append(dst []byte, id string, dose int) []byte {
-	vaccines := [...]struct{ procedure, disease string }{{"822851000000102", "6142004"}, {"1324681000000101", "840539006"}}
+	vaccines := [...]struct{ procedure, disease, product string }{{"822851000000102", "6142004", "34680411000001107"}, {"1324681000000101", "840539006", "39114911000001105"}}
 	vaccine, day := vaccines[v.Nth%len(vaccines)], fmt.Sprintf("%d-10-%02d", 2025-v.Nth/2%20, 1+v.Nth%28)
 	if id != "" {
 		id = fmt.Sprintf(`"id":%q,`, id)
@@ -43,11 +60,11 @@ func (v Vaccination) append(dst []byte, id string, dose int) []byte {
 		`"name":[{"family":"Bench","given":["Ada"]}],"gender":"unknown","birthDate":"1980-01-01","address":[{"postalCode":"LS1 4AP"}]}],`+
 		`"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-VaccinationProcedure","valueCodeableConcept":{"coding":[{"system":"http://snomed.info/sct","code":%q}]}}],`+
 		`"identifier":[{"system":"https://bench.example/vaccinations","value":%q}],"status":"completed",`+
-		`"vaccineCode":{"coding":[{"system":"http://terminology.hl7.org/CodeSystem/v3-NullFlavor","code":"UNK"}]},"patient":{"reference":"#pat"},`+
-		`"occurrenceDateTime":"%[6]sT10:20:00+00:00","recorded":%[6]q,"primarySource":true,"lotNumber":"L%[7]d","location":{"identifier":{"system":%[8]q,"value":%[9]q}},`+
+		`"vaccineCode":{"coding":[{"system":"http://snomed.info/sct","code":%[12]q}]},"patient":{"reference":"#pat"},`+
+		`"occurrenceDateTime":"%[6]sT10:20:00+00:00","recorded":%[6]q,"primarySource":true,"lotNumber":%[7]q,"location":{"identifier":{"system":%[8]q,"value":%[9]q}},`+
 		`"performer":[{"actor":{"type":"Organization","identifier":{"system":%[8]q,"value":%[9]q}}}],`+
 		`"protocolApplied":[{"targetDisease":[{"coding":[{"system":"http://snomed.info/sct","code":%[10]q}]}],"doseNumberPositiveInt":%[11]d}]}`,
-		id, numberSystem, v.Number, vaccine.procedure, v.Identifier, day, v.Nth, odsSystem, Organisation, vaccine.disease, dose)
+		id, numberSystem, v.Number, vaccine.procedure, v.Identifier, day, cmp.Or(v.Lot, LotOf(v.Number, v.Nth)), odsSystem, Organisation, vaccine.disease, dose, vaccine.product)
 }
 
 func vaccinator(method, path, format string, arguments ...any) call.Request {
@@ -75,4 +92,9 @@ func DeleteVaccination(id string) call.Request { return vaccinator(http.MethodDe
 // Vaccinations searches for all of a person.
 func Vaccinations(number string) call.Request {
 	return vaccinator(http.MethodGet, "?"+url.Values{"patient.identifier": {numberSystem + "|" + number}, "-immunization.target": {"FLU,COVID"}}.Encode(), "")
+}
+
+// Recall asks for a page of the people who were given a lot.
+func Recall(lot string, limit int, after string) call.Request {
+	return request("recaller", "recall:read", http.MethodGet, "/recall/v1?"+url.Values{"lot": {lot}, "limit": {strconv.Itoa(limit)}, "after": {after}}.Encode(), "")
 }

@@ -52,7 +52,7 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 	flags.Int("fresh", 0, "how many people to rename and trace at once")
 	cmd.RunE = configured(p, (*benchSettings).validate, p.runBench)
 	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
-		p.benchRecordsCommand(), p.benchMatchingCommand())
+		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand())
 	for _, one := range p.scenarios() {
 		cmd.AddCommand(p.scenarioCommand(one))
 	}

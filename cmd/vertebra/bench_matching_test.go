@@ -27,6 +27,13 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 	file := filepath.Join(dir, "people.ndjson")
 	run("generate", "--patients", "500", "--vaccinations", "10", "--out", file)
 	run("load", file, "--grpc", node.grpc, "--application", "loader")
+	recall := []string{"bench", "recall", "--http", node.http, "--patients", "500", "--recalls", "20"}
+	if report := run(append(recall, "--writes", "50", "--seconds", "1")...); strings.Count(report, " 0 differ from the scan") != 3 {
+		t.Error(report)
+	}
+	if p := newTestProgram(); p.run(t.Context(), append(recall, "--writes", "0", "--vaccinations", "100")) != exitFindings { // the node lacks most of them
+		t.Error(p.out.String(), p.err.String())
+	}
 	care := []string{"bench", "run", "--workload", "care", "--http", node.http, "--grpc", node.grpc, "--admin", node.admin,
 		"--people", "500", "--clients", "2", "--warm-up", "0s", "--turns", "1", "--measure", "2s"}
 	run(care...)

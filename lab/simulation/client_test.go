@@ -46,6 +46,7 @@ func workloads() map[string]workload {
 		"cancellations": &cancellations{},
 		"opt-outs":      &optOuts{},
 		"vaccinations":  &vaccinations{},
+		"recalls":       &recalls{},
 		"deaths":        &deaths{},
 		"submissions":   &submissions{},
 		"bookings":      &bookings{},
@@ -239,6 +240,7 @@ const (
 	firstBackedUp   = 2900
 	firstLife       = 3000
 	firstVaccinated = 8000
+	firstRecalled   = 8050
 	firstRegistered = 8100
 	firstBooked     = 8200
 	firstSubmitted  = 8700

@@ -56,6 +56,7 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"opt-outs", `{"Reads":[{"Restricted":true,"HasAddress":false}]}`, `false`, `true`, "opt-out shown wrongly"},
 		{"vaccinations", vaccinations, `422`, `201`, "identifier not given once"},
 		{"vaccinations", vaccinations, `"Got":{"a":2}`, `"Got":{"a":1}`, "vaccinations shown wrongly"},
+		{"recalls", `{"Recalls":[{"Want":["1","2"],"Got":["1","2"]}]}`, `"Got":["1","2"]`, `"Got":["1"]`, "recalled wrongly"},
 		{"deaths", deaths, `"Dead":false`, `"Dead":true`, "death shown wrongly"},
 		{"deaths", deaths, `"HasIssues":false`, `"HasIssues":true`, "death shown wrongly"},
 		{"submissions", submissions, `"Got":{"stored":2}`, `"Got":{"stored":1,"unchanged":1}`, "submission counted wrongly"},

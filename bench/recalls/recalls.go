@@ -1,0 +1,327 @@
+package recalls
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/gjson"
+	"golang.org/x/sync/errgroup"
+
+	"vertebra/bench/call"
+	"vertebra/bench/care"
+	"vertebra/bench/people"
+)
+
+// ErrWrong: a recall missed a person, or listed one wrongly.
+var ErrWrong = errors.New("recalls were answered wrongly")
+
+// Settings describe the node and the run.
+type Settings struct {
+	// HTTP is the node's host:port. It holds the first People of the Generator, with Vaccinations each.
+	HTTP                 string
+	Generator            *people.Generator
+	People, Vaccinations int
+	// Recalls is how many lots of each size are recalled while nothing is written.
+	Recalls int
+	// Writes is how many vaccinations a second are then recorded, for Measure.
+	Writes  int
+	Measure time.Duration
+	// Nonce tells what this run makes from what others made.
+	Nonce uint64
+}
+
+const (
+	// writers is how many vaccinations may be on their way.
+	writers = 64
+	// usualPage is the service's default, and largestPage its limit.
+	usualPage, largestPage = 100, 1000
+)
+
+// lot is what a recall of it has to answer.
+type lot struct {
+	name     string
+	listed   []string
+	withheld int
+}
+
+// page is an answer.
+type page struct {
+	AsOf            time.Time
+	Total, Withheld int
+	People          []struct{ NHSNumber string }
+	Next            string
+}
+
+type run struct {
+	Settings
+	client *call.Client
+	out    io.Writer
+	// listed are the people whom a recall may list.
+	listed []string
+	wrong  atomic.Int64
+}
+
+// Run measures, and writes a line for each result. It waits for a search index that is being made.
+func Run(ctx context.Context, s Settings, out io.Writer) error {
+	r := &run{Settings: s, client: call.NewClient(http.Header{}, time.Minute), out: out}
+	defer r.client.Close()
+	usual, large := r.scan()
+	if len(r.listed) == 0 {
+		return errors.New("none of these people can be vaccinated")
+	}
+	if err := r.awaitIndex(ctx); err != nil {
+		return err
+	}
+	for _, lots := range [][]lot{usual, large} {
+		if err := r.idle(ctx, lots); err != nil {
+			return err
+		}
+	}
+	if s.Writes > 0 {
+		if err := r.busy(ctx, usual); err != nil {
+			return err
+		}
+	}
+	if n := r.wrong.Load(); n > 0 {
+		return fmt.Errorf("%w: %d", ErrWrong, n)
+	}
+	return nil
+}
+
+// scan goes through all people, and returns some of their lots in no order: of the usual size, and large ones.
+func (r *run) scan() (usual, large []lot) {
+	var numbers []string
+	hidden := map[string]bool{}
+	for i := range r.People {
+		if p := r.Generator.Person(i); p.Live {
+			numbers = append(numbers, string(p.Number))
+			if gjson.GetBytes(p.Resource, "meta.security.0.code").Str == "V" {
+				hidden[string(p.Number)] = true
+			} else {
+				r.listed = append(r.listed, string(p.Number))
+			}
+		}
+	}
+	slices.Sort(numbers)
+	dice := rand.New(rand.NewPCG(r.Nonce, 0))
+	for nth := range r.Vaccinations {
+		places := map[string]int{}
+		var lots []lot
+		for _, number := range numbers {
+			name := care.LotOf(number, nth)
+			if _, known := places[name]; !known {
+				places[name], lots = len(lots), append(lots, lot{name: name})
+			}
+			if l := &lots[places[name]]; hidden[number] {
+				l.withheld++
+			} else {
+				l.listed = append(l.listed, number)
+			}
+		}
+		if nth == care.LargeDose {
+			large = lots
+		} else {
+			usual = append(usual, lots...)
+		}
+	}
+	for _, lots := range [][]lot{usual, large} {
+		dice.Shuffle(len(lots), func(i, j int) { lots[i], lots[j] = lots[j], lots[i] })
+	}
+	return usual, large
+}
+
+// awaitIndex returns when the node answers recalls.
+func (r *run) awaitIndex(ctx context.Context) error {
+	for began, waited := time.Now(), false; ; waited = true {
+		a, err := r.client.Send(ctx, r.HTTP, care.Recall("none", 1, ""))
+		switch {
+		case err != nil:
+			return err
+		case a.Status != http.StatusServiceUnavailable && waited:
+			fmt.Fprintf(r.out, "waited %v for the search index\n", time.Since(began).Round(time.Second))
+			return nil
+		case a.Status != http.StatusServiceUnavailable:
+			return nil
+		case !waited:
+			fmt.Fprintln(r.out, "the node answers no recall yet: waiting")
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (r *run) ask(ctx context.Context, name string, limit int, after string) (p page, took time.Duration, err error) {
+	began := time.Now()
+	a, err := r.client.Send(ctx, r.HTTP, care.Recall(name, limit, after))
+	if took = time.Since(began); err == nil && a.Status != http.StatusOK {
+		err = fmt.Errorf("a recall was answered %d %s", a.Status, a.Code())
+	}
+	if err == nil {
+		err = json.Unmarshal(a.Body, &p)
+	}
+	return p, took, err
+}
+
+func (p page) numbers() (all []string) {
+	for _, person := range p.People {
+		all = append(all, person.NHSNumber)
+	}
+	return all
+}
+
+// whole reads all pages of a lot.
+func (r *run) whole(ctx context.Context, name string) (numbers []string, oldest time.Duration, err error) {
+	for after, more := "", true; more && err == nil; more = after != "" {
+		var p page
+		p, _, err = r.ask(ctx, name, largestPage, after)
+		numbers, after, oldest = append(numbers, p.numbers()...), p.Next, max(oldest, time.Since(p.AsOf))
+	}
+	return numbers, oldest, err
+}
+
+// first reads and checks the first page of a lot.
+func (r *run) first(ctx context.Context, l lot) (time.Duration, error) {
+	p, took, err := r.ask(ctx, l.name, usualPage, "")
+	if err == nil && (p.Total != len(l.listed) || p.Withheld != l.withheld || !slices.Equal(p.numbers(), l.listed[:min(len(l.listed), usualPage)])) {
+		r.wrong.Add(1)
+	}
+	return took, err
+}
+
+// idle recalls each lot once, so that no cache has it, and then reads all pages of a twentieth of them.
+func (r *run) idle(ctx context.Context, lots []lot) error {
+	if lots = lots[:min(len(lots), r.Recalls)]; len(lots) == 0 {
+		return nil
+	}
+	var firsts, wholes []time.Duration
+	size, before := 0, r.wrong.Load()
+	for _, l := range lots {
+		took, err := r.first(ctx, l)
+		if err != nil {
+			return err
+		}
+		firsts, size = append(firsts, took), size+len(l.listed)
+	}
+	for _, l := range lots[:1+len(lots)/20] {
+		began := time.Now()
+		numbers, _, err := r.whole(ctx, l.name)
+		if err != nil {
+			return err
+		}
+		if wholes = append(wholes, time.Since(began)); !slices.Equal(numbers, l.listed) {
+			r.wrong.Add(1)
+		}
+	}
+	fmt.Fprintf(r.out, "%d lots of %d people: total and first page p50 %v, p99 %v; all pages of %d lots p50 %v; %d differ from the scan\n",
+		len(lots), size/len(lots), quantile(firsts, 0.5), quantile(firsts, 0.99), len(wholes), quantile(wholes, 0.5), r.wrong.Load()-before)
+	return nil
+}
+
+// acknowledged are the vaccinations of a run, by their lot. A new lot begins after each largestPage.
+type acknowledged struct {
+	mu     sync.Mutex
+	lots   map[string][]string
+	newest string
+	count  int
+}
+
+// busy records vaccinations at the rate, while one client recalls in turns the lot that is being written and one of the load.
+func (r *run) busy(ctx context.Context, lots []lot) error {
+	written := &acknowledged{lots: map[string][]string{}}
+	began := time.Now()
+	all, ctx := errgroup.WithContext(ctx)
+	var next atomic.Int64
+	for range writers {
+		all.Go(func() error { return r.write(ctx, began, &next, written) })
+	}
+	var loaded []time.Duration
+	var oldest time.Duration
+	fresh, missed, before := 0, 0, r.wrong.Load()
+	all.Go(func() error {
+		for i := len(lots) - 1; time.Since(began) < r.Measure; i = (i + len(lots) - 1) % len(lots) {
+			took, err := r.first(ctx, lots[i])
+			if err != nil {
+				return err
+			}
+			loaded = append(loaded, took)
+			written.mu.Lock()
+			name, due := written.newest, written.lots[written.newest]
+			written.mu.Unlock()
+			if name == "" {
+				continue
+			}
+			numbers, age, err := r.whole(ctx, name)
+			if err != nil {
+				return err
+			}
+			for _, number := range due {
+				if _, found := slices.BinarySearch(numbers, number); !found {
+					missed++
+				}
+			}
+			fresh, oldest = fresh+1, max(oldest, age)
+		}
+		return nil
+	})
+	if err := all.Wait(); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.out, "under %.0f writes/s: %d lots of the load p50 %v, p99 %v, %d differ from the scan\n",
+		float64(written.count)/time.Since(began).Seconds(), len(loaded), quantile(loaded, 0.5), quantile(loaded, 0.99), r.wrong.Load()-before)
+	fmt.Fprintf(r.out, "%d recalls of the lot being written: %d vaccinations missing that were acknowledged before; asOf at most %v old on arrival\n",
+		fresh, missed, oldest.Round(time.Millisecond))
+	r.wrong.Add(int64(missed))
+	return nil
+}
+
+// write records each next vaccination when it is due, until the time is over.
+func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, written *acknowledged) error {
+	for {
+		nth := next.Add(1) - 1
+		due := time.Duration(nth) * time.Second / time.Duration(r.Writes)
+		if max(due, time.Since(began)) >= r.Measure {
+			return nil
+		}
+		select {
+		case <-time.After(time.Until(began.Add(due))):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		v := care.Vaccination{Number: r.listed[(r.Nonce/1000+uint64(nth)*7919)%uint64(len(r.listed))],
+			Identifier: fmt.Sprint("recall-", r.Nonce, "-", nth), Lot: fmt.Sprint("N", r.Nonce, "X", nth/largestPage)}
+		a, err := r.client.Send(ctx, r.HTTP, v.Record())
+		switch {
+		case err != nil:
+			return err
+		case !a.Settled():
+			continue // the rate that is reported lacks it
+		case a.Status != http.StatusCreated:
+			return fmt.Errorf("a vaccination was answered %d %s", a.Status, a.Code())
+		}
+		written.mu.Lock()
+		written.lots[v.Lot], written.newest = append(written.lots[v.Lot], v.Number), v.Lot
+		written.count++
+		written.mu.Unlock()
+	}
+}
+
+// quantile sorts the times.
+func quantile(times []time.Duration, q float64) time.Duration {
+	if len(times) == 0 {
+		return 0
+	}
+	slices.Sort(times)
+	return times[int(q*float64(len(times)-1))].Round(10 * time.Microsecond)
+}
