@@ -16,11 +16,18 @@ func Given(rec record.Record) []service.Given {
 		return nil
 	}
 	dose := service.Given{When: s.occurrence}
-	found := gjson.GetManyBytes(rec.Body, "lotNumber", "vaccineCode.coding", `performer.#(actor.type=="Organization").actor.identifier.value`)
-	dose.Lot, dose.Organisation = found[0].Str, strings.TrimSpace(found[2].Str)
-	found[1].ForEach(func(_, coding gjson.Result) bool {
-		if service.NamesProducts(coding.Get("system").Str) {
-			dose.Codes = append(dose.Codes, coding.Get("code").Str)
+	gjson.ParseBytes(rec.Body).ForEach(func(member, value gjson.Result) bool {
+		switch member.Str {
+		case "lotNumber":
+			dose.Lot = value.Str
+		case "performer":
+			dose.Organisation = strings.TrimSpace(value.Get(`#(actor.type=="Organization").actor.identifier.value`).Str)
+		case "vaccineCode":
+			for _, coding := range value.Get("coding").Array() {
+				if service.NamesProducts(coding.Get("system").Str) {
+					dose.Codes = append(dose.Codes, coding.Get("code").Str)
+				}
+			}
 		}
 		return true
 	})
