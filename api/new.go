@@ -48,6 +48,8 @@ type Config struct {
 	Audiences func(url string) bool
 	// Links returns what links to this cluster begin with, such as https://spine.example; nil for the public services' name.
 	Links func() string
+	// Public: an operator has said what that is. Otherwise it is this node's own address.
+	Public bool
 	// FetchKeys reads what applications and identity providers publish at a URL; nil fetches
 	// it over HTTP.
 	FetchKeys func(ctx context.Context, url string) ([]byte, error)
@@ -93,7 +95,7 @@ func New(c Config) (*Edge, error) {
 	c.Limits = c.Limits.WithDefaults()
 	e := &Edge{config: c, Edge: edge.New(edge.Config{
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
-		Links: c.Links, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer,
+		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer,
 	})}
 	e.cluster = e.Watched()
 	e.Deliverer = newDeliverer(e)

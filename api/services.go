@@ -12,6 +12,7 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/audit"
 	"vertebra/api/batchtrace"
+	"vertebra/api/bulk"
 	"vertebra/api/deaths"
 	"vertebra/api/deidentify"
 	"vertebra/api/demographics"
@@ -24,6 +25,7 @@ import (
 	"vertebra/api/locator"
 	"vertebra/api/mailboxes"
 	messages "vertebra/api/mailboxes/operations"
+	persons "vertebra/api/people"
 	"vertebra/api/pointers"
 	"vertebra/api/preferences"
 	"vertebra/api/prescriptions"
@@ -57,6 +59,13 @@ func services(e *Edge) edge.Services {
 	prescribing := operations.Service()
 	prescribing.Backfills = []service.Backfill{packs}
 	given := recall.Sources{{Table: record.Immunisations, Giving: immunisations.Given}, {Table: record.Prescriptions, Giving: operations.Given, Backfill: packs.Name}}
+	extracts := bulk.Others{
+		Exported: []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()},
+		OptedOut: preferences.OptedOut,
+		Domain: func(ctx context.Context, c service.Cluster, name string, at persons.Shards) (bulk.Pseudonyms, error) {
+			return deidentify.DomainAt(ctx, c, e.config.Domains, name, at)
+		},
+	}
 	all := e.List(
 		people,
 		edge.Mount(e.Edge, summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
@@ -65,7 +74,7 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, preferences.Service(), preferences.Serve, vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer),
 		edge.Mount(e.Edge, safeguarding.Service(), safeguarding.Serve, vertebrav1.RegisterSafeguardingServer, vertebrav1.RegisterSafeguardingHandlerServer),
 		edge.Mount(e.Edge, audit.Service(), func(on service.Edge) vertebrav1.AccessRecordServer {
-			return audit.Serve(on, e.accesses)
+			return audit.Serve(on, e.accesses, bulk.ExtractsOf)
 		}, vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer),
 		edge.Mount(e.Edge, deidentify.Service(), func(on service.Edge) vertebrav1.DeidentifyServer {
 			return deidentify.Serve(on, e.config.Domains, preferences.AllOptedOut)
@@ -97,6 +106,7 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, quality.Service(cluster.VersionQuality), func(on service.Edge) vertebrav1.QualityServer {
 			return quality.Serve(on, demographics.Index{})
 		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
+		edge.MountHTTP(e.Edge, extracts.Service(cluster.VersionBulk), extracts.Serve),
 	)
 	all = append(all, edge.Mount(e.Edge, recordsearch.Service(), sectionsOf(all).Serve, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer))
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {

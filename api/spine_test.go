@@ -68,7 +68,7 @@ func newSpine(t testing.TB) *spine {
 		return done && packed && node.Writes(cluster.VersionQuality)
 	})
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
-		Metrics: s.metrics, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
+		Metrics: s.metrics, Domains: []string{"dars-0001"}, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
 	if err == nil {
 		s.handler, err = s.edge.Handler()
 	}

@@ -143,7 +143,7 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 			populate(t, nodes[0], people)
 			for _, kind := range changed {
 				last := nodes[2]
-				if err := errors.Join(last.Store.RollLogs(), last.Index.Flush(t.Context()), last.Close()); err != nil {
+				if err := errors.Join(last.Store.RollLogs(), last.Indexer.Settle(t.Context()), last.Close()); err != nil {
 					t.Fatal(err)
 				}
 				flip(t, last.config.Dir, kinds[kind], r)

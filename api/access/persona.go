@@ -39,7 +39,7 @@ func Personas() []string {
 		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:backoffice", "user:dispenser:ORGANISATION",
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
-		"app:imms", "app:imms-flu", "app:registrar", "app:recall", "app:bars:ORGANISATION",
+		"app:imms", "app:imms-flu", "app:registrar", "app:recall", "app:bulk", "app:bulk-dars", "app:bars:ORGANISATION",
 	}
 }
 
@@ -122,6 +122,10 @@ func plainPersona(persona string) (Caller, bool) {
 		return application("sandbox-imms", "imms:*.CRUDS"), true
 	case "app:imms-flu":
 		return application("sandbox-imms-flu", "imms:FLU.CRUDS"), true
+	case "app:bulk":
+		return application("sandbox-bulk", "bulk:export", "bulk:group", "bulk:call"), true
+	case "app:bulk-dars":
+		return application("sandbox-bulk-dars", "bulk:export:dars-0001", "bulk:group"), true
 	case "app:deid":
 		return application("sandbox-deid", "deid:pseudonymise:dars-0001", "deid:pseudonymise:dars-0002"), true
 	case "app:reid":

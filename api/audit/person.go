@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
@@ -119,6 +120,19 @@ func (v *PersonView) Add(r *Record) bool {
 		v.trim()
 	}
 	return true
+}
+
+// AddExtract takes an extract that the person was in. The log has one line for all of its people, which names none. Like the
+// person's own accesses, extracts are told as far as others leave room: one each day must not make the question too wide.
+func (v *PersonView) AddExtract(e service.Extracted, person record.Subject) {
+	r := Record{Log: "extracts", Number: uint64(e.Time.UnixMilli()), Entry: Entry{
+		Time: e.Time.UnixMicro(), Mode: string(access.Application), Application: e.Application, Organisation: e.Organisation,
+		Service: "bulk", Operation: "Export", Subjects: []record.Subject{person}, Status: 200,
+	}}
+	if e.Anonymous {
+		r.Operation, r.Reason = "ExportWithoutName", "without name"
+	}
+	v.own = append(v.own, r)
 }
 
 // told is an access as the person is told of it; false when they are not.

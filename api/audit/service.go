@@ -38,14 +38,15 @@ type Archive interface {
 }
 
 // Serve returns the service's operation.
-func Serve(e service.Edge, all Archive) vertebrav1.AccessRecordServer {
-	return &server{edge: e, archive: all}
+func Serve(e service.Edge, all Archive, extracts service.Extracts) vertebrav1.AccessRecordServer {
+	return &server{edge: e, archive: all, extracts: extracts}
 }
 
 type server struct {
 	vertebrav1.UnsafeAccessRecordServer
-	edge    service.Edge
-	archive Archive
+	edge     service.Edge
+	archive  Archive
+	extracts service.Extracts
 }
 
 // FindAccesses implements vertebrav1.AccessRecordServer.
@@ -66,9 +67,23 @@ func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if !since.IsZero() {
+		extracts, looked, err := s.extracts(ctx, s.edge, numbers, later(q.From, since), q.To)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		for _, e := range extracts {
+			told.AddExtract(e, q.Person)
+		}
+		if since = later(since, looked); !since.IsZero() {
 			told.Continue(since, q.Person, parameters["date"])
 		}
 		return told.Answer()
 	})
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }

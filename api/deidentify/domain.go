@@ -1,10 +1,14 @@
 package deidentify
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,6 +100,8 @@ type Domain struct {
 	name string
 	// versions are the ciphers of each type by version of the key, the first at 0.
 	versions []map[Type]*siv
+	// ids is the key of resources' ids. It comes from the first key, so that they stay the same after a rotation.
+	ids [sha256.Size]byte
 }
 
 // NewDomain returns the domain whose keys are in the body of KeysKey's record.
@@ -104,7 +110,7 @@ func NewDomain(name string, body []byte) (*Domain, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Domain{name: name}
+	d := &Domain{name: name, ids: sha256.Sum256(slices.Concat([]byte("ids/"), keys[0].Key))}
 	for i, k := range keys {
 		ciphers := map[Type]*siv{}
 		for _, t := range types() {
@@ -131,6 +137,22 @@ func (d *Domain) AppendPseudonym(dst []byte, t Type, value string) ([]byte, bool
 	version := len(d.versions)
 	text := d.versions[version-1][t].seal(append(sealed[:0], byte(version)), padded(plain[:0], value))
 	return encoding.AppendEncode(dst, text), true
+}
+
+// Name is the domain's.
+func (d *Domain) Name() string { return d.name }
+
+// OfNumber is the pseudonym of an NHS number.
+func (d *Domain) OfNumber(n fhir.Number) string {
+	pseudonym, _ := d.AppendPseudonym(nil, NHSNumber, string(n))
+	return string(pseudonym)
+}
+
+// ID is what stands for a resource's id in a release: 32 hexadecimal digits, which cannot be turned back.
+func (d *Domain) ID(resourceType, id string) string {
+	mac := hmac.New(sha256.New, d.ids[:])
+	mac.Write([]byte(resourceType + "/" + id))
+	return hex.EncodeToString(mac.Sum(nil)[:16])
 }
 
 // maxPseudonymBytes is the length of the longest pseudonym.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/storage/record"
 )
@@ -42,6 +43,22 @@ func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
 	if err == nil && domain == nil {
 		return nil, UnknownDomain()
 	}
+	return domain, err
+}
+
+// DomainAt returns a domain with the keys that it has in some views, or now where they are nil. One of the named domains is made
+// at its first use.
+func DomainAt(ctx context.Context, c service.Cluster, named []string, name string, at people.Shards) (domain *Domain, err error) {
+	if at == nil {
+		return (&domains{cluster: c, named: named}).domain(ctx, name)
+	}
+	err = at(ctx, KeysKey(name).Subject, func(r record.Reader) error {
+		rec, _, err := r.Get(KeysKey(name))
+		if err == nil {
+			domain, err = NewDomain(name, rec.Body)
+		}
+		return err
+	})
 	return domain, err
 }
 

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -128,7 +129,7 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 	from := x.sentWith()
 	entry := audit.Entry{
 		Time: e.cluster.Now().UnixMicro(), Service: op.service, Operation: op.name, Changes: op.effect == writes,
-		Request: from.header(headerRequestID), Source: from.source(), Reason: from.header(headerReason),
+		Request: from.header(headerRequestID), Source: from.source(), Reason: cmp.Or(x.reason, from.header(headerReason)),
 		Subjects: x.people,
 	}
 	entry.Status, entry.Code = answeredWith(x, failed)

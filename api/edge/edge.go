@@ -44,8 +44,9 @@ type Edge struct {
 	known *known
 	// answers bounds what clients have not taken.
 	answers *answers
-	// links is Config.Links.
-	links func() string
+	// public and links are Config.Public and Config.Links.
+	public bool
+	links  func() string
 	// services are those that are served.
 	services Services
 	// rules are the tables of who may do what.
@@ -79,6 +80,8 @@ type Config struct {
 	Quotas *quota.Ledger
 	// Links returns what links to this cluster begin with, such as https://spine.example; nil for the public services' name.
 	Links func() string
+	// Public: an operator has said what that is. Otherwise it is this node's own address.
+	Public bool
 	// Log gets one line for each fault; nil for none.
 	Log *slog.Logger
 	// CoreWait is how long goroutines have waited for a core since it was last called, but
@@ -93,7 +96,7 @@ type Config struct {
 func New(c Config) *Edge {
 	e := &Edge{
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
-		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links,
+		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }

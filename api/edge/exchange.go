@@ -41,6 +41,8 @@ type Exchange struct {
 	held   *answer
 	// object is what an operator's call is about, where neither its path nor a person says so.
 	object string
+	// reason is what the service says that the call was for, in place of what the client says.
+	reason string
 	account
 }
 

@@ -308,6 +308,12 @@ func (s *served) Enabled() bool { return s.edge.knows(s.Service.Since) }
 // knows reports whether every node knows a cluster version.
 func (e *Edge) knows(version int) bool { return version == 0 || !backend.HasOlder(e.cluster, version) }
 
+// Moments implements service.Edge; nil for a cluster that has none.
+func (s *served) Moments() service.Moments {
+	moments, _ := s.edge.unwatched().(service.Moments)
+	return moments
+}
+
 // Steps implements service.Edge.
 func (s *served) Steps() service.Steps {
 	return &steps{call: &call{Exchange: &Exchange{}, edge: s.edge}}

@@ -228,6 +228,38 @@ func (c *streamedCall) Arguments() []string { return c.arguments }
 // Query implements service.HTTPCall.
 func (c *streamedCall) Query() url.Values { return c.r.URL.Query() }
 
+// RawQuery implements service.HTTPCall.
+func (c *streamedCall) RawQuery() string { return c.r.URL.RawQuery }
+
+// Origin implements service.HTTPCall.
+func (c *streamedCall) Origin() string {
+	switch {
+	case c.on.edge.public || c.r.Host == "":
+		return c.on.edge.links()
+	case c.r.TLS != nil:
+		return "https://" + c.r.Host
+	}
+	return "http://" + c.r.Host
+}
+
+// Admitted implements service.HTTPCall.
+func (c *streamedCall) Admitted(ctx context.Context) (caller access.Caller, err error) {
+	_, err = c.on.admitted(service.Operation{Name: c.operation.name}, c.lookup, func() (_ access.Caller, err error) {
+		caller, err = c.on.edge.knownCaller(ctx, c.lookup)
+		return caller, err
+	})
+	if err == nil {
+		err = c.on.edge.allows(c.operation, caller)
+	}
+	if err == nil && !c.on.Enabled() {
+		err = ErrNotUpgraded
+	}
+	return caller, err
+}
+
+// Explain implements service.HTTPCall.
+func (c *streamedCall) Explain(reason string) { c.reason = reason }
+
 // Header implements service.HTTPCall.
 func (c *streamedCall) Header(name string) string { return c.header(name) }
 

@@ -56,6 +56,12 @@ func parse(rec record.Record) (*Prescription, error) {
 	return p, nil
 }
 
+// Stored returns the prescription of a record, shown or not; false for one that was cancelled before it was ordered.
+func Stored(rec record.Record) (*Prescription, bool, error) {
+	p, err := parse(rec)
+	return p, err == nil && !p.placeholder(), err
+}
+
 // All yields a person's prescriptions that are shown, in the order of their ids. What
 // was cancelled before it was ordered is not among them.
 func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error] {

@@ -40,10 +40,17 @@ type HTTPCall interface {
 	Path() string
 	Arguments() []string
 	Query() url.Values
+	RawQuery() string
+	// Origin is what the addresses begin with at which the client reaches the cluster: the public one, or else the request's.
+	Origin() string
 	// Header returns the first value of a header, or "". Headers are all of them, by the names of net/http.
 	Header(name string) string
 	Headers() map[string][]string
 
+	// Admitted identifies the caller by its token, and refuses it as Edge.Serve does for the route's operation.
+	Admitted(context.Context) (access.Caller, error)
+	// Explain says in the audit log what the call was for.
+	Explain(reason string)
 	// About notes that the answer tells of a person, and Shows that it shows the records of another service: the access is one to
 	// that.
 	About(record.Subject)

@@ -171,6 +171,8 @@ type Edge interface {
 	Account(operation string, caller access.Caller, people []record.Subject) error
 	// AccountChange is Account for a caller who changes their records.
 	AccountChange(operation string, caller access.Caller, people []record.Subject) error
+	// Moments are for extracts.
+	Moments() Moments
 	// Steps are for work that is no call's.
 	Steps() Steps
 	// Correlate gives the call of a context a correlation id where it came without.

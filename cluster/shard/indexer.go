@@ -36,6 +36,8 @@ type Indexer struct {
 	replicas atomic.Pointer[map[ShardID]*Replica]
 	// noting is held from reading which index a queue continues to setting Searchable by it.
 	noting sync.Mutex
+	// damaged: a search could not read the index. The node ends for that, and others search until it has.
+	damaged atomic.Bool
 }
 
 // indexed is how a replica stands with the search index.
@@ -159,7 +161,9 @@ func (x *Indexer) recall(r *Replica) error {
 }
 
 // isIndexed reports whether a search may ask the index about the shard.
-func (r *Replica) isIndexed() bool { return r.Searchable.Load() && !r.lagging.Load() }
+func (r *Replica) isIndexed() bool {
+	return r.Searchable.Load() && !r.lagging.Load() && !r.Host.Indexer.damaged.Load()
+}
 
 // wake tells the loop that there may be work.
 func (x *Indexer) wake() {

@@ -185,7 +185,11 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 		s = newNarrowSearch(ctx, q)
 		found.Position, err = s.searchIn(t.Host, in)
 	}
-	if errors.Is(err, errNotIndexed) || errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
+	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
+		t.Host.Indexer.damaged.Store(true)
+		err = errNotIndexed
+	}
+	if errors.Is(err, errNotIndexed) {
 		if s = NewSearch(ctx, q.WithoutEngine(), whole, false); s.open != nil {
 			return Found{}, errNotIndexed
 		}

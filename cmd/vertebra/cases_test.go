@@ -22,7 +22,7 @@ func TestSharedCases(t *testing.T) {
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	out, err := exec.Command(python, filepath.Join(cases, "run"), "--base", p.base(),
 		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json"),
-		filepath.Join(cases, "immunisations.json"), filepath.Join(cases, "referrals-and-booking.json"), filepath.Join(cases, "deaths-and-data-quality.json"),
+		filepath.Join(cases, "bulk-data.json"), filepath.Join(cases, "immunisations.json"), filepath.Join(cases, "referrals-and-booking.json"), filepath.Join(cases, "deaths-and-data-quality.json"),
 	).CombinedOutput()
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	last := lines[len(lines)-1]

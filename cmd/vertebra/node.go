@@ -58,7 +58,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: revision(),
 		ElectionTimeout: s.ElectionTimeout, Logger: with.log, Network: network,
 		ReadLeases: s.ReadLeases == leasesAlways, AutoLeases: s.ReadLeases.chosen() == "",
-		CopyBytesPerSecond: int64(s.CopyRate) << 20, Tracer: tracer, Telling: telling(ports.quotas),
+		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Telling: telling(ports.quotas),
 		Keys: keys, EncryptExisting: s.EncryptExisting, Beside: []string{accessFolder}, Notices: s.certificates().notices,
 	}))
 	if err != nil {
@@ -91,6 +91,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		handler: ports.httpServer.Handler, shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
 		adopt: func(now settings) {
+			node.Share.Set(now.BulkShare, node.Clock.Base)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
@@ -156,6 +157,7 @@ func (p *ports) open(s settings, with parts) error {
 		Cluster: over, Access: who, Random: random, Domains: domains,
 		Signatures: s.signatures(with.registry),
 		Audiences:  audiences, Audit: p.accesses.log(), Quotas: p.quotas,
+		Public:  s.LinkURL != "" || len(s.PublicURLs) > 0,
 		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
 		Numbers: api.Numbers(random, s.Sandbox),
 		Metrics: p.calls, Log: with.log, Tracer: p.tracer,

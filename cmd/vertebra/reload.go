@@ -22,7 +22,7 @@ import (
 // isLive reports whether a running node takes a setting over. Rate limits and quotas are the cluster's, and change by
 // `vertebra access limit`; certificates are read whenever their files change.
 func isLive(setting string) bool {
-	return slices.Contains([]string{"log-level", "audit-retention", "audit-local", "copy-rate"}, setting)
+	return slices.Contains([]string{"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share"}, setting)
 }
 
 // reloaded is what came of reading a node's settings and keys again.
@@ -144,7 +144,8 @@ func (c *clusterCommand) reloadCommand() *cobra.Command {
 		Short: "Have each node of --admin read its settings and keys again, as SIGHUP does",
 		Long: `Have each node of --admin read its settings and keys again, as SIGHUP does.
 
-log-level, audit-retention, audit-local and copy-rate change at once. Other settings
+log-level, audit-retention, audit-local, copy-rate and bulk-share change at once.
+Other settings
 that differ are named: they wait for a restart. A node with a wrong setting in its
 file keeps all that it has.`,
 		Args: cobra.NoArgs,

@@ -140,6 +140,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("access", access, "how callers are identified: "+access+" or "+other)
 	flags.String("link-url", "", "URL that links to this service begin with (default the first --public-url, or where the node listens)")
 	flags.Duration("election-timeout", 600*time.Millisecond, "silence after which a shard elects another leader")
+	flags.Float64("bulk-share", 0.25, "part of the cores that extracts and indexing may take together")
 	flags.Int("copy-rate", 32, "MiB a second at most for copies of shards that move; a busy node does a 32nd of it")
 	addLeaseFlag(flags, "answer linearizable reads without asking other nodes, while writes wait for every replica that does: "+
 		"true, false, or auto for where reads outweigh writes in a cluster of several data centres")

@@ -65,6 +65,8 @@ type settings struct {
 	PrescribersCRL string `koanf:"prescribers-crl"`
 	// ElectionTimeout is raft's; FACTS: 600 ms, two seconds on slow shared disks.
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
+	// BulkShare is cluster.Config.BulkShare.
+	BulkShare float64 `koanf:"bulk-share"`
 	// CopyRate is MiB a second; see cluster.Config.CopyBytesPerSecond.
 	CopyRate int `koanf:"copy-rate"`
 	// ReadLeases is for a whole cluster; see cluster.Config.
@@ -195,6 +197,7 @@ func (s *settings) checkCommon(f *faults) {
 	f.check(s.ElectionTimeout >= 50*time.Millisecond && s.ElectionTimeout <= time.Minute,
 		"election-timeout", "%v is not between 50ms and 1m", s.ElectionTimeout)
 	f.check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
+	f.check(s.BulkShare >= 0.01 && s.BulkShare <= 1, "bulk-share", "%v is not between 0.01 and 1", s.BulkShare)
 	f.check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
 	f.check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)
 	f.check(s.OTLP == "" || checkAddress(s.OTLP) == nil, "otlp", "%q is not host:port", s.OTLP)

@@ -1,0 +1,97 @@
+package bulk
+
+import (
+	"encoding/json"
+	"errors"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/service"
+)
+
+var samples = map[string]string{
+	"Patient": `{"gender":"female","birthDate":"1957-12-27","address":[{"postalCode":"LS16 3HN"}],"generalPractitioner":[{"identifier":{"value":"A83008"}}]}`,
+	"Immunization": `{"occurrenceDateTime":"2026-06-01T00:30:00+01:00","protocolApplied":[{"targetDisease":[{"coding":[{"system":"s","code":"6142004"}]}]}],` +
+		`"note":[{"text":"Allergic to penicillin"}]}`,
+	"Encounter": `{"class":{"code":"IMP"},"period":{"start":"2026-10-01","end":"2026-10-03"}}`,
+}
+
+func TestFilters(t *testing.T) {
+	now := time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
+	for want, filters := range map[string][]string{
+		"fits": {"Patient", "patient?GENDER=Female", "Patient?gender=male,female", "Patient?age=68", "Patient?age=ge68&age=le70", "Patient?birthdate=1957",
+			"Patient?birthdate=ge1957-12-27", "Patient?birthdate=le1957-12", "Patient?address-postalcode=ls1", "Patient?address-postalcode=LS16+3",
+			"Patient?address-postalcode=ls163hn", "Patient?general-practitioner=Organization/a83008", "Patient?deceased=false",
+			"Immunization?date=2026-06-01", "Immunization?date=le2026-05-31T23:30:00Z", "Immunization?date=ge2026-06-01T00:30:00 01:00", "Immunization?target-disease=s|6142004",
+			"Immunization?target-disease=6142004", "Immunization?vaccine-type=flu", "Immunization?_content=Penicillin", "Encounter?code=IMP", "Encounter?date=2026-10-02"},
+		"does not fit": {"Patient?gender=male", "Patient?age=69", "Patient?gender=female&age=le67", "Patient?birthdate=ge1957-12-28", "Patient?address-postalcode=LS1 6",
+			"Patient?deceased=true", "Immunization?date=le2026-05-31", "Immunization?target-disease=t|6142004", "Immunization?vaccine-type=MMR", "Encounter?date=ge2026-10-04"},
+		"invalid":       {"Patient?gender=f", "Patient?age=old", "Patient?birthdate=27.12.1957", "Patient?gender=", "Patient?_sort=name", "Patient?age=" + strings.Repeat("1,", 100) + "1"},
+		"not-supported": {"Practitioner?name=a", "Patient?name=a", "Patient?gender:not=male"},
+	} {
+		for _, text := range filters {
+			f, err := parseFilter(text)
+			got, issue := "does not fit", (*fhir.Issue)(nil)
+			if errors.As(err, &issue) {
+				got = issue.Type
+			} else if f.fits(service.Resource{Type: f.resourceType, Body: []byte(samples[f.resourceType]), Kind: "FLU"}, now) {
+				got = "fits"
+			}
+			if got != want {
+				t.Errorf("%.60s: %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
+func TestFilesHaveOneTypeAndALimit(t *testing.T) {
+	files := filesOf([]segment{
+		{List: outputList, Type: "Patient", Count: 60_000}, {List: deletedList, Type: "Bundle", Count: 1}, {List: outputList, Type: "Patient", Count: 40_000},
+		{List: outputList, Type: "Immunization", Count: 2}, {List: outputList, Type: "Patient", Count: 3},
+	})
+	if len(files) != 4 || files[0].count != 2 || files[1].count != fileResources || files[2].count != 3 || files[3].list != deletedList {
+		t.Errorf("%+v", files)
+	}
+}
+
+type numbered struct{}
+
+func (numbered) Name() string                { return "d" }
+func (numbered) OfNumber(fhir.Number) string { return "p" }
+func (numbered) ID(string, string) string    { return "i" }
+
+// FuzzOrders: whatever is asked is refused with an issue or can be carried out, and whatever is stored is released as JSON.
+func FuzzOrders(f *testing.F) {
+	f.Add("_type=Patient,Encounter&_typeFilter=Patient%3Fage%3Dge1,Encounter%3Fdate%3D2026&_elements=Patient.birthDate&_since=2026-01-01T00:00:00Z", samples["Encounter"])
+	f.Add("_outputFormat=ndjson", `{"resourceType":"Parameters","meta":3,"class":"x","type":[1,[{"coding":{"code":2}}]],"parameter":[{"name":"patient"}]}`)
+	f.Fuzz(func(t *testing.T, query, body string) {
+		values, _ := url.ParseQuery(query)
+		v, malformed := fhir.ParseJSON([]byte(body))
+		o, err := parseExport(values, v, false)
+		_, ungrouped := parseGroup(v)
+		_, uncalled := parseRound(v)
+		for _, err := range []error{err, ungrouped, uncalled} {
+			if err != nil && !service.Is[*fhir.Issue](err) {
+				t.Fatal(err)
+			}
+		}
+		for resourceType := range parameters {
+			if malformed != nil || v.Properties == nil {
+				return
+			}
+			one := service.Resource{Type: resourceType, Body: v.JSON()}
+			for _, text := range o.Filters {
+				filter, _ := parseFilter(text)
+				filter.fits(one, time.Now())
+			}
+			for _, line := range [][]byte{withoutNames(one, "9995939339", numbered{}, "planning"), subset(one, o.Elements)} {
+				if !json.Valid(line) {
+					t.Fatalf("%s", line)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,252 @@
+package bulk
+
+import (
+	"context"
+	"crypto/sha256"
+	"net/http"
+	"strings"
+
+	"vertebra/api/fhir"
+	"vertebra/storage/record"
+)
+
+const (
+	includeURL = "http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter"
+	excludeURL = "urn:vertebra:member-exclude"
+	// The limits of groups.
+	maxGroups, maxGroupFilters, maxNameBytes = 1000, 10, 200
+)
+
+// cohort is the question that a group stands for.
+type cohort struct {
+	Include []string `json:"include,omitempty"`
+	Exclude []string `json:"exclude,omitempty"`
+	// People, unless there are none, are the only ones that may be members.
+	People []fhir.Number `json:"people,omitempty"`
+}
+
+// group is a stored group.
+type group struct {
+	ID   string `json:"id"`
+	Name string `json:"name,omitempty"`
+	cohort
+}
+
+func groupKey(application, rest string) record.Key {
+	sum := sha256.Sum256([]byte(application))
+	return record.Key{Subject: record.Subject(record.ControlPrefix + "groups/" + string(sum[:16])), Table: record.Groups, Rest: rest}
+}
+
+// nameKey names the record that has the id of a name.
+func nameKey(application, name string) record.Key {
+	sum := sha256.Sum256([]byte(strings.ToLower(strings.TrimSpace(name))))
+	return groupKey(application, "name/"+string(sum[:]))
+}
+
+func parseGroup(v *fhir.Value) (g group, err error) {
+	if g.Name = strings.TrimSpace(v.Get("name").Str()); len(g.Name) > maxNameBytes {
+		return g, invalid("Group.name has at most %d bytes", maxNameBytes)
+	}
+	if kind := v.Get("type").Str(); kind != "person" && kind != "" {
+		return g, unsupported("Group.type must be person")
+	}
+	if v.Get("characteristic") != nil {
+		return g, unsupported("Group.characteristic is not supported: use the extension member-filter")
+	}
+	for _, e := range append(v.Get("modifierExtension").List(), v.Get("extension").List()...) {
+		list := map[string]*[]string{includeURL: &g.Include, excludeURL: &g.Exclude}[e.Get("url").Str()]
+		expression := e.Get("valueExpression")
+		if list == nil && len(g.Include)+len(g.Exclude) < len(v.Get("modifierExtension").List()) {
+			return g, unsupported("A modifierExtension must be member-filter or member-exclude")
+		} else if list == nil {
+			continue
+		}
+		if expression.Get("language").Str() != "application/x-fhir-query" {
+			return g, unsupported("The language of a filter must be application/x-fhir-query")
+		}
+		if _, err := parseFilter(expression.Get("expression").Str()); err != nil {
+			return g, err
+		}
+		if *list = append(*list, expression.Get("expression").Str()); len(*list) > maxGroupFilters {
+			return g, invalid("A group has at most %d of member-filter, and as many of member-exclude", maxGroupFilters)
+		}
+	}
+	for i, member := range v.Get("member").List() {
+		n, ok := fhir.ReadNumber(numberOf(member.Get("entity")))
+		switch {
+		case i == maxPeople:
+			return g, invalid("A group names at most %d members", maxPeople)
+		case !ok:
+			return g, invalid("Group.member[%d].entity.reference is not Patient/ and an NHS number", i)
+		}
+		if inactive := member.Get("inactive"); inactive == nil || inactive.Text != "true" {
+			g.People = append(g.People, n)
+		}
+	}
+	if g.People == nil && (g.Include == nil || v.Get("member").List() != nil) {
+		return g, invalid("A group needs a member-filter or an active member")
+	}
+	return g, nil
+}
+
+func (g group) resource() *fhir.Value {
+	v := fhir.Object("resourceType", "Group", "id", g.ID, "type", "person", "actual", true)
+	filters, members := fhir.Array(), fhir.Array()
+	for i, list := range [][]string{g.Include, g.Exclude} {
+		for _, text := range list {
+			filters.Items = append(filters.Items, fhir.Object("url", []string{includeURL, excludeURL}[i],
+				"valueExpression", fhir.Object("language", "application/x-fhir-query", "expression", text)))
+		}
+	}
+	for _, n := range g.People {
+		members.Items = append(members.Items, fhir.Object("entity", fhir.Object("reference", "Patient/"+string(n))))
+	}
+	if g.Name != "" {
+		v.Set("name", fhir.NewString(g.Name))
+	}
+	if len(filters.Items) > 0 {
+		v.Set("modifierExtension", filters)
+	}
+	if len(members.Items) > 0 {
+		v.Set("member", members)
+	}
+	return v
+}
+
+// changeGroups makes or deletes a group, with its name and the count.
+func changeGroups(r record.Reader, application string, g group, by int) (record.Mutation, error) {
+	counter, count, version := groupKey(application, ""), 0, uint64(max(by, 0))
+	was, err := read(r, counter, &count)
+	if count+by > maxGroups {
+		return record.Mutation{}, words.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results", "An application has at most 1,000 groups: delete one")
+	}
+	m := record.Mutation{Subject: counter.Subject, Reads: []record.Read{{Key: counter, Version: was}}, Writes: []record.Write{
+		{Key: counter, Version: was + 1, Body: encoded(count + by)}, {Key: groupKey(application, g.ID), Version: version},
+	}}
+	if g.Name != "" {
+		m.Writes = append(m.Writes, record.Write{Key: nameKey(application, g.Name), Version: version})
+	}
+	for i, body := range [][]byte{encoded(g), encoded(g.ID)}[:(len(m.Writes)-1)*int(version)] {
+		m.Writes[1+i].Body = body
+	}
+	return m, err
+}
+
+func (s *server) createGroup(ctx context.Context, c call) error {
+	v, raw, err := c.resource("Group")
+	if err != nil {
+		return err
+	}
+	g, err := parseGroup(v)
+	if err != nil {
+		return err
+	}
+	if g.ID, err = s.newID(c, raw); err != nil {
+		return err
+	}
+	key := groupKey(c.caller.Application, g.ID)
+	err = s.edge.Change(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
+		if _, again, err := r.Get(key); again || err != nil {
+			return record.Mutation{}, err
+		}
+		if _, taken, err := r.Get(nameKey(c.caller.Application, g.Name)); err != nil {
+			return record.Mutation{}, err
+		} else if taken {
+			return record.Mutation{}, words.Coded(409, "duplicate", "DUPLICATE", "Duplicate", "The application has a group of this name")
+		}
+		return changeGroups(r, c.caller.Application, g, +1)
+	})
+	if err == nil {
+		c.Set("Location", c.Origin()+prefix+"/Group/"+g.ID)
+		c.Answer(http.StatusCreated, fhirJSON, g.resource().JSON())
+	}
+	return err
+}
+
+// isID reports whether a text may be the id of a group or a job.
+func isID(text string) bool { return len(text) == 32 && strings.Trim(text, "0123456789abcdef") == "" }
+
+func loadGroup(r record.Reader, application, id string) (g group, err error) {
+	if isID(id) {
+		_, err = read(r, groupKey(application, id), &g)
+	}
+	if err == nil && g.ID == "" {
+		err = notFound("group")
+	}
+	return g, err
+}
+
+// groupOf returns the group that a call's path names.
+func (s *server) groupOf(ctx context.Context, c call) (g group, err error) {
+	err = s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+		g, err = loadGroup(r, c.caller.Application, c.Arguments()[0])
+		return err
+	})
+	return g, err
+}
+
+func (s *server) readGroup(ctx context.Context, c call) error {
+	g, err := s.groupOf(ctx, c)
+	if err == nil {
+		c.Answer(http.StatusOK, fhirJSON, g.resource().JSON())
+	}
+	return err
+}
+
+// searchGroups answers with the group of a name. Without a name it lists all, and leaves their members out.
+func (s *server) searchGroups(ctx context.Context, c call) error {
+	query, application, entries := c.Query(), c.caller.Application, fhir.Array()
+	for name := range query {
+		if name != "name" && name != "name:exact" && name != "_format" {
+			return unsupported("The parameter '%s' is not supported: groups are found by name", quoted(name))
+		}
+	}
+	name := query.Get("name") + query.Get("name:exact")
+	add := func(g group) {
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", c.Origin()+prefix+"/Group/"+g.ID, "resource", g.resource(), "search", fhir.Object("mode", "match")))
+	}
+	err := s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+		if name != "" {
+			var id string
+			if found, err := read(r, nameKey(application, name), &id); found == 0 {
+				return err
+			}
+			g, err := loadGroup(r, application, id)
+			add(g)
+			return err
+		}
+		for rec, err := range r.Scan(groupKey(application, "").Subject, record.Groups) {
+			if err == nil && isID(rec.Key.Rest) {
+				var g group
+				g, err = loadGroup(r, application, rec.Key.Rest)
+				add(group{ID: g.ID, Name: g.Name, cohort: cohort{Include: g.Include, Exclude: g.Exclude}})
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	bundle := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", len(entries.Items))
+	if len(entries.Items) > 0 {
+		bundle.Set("entry", entries)
+	}
+	if err == nil {
+		c.Answer(http.StatusOK, fhirJSON, bundle.JSON())
+	}
+	return err
+}
+
+func (s *server) deleteGroup(ctx context.Context, c call) error {
+	err := s.edge.Change(ctx, groupKey(c.caller.Application, "").Subject, func(r record.Reader) (record.Mutation, error) {
+		g, err := loadGroup(r, c.caller.Application, c.Arguments()[0])
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		return changeGroups(r, c.caller.Application, g, -1)
+	})
+	if err == nil {
+		c.Answer(http.StatusNoContent, "", nil)
+	}
+	return err
+}

@@ -1,0 +1,149 @@
+package bulk
+
+import (
+	"bufio"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/tidwall/gjson"
+)
+
+// columns are the paths of a table's values, such as name.given, and what each holds.
+type columns map[string]holds
+
+// holds is a set of what was met under a path. The bits are on disk.
+type holds uint8
+
+const (
+	holdsText holds = 1 << iota
+	holdsNumber
+	holdsTruth
+	holdsList
+)
+
+const (
+	// maxColumns bounds a table, and maxPathBytes a column's name: submitted resources may have any members. What is beyond is left out.
+	maxColumns, maxPathBytes = 1000, 120
+	// groupBytes of lines make a row group, which is held in memory.
+	groupBytes = 16 << 20
+)
+
+// leaves visits each value of a resource with its path, and says whether it is within a list.
+func leaves(v gjson.Result, path []byte, listed bool, visit func(path []byte, listed bool, value gjson.Result)) {
+	if v.Type != gjson.JSON {
+		if v.Type != gjson.Null && len(path) > 1 {
+			visit(path[1:], listed, v)
+		}
+		return
+	}
+	list := v.IsArray()
+	v.ForEach(func(name, item gjson.Result) bool {
+		if list {
+			leaves(item, path, true, visit)
+		} else {
+			leaves(item, append(append(path, '.'), name.Str...), listed, visit)
+		}
+		return true
+	})
+}
+
+// of returns the columns with those of one more resource.
+func (c columns) of(resource []byte) columns {
+	if c == nil {
+		c = columns{}
+	}
+	leaves(gjson.ParseBytes(resource), make([]byte, 0, maxPathBytes), false, func(path []byte, listed bool, value gjson.Result) {
+		met := holdsTruth
+		switch value.Type {
+		case gjson.String:
+			met = holdsText
+		case gjson.Number:
+			met = holdsNumber
+		}
+		if listed {
+			met |= holdsList
+		}
+		if had := c[string(path)]; had|met != had && (had != 0 || len(c) < maxColumns && len(path) <= maxPathBytes) {
+			c[string(path)] = had | met
+		}
+	})
+	return c
+}
+
+// columnsOf returns the columns of all files of a type, so that these are parts of one table.
+func columnsOf(files []file, resourceType string) columns {
+	all := columns{}
+	for _, f := range files {
+		for _, s := range f.segments {
+			for _, path := range slices.Sorted(maps.Keys(s.Columns)) {
+				if s.Type == resourceType && (all[path] != 0 || len(all) < maxColumns) {
+					all[path] |= s.Columns[path]
+				}
+			}
+		}
+	}
+	return all
+}
+
+// writeParquet writes lines as a table. A column that holds several kinds of value is text.
+func writeParquet(to io.Writer, lines *bufio.Reader, of columns) error {
+	fields := parquet.Group{}
+	for path, h := range of {
+		node := parquet.String()
+		switch h &^ holdsList {
+		case holdsNumber:
+			node = parquet.Leaf(parquet.DoubleType)
+		case holdsTruth:
+			node = parquet.Leaf(parquet.BooleanType)
+		}
+		if fields[path] = parquet.Optional(node); h&holdsList != 0 {
+			fields[path] = parquet.List(node)
+		}
+	}
+	schema := parquet.NewSchema("resource", fields)
+	place := map[string]int{}
+	for i, path := range schema.Columns() {
+		place[path[0]] = i
+	}
+	w := parquet.NewWriter(to, schema, parquet.Compression(&parquet.Snappy), parquet.PageBufferSize(32<<10))
+	values, row, grouped := make([][]parquet.Value, len(of)), parquet.Row{}, 0
+	for {
+		line, err := lines.ReadBytes('\n')
+		if err == io.EOF {
+			return w.Close()
+		} else if err != nil {
+			return err
+		}
+		leaves(gjson.ParseBytes(line), make([]byte, 0, maxPathBytes), false, func(path []byte, _ bool, v gjson.Result) {
+			i, known := place[string(path)]
+			h := of[string(path)]
+			if !known || h&holdsList == 0 && len(values[i]) > 0 {
+				return
+			}
+			value := parquet.ByteArrayValue([]byte(v.String()))
+			switch h &^ holdsList {
+			case holdsNumber:
+				value = parquet.DoubleValue(v.Num)
+			case holdsTruth:
+				value = parquet.BooleanValue(v.Bool())
+			}
+			values[i] = append(values[i], value.Level(min(len(values[i]), 1), 1, i))
+		})
+		row = row[:0]
+		for i, met := range values {
+			if row, values[i] = append(row, met...), met[:0]; len(met) == 0 {
+				row = append(row, parquet.NullValue().Level(0, 0, i))
+			}
+		}
+		if _, err := w.WriteRows([]parquet.Row{row}); err != nil {
+			return err
+		}
+		if grouped += len(line); grouped >= groupBytes {
+			if grouped, err = 0, w.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/people"
+	"vertebra/storage/record"
+)
+
+// Exported says what extracts have of a table whose subjects are people.
+type Exported struct {
+	Table record.Table
+	// Types are the resource types that its records hold.
+	Types []string
+	// Resources returns those of one record, without what is concealed. It is pure, and r is of the record's shard.
+	Resources func(r record.Reader, rec record.Record, concealed *people.Concealment) ([]Resource, error)
+}
+
+// Resource is a FHIR resource as an extract has it.
+type Resource struct {
+	Type, ID string
+	// Body is JSON on one line; nil for a resource that was there and is deleted.
+	Body []byte
+	// Kind is a class of the service's own that a filter may ask for, such as a vaccine type.
+	Kind string
+}
+
+// Moments reads all shards as they were at one moment. A moment stays readable for a minute, and for as long as it is in
+// record.KeptMoments. After that the error is record.ErrMomentGone.
+type Moments interface {
+	// Moment has every write that was acknowledged before the call.
+	Moment(ctx context.Context) (record.Moment, error)
+	LookAt(ctx context.Context, m record.Moment, subject record.Subject, look func(record.Reader) error) error
+	// Walk visits the next few subjects that may have records in some tables, and returns where to go on.
+	Walk(ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table, visit func(record.Subject, record.Reader) error) (record.Cursor, error)
+	// Rest counts work that has just ended against the node's share for such work, and rests for it.
+	Rest(ctx context.Context, worked time.Duration) error
+}
+
+// Extracted is an extract that had a resource of a person.
+type Extracted struct {
+	Time                      time.Time
+	Application, Organisation string
+	// Anonymous: it was without names.
+	Anonymous bool
+}
+
+// Extracts returns the completed extracts between two times that had a person under one of some numbers, the newest first.
+// Where there are too many to look at, it returns behind which time it has all of them.
+type Extracts func(ctx context.Context, c Cluster, numbers []record.Subject, from, to time.Time) (found []Extracted, since time.Time, err error)
