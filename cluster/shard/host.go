@@ -26,16 +26,14 @@ type Host struct {
 	DataCentre string
 	Started    time.Time
 	Profiles   map[record.Table]*index.Profile
-	Recalled   Recalled
 	Queries    map[string]index.QueryMaker
 	Log        *slog.Logger
 	Tracer     trace.Tracer // nil: no spans are made
 
-	Clock    ClusterClock
-	Store    *storage.Store
-	Index    *index.Engine
-	Indexer  Indexer
-	Share    Share
+	Clock ClusterClock
+	Store *storage.Store
+	Index *index.Engine
+	Beside
 	Peers    Peers
 	Places   Map
 	Disk     Disk
@@ -56,6 +54,13 @@ type Host struct {
 	// Retiring: the node is closing, and takes and gives no read leases.
 	Retiring atomic.Bool
 	Background
+}
+
+// Beside is the work that no write waits for.
+type Beside struct {
+	Indexer  Indexer
+	Recalled Recalled
+	Share    Share
 }
 
 // Peers is the way to the other nodes, which are named by their raft server ids.

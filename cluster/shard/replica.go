@@ -40,9 +40,7 @@ type Replica struct {
 	raft atomic.Pointer[consensus.Group]
 	// Link is the group's end of the transport; nil on a node that stands alone.
 	Link atomic.Pointer[transport.Group]
-	// Fed is the applied index up to which step 3 is done. It trails the store's own for a moment, and for as long as a test holds Stall.
-	Fed     atomic.Uint64
-	Stall   sync.Mutex
+	feeding
 	Visible visibleIndex
 	// Lease lets reads be answered here without asking.
 	Lease lease
@@ -69,6 +67,13 @@ type Replica struct {
 	Ctx  context.Context
 	end  context.CancelFunc
 	Work sync.WaitGroup
+}
+
+// feeding is step 3 of Replica.
+type feeding struct {
+	// Fed is the applied index up to which it is done. It trails the store's own for a moment, and for as long as a test holds Stall.
+	Fed   atomic.Uint64
+	Stall sync.Mutex
 }
 
 // asLeader is what a replica knows of the others while it leads them.

@@ -90,6 +90,23 @@ Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 			},
 		},
 		{
+			name: "export", short: "Take extracts of real processes beside writes, and while they are killed", nodes: 3, voters: 3,
+			long: `--people are loaded into a cluster of 'vertebra serve' processes. Clients read, change and
+opt them out all the time. One extract of all is measured: its rate, and the p99 of reads before
+and meanwhile. Two more, with and without names, run while the nodes are killed in turn. Each has
+to be the state of one moment within its kick-off, with nobody doubled or missing.
+
+Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
+			numbers: []numberFlag{{"people", 20_000, 1000, 10_000_000, "how many people"}, {"writes", 1000, 0, 100_000, "writes a second, in batches of 50 over gRPC"}},
+			flags: func(f *pflag.FlagSet) {
+				f.Duration("for", 30*time.Second, "how long reads are measured before the first extract")
+			},
+			check: atLeastASecond,
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+				return faultlab.Extracts(ctx, c, faultlab.ExtractRun{People: s.People, Writes: s.Writes, Steady: s.For})
+			},
+		},
+		{
 			name: "failover", short: "Lose the leader of real processes and measure until its shards take writes again", nodes: 3, voters: 3,
 			long: `A cluster of 'vertebra serve' processes is started on loopback, and the node that leads
 most shards is killed (--how kill), stopped with SIGSTOP (--how stop), or left with a disk

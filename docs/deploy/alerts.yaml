@@ -103,7 +103,7 @@ groups:
           summary: "Writes to shard {{ $labels.shard }} arrive faster than they are replicated."
           description: "Spread the leaders, or add nodes."
       - alert: VertebraSearchIndexBehind
-        expr: vertebra_index_lag_seconds > 10 or increase(vertebra_index_refused_writes[5m]) > 0
+        expr: vertebra_index_lag_seconds > 10 or vertebra_index_remaining_seconds > 10
         for: 1m
         labels: {severity: warning}
         annotations:

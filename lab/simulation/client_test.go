@@ -41,6 +41,7 @@ func workloads() map[string]workload {
 		"deliveries":    &deliveries{},
 		"prescriptions": &prescriptions{},
 		"alarms":        &alarms{},
+		"extracts":      &extracts{},
 		"accesses":      &accesses{},
 		"handovers":     &handovers{},
 		"cancellations": &cancellations{},
@@ -244,6 +245,7 @@ const (
 	firstRegistered = 8100
 	firstBooked     = 8200
 	firstSubmitted  = 8700
+	firstExtracted  = 8800
 	firstOptedOut   = 9000
 )
 

@@ -51,6 +51,7 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"prescriptions", prescriptions, `"till 0"`, ``, "prescription not given once"},
 		{"alarms", alarms, `"Times":1`, `"Times":2`, "timer not once"},
 		{"alarms", alarms, `08:00:01Z`, `07:59:59Z`, "timer early"},
+		{"extracts", `{"Jobs":[{"Want":{"a":2},"Got":{"a":2}}]}`, `"Got":{"a":2}`, `"Got":{"a":3}`, "extract not of its moment"},
 		{"handovers", `{"Searches":[{"Found":true}]}`, `true`, `false`, "stale search"},
 		{"cancellations", `{"Answers":[{"Before":"R-0002","After":"R-0006"}]}`, `R-0006`, `R-0001`, "not cancelled"},
 		{"opt-outs", `{"Reads":[{"Restricted":true,"HasAddress":false}]}`, `false`, `true`, "opt-out shown wrongly"},

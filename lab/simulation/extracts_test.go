@@ -1,0 +1,114 @@
+package simulation
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+)
+
+// extracts are taken of one practice, each with the time of the one before as _since, while its people change. Each has exactly
+// the people that changed between the two kick-offs, as they were at the second. Then the practice is called, and a round lists all
+// of its people once.
+type extracts struct{ Jobs []extractJob }
+
+// extractJob has the version of each person in a job's files; 1 for an invitation. A person that is there twice has the sum.
+type extractJob struct {
+	At        time.Duration
+	Want, Got map[string]uint64
+}
+
+const (
+	bulkData        = "/bulk-data/FHIR/R4"
+	extractedPeople = 4
+)
+
+func (e *extracts) work(w *world, ready func()) {
+	c, clerk := w.client("warehouse", http.Header{"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"warehouse"},
+		"Nhsd-Scopes": {"bulk:export bulk:group bulk:call"}, "Content-Type": {"application/fhir+json"}}), w.client("extracted", clinician())
+	defer c.Close()
+	defer clerk.Close()
+	versions, changed, everybody := map[string]uint64{}, map[string]uint64{}, map[string]uint64{}
+	for i := range extractedPeople {
+		p := patient{Place: firstExtracted + i}
+		clerk.load(p.resource("X99999"))
+		versions[p.number()] = clerk.send(httpPort, p.read()).Version()
+		changed[p.number()], everybody[p.number()] = versions[p.number()], 1
+	}
+	made := c.send(httpPort, post(bulkData+"/Group", `{"resourceType":"Group","modifierExtension":[{"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",`+
+		`"valueExpression":{"language":"application/x-fhir-query","expression":"Patient?general-practitioner=X99999"}}]}`))
+	group, since := bulkData+"/Group/"+gjson.GetBytes(made.Body, "id").Str, ""
+	ready()
+	for round := 0; c.expect(http.StatusCreated, "a group", made) && c.rest(4*time.Minute); round++ {
+		want, request := maps.Clone(changed), call.New(http.MethodGet, group+"/$export?_type=Patient"+since)
+		calls := round%3 == 2
+		if calls {
+			want, request = everybody, post(group+"/$call", `{"resourceType":"Parameters","parameter":[{"name":"category","valueCoding":{"code":"c%d"}},`+
+				`{"name":"round","valueString":"1"},{"name":"interval","valueString":"P1Y"}]}`, round/6)
+		}
+		begun := c.send(httpPort, request)
+		if !c.expect(http.StatusAccepted, "a kick-off", begun) {
+			return
+		}
+		number := patient{Place: firstExtracted + c.dice.IntN(extractedPeople)}.number()
+		patch := call.Patch(number, fmt.Sprint(versions[number]), fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+versions[number]%9))
+		if !clerk.expect(http.StatusOK, "a change", clerk.send(httpPort, patch)) {
+			return
+		}
+		if got, at := e.fetch(c, begun.Header.Get("Content-Location")); got != nil {
+			if e.Jobs = append(e.Jobs, extractJob{w.bus.now(), want, got}); !calls {
+				changed, since = map[string]uint64{}, "&_since="+at
+			}
+		}
+		versions[number]++
+		changed[number] = versions[number]
+	}
+}
+
+// fetch waits for a job, and returns what its files have and its time; nil if it gets none. A job may fail whose record came to
+// the log minutes after its moment.
+func (e *extracts) fetch(c *client, job string) (got map[string]uint64, at string) {
+	within := func(address string) call.Request {
+		return call.New(http.MethodGet, address[strings.Index(address, bulkData):])
+	}
+	var a call.Answer
+	done := c.until("a job", func(m *machine) (err error) {
+		if a, err = c.Send(c.w.ctx, m.address(httpPort), within(job)); err == nil && !bytes.Contains(a.Body, []byte("no longer kept")) && a.Status != http.StatusOK {
+			err = errors.New(http.StatusText(a.Status))
+		}
+		return err
+	})
+	if !done || a.Status != http.StatusOK {
+		return nil, ""
+	}
+	got = map[string]uint64{}
+	for _, address := range gjson.GetBytes(a.Body, "output.#.url").Array() {
+		file := c.send(httpPort, within(address.Str))
+		if !c.expect(http.StatusOK, "a file", file) {
+			return nil, ""
+		}
+		for line := range bytes.Lines(file.Body) {
+			if invited, is := strings.CutPrefix(gjson.GetBytes(line, "subject.reference").Str, "Patient/"); is {
+				got[invited]++
+			} else {
+				got[gjson.GetBytes(line, "id").Str] += gjson.GetBytes(line, "meta.versionId").Uint()
+			}
+		}
+	}
+	return got, gjson.GetBytes(a.Body, "transactionTime").Str
+}
+
+func (e *extracts) judge(v *verdict) {
+	for _, job := range e.Jobs {
+		if v.checked++; !maps.Equal(job.Want, job.Got) {
+			v.find("extract not of its moment", "%+v", job)
+		}
+	}
+}
