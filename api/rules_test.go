@@ -71,7 +71,7 @@ func TestRulesNameEveryOperation(t *testing.T) {
 			if slices.ContainsFunc(table[:i], func(l access.Line) bool { return l.Operation == line.Operation }) {
 				t.Errorf("%s has two lines", name)
 			}
-			if service != "mailboxes" && !unused[name] {
+			if service != "mailboxes" && service != "bulk" && !unused[name] {
 				unused[name] = true
 			} else {
 				delete(unused, name)
@@ -144,7 +144,7 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return append(referralSamples(), []sample{
+	return append(append(referralSamples(), bulkSamples()...), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + someone, "", "WAP", "", demo, "", ""},

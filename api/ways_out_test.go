@@ -83,6 +83,9 @@ func TestWaysOut(t *testing.T) {
 			}
 		}
 		succeeded := func(operation string) { good[operation] = true }
+		if code != "V" { // of them an extract has nothing
+			check("extracts", w.exported())
+		}
 		check("deliveries", w.deliver())
 		w.askMailboxes(check, succeeded)
 		w.ship()
@@ -96,7 +99,7 @@ func TestWaysOut(t *testing.T) {
 		}
 	}
 	for _, operation := range []string{"Demographics/ReadPatient", "Demographics/ReadRelatedPersons", "Summaries/GetSummary", "PointerConsumer/SearchPointers", "PointerProducer/ReadOwnPointer",
-		"Prescriptions/ReleasePrescriptions", "Prescriptions/ViewPrescription", "Locator/Get", "Locator/Stream", "deliveries",
+		"Prescriptions/ReleasePrescriptions", "Prescriptions/ViewPrescription", "Locator/Get", "Locator/Stream", "deliveries", "extracts",
 		"Immunisations/ReadImmunization", "Referrals/ReadReferral"} {
 		if !leaky[operation] {
 			t.Errorf("%s does not even tell of an unrestricted person", operation)

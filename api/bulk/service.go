@@ -63,7 +63,7 @@ func (o Others) sources() []service.Exported {
 // Service declares the service. since is the cluster version that brought it.
 func (o Others) Service(since int) service.Service {
 	line := func(operation string, needs ...string) access.Line {
-		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs, APIs: []string{"bulk-data"}}
+		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs}
 	}
 	jobs := []string{exportScope, exportScope + ":*", callScope}
 	table := access.Table{

@@ -73,7 +73,7 @@ type example struct {
 	// Status is that of the answer; 200 if it is left out.
 	Status int
 	// Gives has values that later examples use but the server chooses, each with its place in the answer: a path in the JSON with
-	// dots between its parts, or "header:" and a name. Of a Location it is the last element.
+	// dots between its parts, or "header:" and a name. Of a Location or Content-Location it is the last element.
 	Gives map[string]string
 }
 

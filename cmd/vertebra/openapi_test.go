@@ -158,6 +158,11 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 		}
 		return answer, string(said)
 	}
+	for deadline := time.Now().Add(time.Minute); name == "read-job" && time.Now().Before(deadline); { // a job takes a moment
+		if status, _ := s.ask(t, "GET", at, "", "Authorization", header.Get("Authorization")); status != http.StatusAccepted {
+			break
+		}
+	}
 	for _, other := range types[min(1, len(types)):] {
 		if answer, said := send("{}", other.Str); answer.StatusCode == http.StatusUnsupportedMediaType {
 			t.Errorf("%s does not take %s: %s", name, other.Str, said)
@@ -176,7 +181,7 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 	for sample, place := range e.step.Get("gives").ForEach {
 		value := gjson.Get(said, place.Str).Str
 		if from, isHeader := strings.CutPrefix(place.Str, "header:"); isHeader {
-			if value = answer.Header.Get(from); from == "Location" {
+			if value = answer.Header.Get(from); strings.HasSuffix(from, "Location") {
 				value = path.Base(value)
 			}
 		}

@@ -1,0 +1,92 @@
+tags: {Bulk: Bulk data}
+description: >-
+  Extracts of many people as of one moment, with or without names, as the FHIR Bulk Data standard has them; groups; and calls, which
+  invite the members of a group.
+defaults:
+  reads: {schema: Resource, types: [application/fhir+json, application/json]}
+  answers: {schema: Resource, types: [application/fhir+json]}
+  refuses: {schema: OperationOutcome, types: [application/fhir+json]}
+  parameters:
+    - {name: group, in: path, example: "0123456789abcdef0123456789abcdef"}
+    - {name: job, in: path, example: "fedcba9876543210fedcba9876543210", description: The last element of the kick-off's Content-Location.}
+    - {name: file, in: path, example: "0"}
+operations:
+  Export:
+    route: GET /bulk-data/FHIR/R4/Patient/$export
+    summary: Begin an extract of everybody. /$export does the same, and both take a POST with Parameters.
+    answers: &begun {schema: none}
+    headers: &job {Content-Location: Where to ask how far the job is.}
+    parameters: &extract
+      - {name: _type, in: query, example: Patient, description: "Resource types, with commas between."}
+      - {name: _typeFilter, in: query, type: array, description: "Such as Patient?gender=female&age=ge68."}
+      - {name: _since, in: query, description: The transactionTime of the last extract.}
+      - {name: _until, in: query}
+      - {name: _elements, in: query}
+      - {name: _outputFormat, in: query, description: application/fhir+ndjson or application/vnd.apache.parquet.}
+      - {name: _purpose, in: query, description: "research or planning, for an extract without names."}
+  ExportGroup:
+    route: GET /bulk-data/FHIR/R4/Group/{group}/$export
+    summary: Begin an extract of a group's members.
+    answers: *begun
+    headers: *job
+    parameters: *extract
+  CallGroup:
+    route: POST /bulk-data/FHIR/R4/Group/{group}/$call
+    summary: Invite the members that have not been invited within an interval.
+    answers: *begun
+    headers: *job
+  ReadJob:
+    route: GET /bulk-data/FHIR/R4/jobs/{job}
+    summary: Read a job's manifest. While the job runs the answer is 202, with Retry-After and X-Progress.
+    answers: {schema: Manifest, types: [application/json]}
+  ReadFile:
+    route: GET /bulk-data/FHIR/R4/files/{job}/{file}
+    summary: Download a file of the manifest.
+    answers: {schema: binary, types: [application/fhir+ndjson, application/vnd.apache.parquet]}
+  DeleteJob: {route: "DELETE /bulk-data/FHIR/R4/jobs/{job}", summary: "Stop a job, or remove its files.", answers: *begun}
+  CreateGroup: {route: POST /bulk-data/FHIR/R4/Group, summary: Make a group of filters or of named members.}
+  SearchGroups:
+    route: GET /bulk-data/FHIR/R4/Group
+    summary: Find a group by its name, or list all.
+    parameters: [{name: name, in: query, example: everybody}]
+  ReadGroup: {route: "GET /bulk-data/FHIR/R4/Group/{group}", summary: Read a group.}
+  DeleteGroup: {route: "DELETE /bulk-data/FHIR/R4/Group/{group}", summary: Delete a group., answers: *begun}
+schemas:
+  Manifest:
+    type: object
+    required: [transactionTime, request, requiresAccessToken, output]
+    properties:
+      transactionTime: {type: string}
+      request: {type: string}
+      requiresAccessToken: {type: boolean}
+      output: &files {type: array, items: {type: object, properties: {type: {type: string}, url: {type: string}, count: {type: integer}, fileSize: {type: integer}}}}
+      deleted: *files
+      outcome: *files
+      error: *files
+examples:
+  - {name: export, summary: All people, operation: Export, as: "app:bulk", status: 202, gives: {"fedcba9876543210fedcba9876543210": "header:Content-Location"}}
+  - {name: read-job, summary: Its manifest, operation: ReadJob, as: "app:bulk"}
+  - {name: read-file, summary: Its first file, operation: ReadFile, as: "app:bulk"}
+  - {name: delete-job, summary: Its files are not needed, operation: DeleteJob, as: "app:bulk", status: 202}
+  - name: create-group
+    summary: Everybody alive
+    operation: CreateGroup
+    as: "app:bulk"
+    status: 201
+    gives: {"0123456789abcdef0123456789abcdef": id}
+    body: >-
+      {"resourceType":"Group","type":"person","actual":true,"name":"everybody","modifierExtension":[
+      {"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",
+      "valueExpression":{"language":"application/x-fhir-query","expression":"Patient?deceased=false"}}]}
+  - {name: search-groups, summary: By its name, operation: SearchGroups, as: "app:bulk"}
+  - {name: read-group, summary: By its id, operation: ReadGroup, as: "app:bulk"}
+  - {name: export-group, summary: Its members, operation: ExportGroup, as: "app:bulk", status: 202}
+  - name: call-group
+    summary: To a yearly check
+    operation: CallGroup
+    as: "app:bulk"
+    status: 202
+    body: >-
+      {"resourceType":"Parameters","parameter":[{"name":"category","valueCoding":{"system":"urn:screening","code":"check"}},
+      {"name":"round","valueString":"first"},{"name":"interval","valueString":"P1Y"}]}
+  - {name: delete-group, summary: It is not needed, operation: DeleteGroup, as: "app:bulk", status: 204}

@@ -1,0 +1,57 @@
+package api_test
+
+import (
+	"vertebra/api/demographics"
+	"vertebra/api/fhir"
+	"vertebra/api/immunisations"
+	"vertebra/api/people"
+	"vertebra/api/pointers"
+	"vertebra/api/prescriptions/message"
+	"vertebra/api/referrals"
+	"vertebra/api/service"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// exported is all that an extract with names has of the person, and must be something of each service.
+func (w *waysOut) exported() (lines string) {
+	view, err := w.cluster.View(w.Context(), record.Subject(w.number), cluster.Freshness{})
+	if err != nil {
+		w.Fatal(err)
+	}
+	defer view.Close()
+	holder, err := people.HolderOf(view, fhir.Number(w.number))
+	for _, source := range []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()} {
+		before := len(lines)
+		for rec, failed := range view.Scan(record.Subject(w.number), source.Table) {
+			all, unreadable := source.Resources(view, rec, holder.Concealed)
+			if err != nil || failed != nil || unreadable != nil {
+				w.Fatal(err, failed, unreadable)
+			}
+			for _, one := range all {
+				if lines += string(one.Body); one.Body != nil && (fhir.MemberText(one.Body, "id") != one.ID || fhir.MemberText(one.Body, "resourceType") != one.Type) {
+					w.Errorf("%s/%s is %.200s", one.Type, one.ID, one.Body)
+				}
+			}
+		}
+		if len(lines) == before && w.code == "U" {
+			w.Errorf("nothing is exported of %v", source.Types)
+		}
+	}
+	return lines
+}
+
+// bulkSamples ask for what is refused once the caller is let in: the rig has no moments.
+func bulkSamples() (all []sample) {
+	const id = "/00000000000000000000000000000000"
+	for _, s := range [][4]string{
+		{"Export", "GET", "/$export?other=1", "bulk:export bulk:export:a"}, {"ExportGroup", "GET", "/Group" + id + "/$export", "bulk:export bulk:export:a"},
+		{"CallGroup", "POST", "/Group" + id + "/$call", "bulk:call"}, {"ReadJob", "GET", "/jobs" + id, "bulk:export bulk:call"},
+		{"DeleteJob", "DELETE", "/jobs" + id, "bulk:export:a"}, {"ReadFile", "GET", "/files" + id + "/0", "bulk:export"},
+		{"CreateGroup", "POST", "/Group", "bulk:group"}, {"SearchGroups", "GET", "/Group", "bulk:group"},
+		{"ReadGroup", "GET", "/Group" + id, "bulk:group"}, {"DeleteGroup", "DELETE", "/Group" + id, "bulk:group"},
+	} {
+		all = append(all, sample{table: "bulk", operation: s[0], method: s[1], path: bulkBase + s[2], who: "AP", scopes: s[3]})
+	}
+	return all
+}
