@@ -63,12 +63,18 @@ func (g *Control) Retire() {
 	if !g.ReadLeases.Begun.Load() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
 		return
 	}
+	leads := func() bool {
+		return slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.Leads() != nil })
+	}
 	for range 3 {
+		inVain := leads() // the others are closing too, or take nothing: one more try is enough
 		<-g.Clock.Base.After(shard.LeaseGiven)
-		if !slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.Leads() != nil }) {
+		if !leads() {
 			return
 		}
-		g.handOverAll()
+		if g.handOverAll(); inVain {
+			return
+		}
 	}
 }
 
