@@ -28,6 +28,8 @@ import (
 type SubmitRun struct {
 	Lines, People int
 	Kill          bool
+	// Steady is the wait between the load and the file.
+	Steady time.Duration
 }
 
 // Submitted is what came of the file.
@@ -134,7 +136,7 @@ func (b *submitBench) furnish(ctx context.Context) error {
 	_ = in.Close()
 	<-written
 	b.lab.config.say("%d people are loaded", b.run.People)
-	return errors.Join(err, wait(ctx, 2*time.Second)) // every node knows of the mailboxes
+	return errors.Join(err, wait(ctx, max(b.run.Steady, 2*time.Second))) // every node knows of the mailboxes
 }
 
 // file returns the lines as gzip, and notes what is to come of them.

@@ -331,12 +331,16 @@ their folders read: each Encounter has to be there once, with the person of its 
 
 Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 			numbers: []numberFlag{{"lines", 200_000, 1, 10_000_000, "lines of the file"}, {"people", 50_000, 100, maxPatients, "people who are loaded before"}},
-			flags:   func(f *pflag.FlagSet) { f.Bool("kill", false, "kill the node that works on the file, half way") },
+			flags: func(f *pflag.FlagSet) {
+				f.Bool("kill", false, "kill the node that works on the file, half way")
+				f.Duration("steady", 0, "how long to wait after the load, which data quality works off at 400 people a second")
+			},
 			check: func(s *scenarioSettings, f *faults) {
+				f.check(s.Steady >= 0, "steady", "%v is below 0", s.Steady)
 				f.check(!s.Kill || s.Nodes >= 3 && s.Voters >= 3, "kill", "needs three nodes and three replicas")
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Submit(ctx, c, faultlab.SubmitRun{Lines: s.Lines, People: s.People, Kill: s.Kill})
+				return faultlab.Submit(ctx, c, faultlab.SubmitRun{Lines: s.Lines, People: s.People, Kill: s.Kill, Steady: s.Steady})
 			},
 		},
 		{
