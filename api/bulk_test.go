@@ -18,24 +18,25 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/audit"
-	"vertebra/bench/care"
-	numbered "vertebra/bench/prescribing"
+	"vertebra/bench/people"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
 const bulkBase = "/bulk-data/FHIR/R4"
 
+func citizenNumber(i int) string { return string(people.New(1).Number(i)) }
+
 // citizen is a person with a confidentiality, and members that replace or add to the usual ones.
 func citizen(i int, security string, more ...string) string {
 	return fmt.Sprintf(`{"resourceType":"Patient","id":%q,"meta":{"security":[{"code":%q}]},%s"gender":"female","birthDate":"19%d-03-02",`+
 		`"name":[{"id":"n1","use":"usual","family":"Bancroft","given":["Sheila"]}],"address":[{"id":"a1","use":"home","line":["7 Mill Row"],"postalCode":"LS6 3HN"}]}`,
-		numbered.Number(i), security, strings.Join(more, ""), 50+i%50)
+		citizenNumber(i), security, strings.Join(more, ""), 50+i%50)
 }
 
 func citizens(places ...int) (numbers []string) {
 	for _, i := range places {
-		numbers = append(numbers, numbered.Number(i))
+		numbers = append(numbers, citizenNumber(i))
 	}
 	return slices.Sorted(slices.Values(numbers))
 }
@@ -106,24 +107,28 @@ func (s *spine) group(as, name string, filters ...string) string {
 // rewrite writes a person's record again, with members that replace the usual ones.
 func (s *spine) rewrite(i int, security string, more ...string) {
 	s.t.Helper()
-	version := s.version(numbered.Number(i), record.Demographics) + 1
+	version := s.version(citizenNumber(i), record.Demographics) + 1
 	s.load(strings.Replace(citizen(i, security, more...), `"meta":{`, fmt.Sprintf(`"meta":{"versionId":"%d",`, version), 1))
 }
 
 func (s *spine) optOut(i int) {
 	s.t.Helper()
-	r := care.OptOut(numbered.Number(i))
-	s.expect(s.ask("user:ndop", r.Method, r.Path, string(r.Body), "Content-Type", "application/fhir+json",
+	person := `{"reference":"https://demographics.spineservices.nhs.uk/STU3/Patient/` + citizenNumber(i) + `"}`
+	s.expect(s.ask("user:ndop", "POST", "/national-data-opt-out/STU3/Consent", `{"resourceType":"Consent","status":"active","patient":`+person+`,"consentingParty":[`+person+`],`+
+		`"extension":[{"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-NDOP-OptOutSource-1",`+
+		`"valueCodeableConcept":{"coding":[{"system":"https://fhir.nhs.uk/STU3/CodeSystem/NDOP-OptOutSource-1","code":"OP"}]}}],`+
+		`"dateTime":"2024-12-14T11:15:33+00:00","organization":[{"reference":"https://directory.spineservices.nhs.uk/STU3/Organization/X26"}],`+
+		`"policy":[{"authority":"https://www.gov.uk/","uri":"https://www.gov.uk/x"}],"purpose":[{"system":"https://snomed.info/sct","code":"370856009"}]}`, "Content-Type", "application/fhir+json",
 		"X-Correlation-ID", "0b9e0a5c-6f0e-4a6b-8d53-3a4f0f8f6c11", "NHSD-Session-URID", "555021935107"), 201)
 }
 
 // observe stores or, with no text, deletes a submitted resource of a person.
 func (s *spine) observe(i int, id, text string) {
 	s.t.Helper()
-	w := record.Write{Key: record.Key{Subject: record.Subject(numbered.Number(i)), Table: record.Activities, Rest: id}}
+	w := record.Write{Key: record.Key{Subject: record.Subject(citizenNumber(i)), Table: record.Activities, Rest: id}}
 	if text != "" {
 		w.Version, w.Attributes = 1, []byte("Observation\x00RR8")
-		w.Body = fmt.Appendf(nil, `{"resourceType":"Observation","id":%q,"status":"final","code":{"coding":[{"code":"1"}],"text":%q},"subject":{"reference":"Patient/%s"}}`, id, text, numbered.Number(i))
+		w.Body = fmt.Appendf(nil, `{"resourceType":"Observation","id":%q,"status":"final","code":{"coding":[{"code":"1"}],"text":%q},"subject":{"reference":"Patient/%s"}}`, id, text, citizenNumber(i))
 	}
 	_, err := s.Decide(s.t.Context(), w.Key.Subject, record.RequestID{}, s.edge.Followed(func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Subject: w.Key.Subject, Writes: []record.Write{w}}, nil
@@ -157,7 +162,7 @@ func TestBulk(t *testing.T) {
 		})
 	}
 	mergedInto := func(i int) string {
-		return fmt.Sprintf(`"link":[{"type":"replaced-by","other":{"reference":"Patient/%s"}}],`, numbered.Number(i))
+		return fmt.Sprintf(`"link":[{"type":"replaced-by","other":{"reference":"Patient/%s"}}],`, citizenNumber(i))
 	}
 	run("nobody is given or found by what is hidden", func(t *testing.T) {
 		all := s.extract(app, patients)
@@ -167,7 +172,7 @@ func TestBulk(t *testing.T) {
 		}
 		s.has(s.extract(app, patients+"&_typeFilter="+url.QueryEscape("Patient?address-postalcode=ls6")), citizens(1, 2, 3), nil)
 		s.has(s.extract(app, s.group(app, "mill", "Patient?_content=mill row")+"/$export?_type=Patient"), citizens(1, 2, 3), nil)
-		s.expect(s.ask(app, "POST", bulkBase+"/Patient/$export", `{"resourceType":"Parameters","parameter":[{"name":"patient","valueReference":{"reference":"Patient/`+numbered.Number(5)+`"}}]}`), 400)
+		s.expect(s.ask(app, "POST", bulkBase+"/Patient/$export", `{"resourceType":"Parameters","parameter":[{"name":"patient","valueReference":{"reference":"Patient/`+citizenNumber(5)+`"}}]}`), 400)
 	})
 	run("an extract is of one moment, and each change is in one of two", func(t *testing.T) {
 		s.observe(1, "kept", "pulse")
@@ -201,7 +206,7 @@ func TestBulk(t *testing.T) {
 		let()
 		one := s.awaitJob(dars, job)
 		for _, line := range one.output {
-			if text := line.Raw; strings.Contains(text, "Sheila") || strings.Contains(text, "3HN") || strings.Contains(text, "03-02") || strings.Contains(text, numbered.Number(1)) {
+			if text := line.Raw; strings.Contains(text, "Sheila") || strings.Contains(text, "3HN") || strings.Contains(text, "03-02") || strings.Contains(text, citizenNumber(1)) {
 				t.Errorf("released: %s", text)
 			}
 		}
@@ -214,7 +219,7 @@ func TestBulk(t *testing.T) {
 		s.expect(s.ask(dars, "GET", bulkBase+patients, ""), 400, "issue.0.code", "invalid")
 		s.expect(s.ask(dars, "GET", bulkBase+release+"&_typeFilter="+url.QueryEscape("Patient?address-postalcode=LS6 3"), ""), 403)
 		for i, want := range map[int]int{1: 1, 3: 0} {
-			told := s.expect(s.ask("patient-access:"+numbered.Number(i), "GET", "/access-record/FHIR/R4/AuditEvent?patient="+numbered.Number(i), ""), 200)
+			told := s.expect(s.ask("patient-access:"+citizenNumber(i), "GET", "/access-record/FHIR/R4/AuditEvent?patient="+citizenNumber(i), ""), 200)
 			if got := strings.Count(told.Raw, "bulk/ExportWithoutName"); got != want {
 				t.Errorf("person %d is told of %d extracts", i, got)
 			}
@@ -229,7 +234,7 @@ func TestBulk(t *testing.T) {
 		s.observe(1, "o1", "")
 		s.observe(2, "o2", "Asthma")
 		s.has(s.extract(app, export+one.since()), append(citizens(2), "o2", "old"), append(citizens(1), "Observation/o1"))
-		s.expect(s.ask(app, "POST", bulkBase+"/Group", `{"resourceType":"Group","name":"ASTHMA","member":[{"entity":{"reference":"Patient/`+numbered.Number(1)+`"}}]}`), 409)
+		s.expect(s.ask(app, "POST", bulkBase+"/Group", `{"resourceType":"Group","name":"ASTHMA","member":[{"entity":{"reference":"Patient/`+citizenNumber(1)+`"}}]}`), 409)
 		s.expect(s.ask(app, "GET", bulkBase+"/Group?name=asthma", ""), 200, "total", "1")
 		s.expect(s.ask(dars, "GET", bulkBase+"/Group?name=asthma", ""), 200, "total", "0")
 		s.expect(s.ask(app, "DELETE", bulkBase+export[:len("/Group/")+32], ""), 204)
@@ -245,7 +250,7 @@ func TestBulk(t *testing.T) {
 		var cut atomic.Bool
 		s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
 			err := decide(context.Background())
-			if string(subject) == numbered.Number(2) && !cut.Swap(true) {
+			if string(subject) == citizenNumber(2) && !cut.Swap(true) {
 				return errors.Join(err, cluster.ErrOutcomeUnknown)
 			}
 			return err

@@ -37,6 +37,8 @@ func (a *applier) writeRecord(w *record.Write) error {
 	// The search index is told of changes alone: a third of the cost of a write was indexing again, at
 	// every replica, what most changes to a record leave alone.
 	switch {
+	case w.Key.Table.IsRecalled() && h.version == 0:
+		err = a.putQueued(queuedDeletion, w.Key, []byte{1})
 	case w.Key.Table.IsRecalled():
 		err = a.putQueued(queuedDeletion, w.Key, nil)
 	case same:

@@ -26,6 +26,8 @@ type Queued struct {
 	// Document is the search record of Key from here on; nil when it has none any more, and in tables that are
 	// recalled. It is the caller's to keep.
 	Document []byte
+	// First: in a table that is recalled, the record was not there before.
+	First bool
 	// Wipe empties the index for the whole shard; Key is zero then.
 	Wipe bool
 }
@@ -44,6 +46,7 @@ func cutQueued(key, value []byte) (q Queued, err error) {
 	r := valueReader{record.Cutter{Rest: value}}
 	kind := r.Byte()
 	q = Queued{Index: index, Ordinal: int(ordinal), Key: r.key(), Wipe: kind == queuedWipe}
+	q.First = kind == queuedDeletion && len(r.Rest) > 0
 	if kind == queuedDocument {
 		q.Document = cloned(r.Rest)
 	}

@@ -5,7 +5,7 @@
 //
 //  1. walk on from the job's cursor, reading the job's moment (turn.go)
 //  2. judge each person once, and take the resources that were asked for (person.go)
-//  3. store them in compressed pieces, and the people who were in the extract (pieces.go, members.go)
+//  3. store them in compressed pieces, and the people that were in the extract (pieces.go, members.go)
 //  4. note the turn's segments and move the cursor, in one mutation
 //
 // Only step 4 makes anything count, so a turn that is cut off is simply taken again. A file is some segments of one type, and is

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,8 +83,8 @@ func (s *server) readJob(ctx context.Context, c call) error {
 		}
 		lists[f.list] = append(lists[f.list], item{f.resourceType, fmt.Sprintf("%s%s/files/%s/%d", c.Origin(), prefix, j.ID, n), f.count, f.bytes})
 	}
-	c.Set("Expires", j.Expires.UTC().Format(http.TimeFormat))
-	c.Answer(http.StatusOK, "application/json", encoded(struct {
+	c.Set("Expires", j.Expires.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT"))
+	c.Answer(200, "application/json", encoded(struct {
 		TransactionTime     string `json:"transactionTime"`
 		Request             string `json:"request"`
 		RequiresAccessToken bool   `json:"requiresAccessToken"`
@@ -132,19 +131,19 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	out := &paced{ctx: ctx, call: c, moments: s.edge.Moments(), since: time.Now()}
 	if o.Parquet && f.list == outputList {
 		c.Set("Content-Type", parquetType)
-		out.to = c.Begin(http.StatusOK)
+		out.to = c.Begin(200)
 		return writeParquet(out, lines, columnsOf(files, f.resourceType))
 	}
 	c.Set("Content-Type", ndjsonType)
 	c.Set("Vary", "Accept-Encoding")
 	if !acceptsGzip(c.Header("Accept-Encoding")) {
 		c.Set("Content-Length", strconv.FormatInt(f.bytes, 10))
-		out.to = c.Begin(http.StatusOK)
+		out.to = c.Begin(200)
 		_, err = io.Copy(out, struct{ io.Reader }{lines})
 		return err
 	}
 	c.Set("Content-Encoding", "gzip")
-	out.to = c.Begin(http.StatusOK)
+	out.to = c.Begin(200)
 	buffered := bufio.NewWriterSize(out, 32<<10)
 	packed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
 	if _, err = io.Copy(packed, struct{ io.Reader }{lines}); err != nil {

@@ -3,7 +3,6 @@ package bulk
 import (
 	"context"
 	"crypto/sha256"
-	"net/http"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -158,7 +157,7 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 	})
 	if err == nil {
 		c.Set("Location", c.Origin()+prefix+"/Group/"+g.ID)
-		c.Answer(http.StatusCreated, fhirJSON, g.resource().JSON())
+		c.Answer(201, fhirJSON, g.resource().JSON())
 	}
 	return err
 }
@@ -188,7 +187,7 @@ func (s *server) groupOf(ctx context.Context, c call) (g group, err error) {
 func (s *server) readGroup(ctx context.Context, c call) error {
 	g, err := s.groupOf(ctx, c)
 	if err == nil {
-		c.Answer(http.StatusOK, fhirJSON, g.resource().JSON())
+		c.Answer(200, fhirJSON, g.resource().JSON())
 	}
 	return err
 }
@@ -232,7 +231,7 @@ func (s *server) searchGroups(ctx context.Context, c call) error {
 		bundle.Set("entry", entries)
 	}
 	if err == nil {
-		c.Answer(http.StatusOK, fhirJSON, bundle.JSON())
+		c.Answer(200, fhirJSON, bundle.JSON())
 	}
 	return err
 }
@@ -246,7 +245,7 @@ func (s *server) deleteGroup(ctx context.Context, c call) error {
 		return changeGroups(r, c.caller.Application, g, -1)
 	})
 	if err == nil {
-		c.Answer(http.StatusNoContent, "", nil)
+		c.Answer(204, "", nil)
 	}
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,7 +107,7 @@ func (j job) ended(r record.Reader, expires time.Time, with ...record.Write) (re
 func (s *server) export(ctx context.Context, c call) (err error) {
 	var body *fhir.Value
 	var raw []byte
-	if c.Method() == http.MethodPost {
+	if c.Method() == "POST" {
 		if body, raw, err = c.resource("Parameters"); err != nil {
 			return err
 		}
@@ -163,12 +162,12 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 		err = s.edge.Change(ctx, registerKey.Subject, func(r record.Reader) (record.Mutation, error) { return j.begun(r, o, s.edge.Now()) })
 		c.Explain(o.explained(j.ID))
 	}
-	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == http.StatusTooManyRequests {
+	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == 429 {
 		c.Set("Retry-After", "10")
 	}
 	if err == nil {
 		c.Set("Content-Location", c.Origin()+prefix+"/jobs/"+j.ID)
-		c.Answer(http.StatusAccepted, "", nil)
+		c.Answer(202, "", nil)
 	}
 	return err
 }
@@ -242,7 +241,7 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 			})
 		})
 		if at := slices.Index(members, false); err == nil && at >= 0 {
-			err = invalid("Value %d of the parameter patient is a person who is unknown, or not of the group", at+1)
+			err = invalid("Value %d of the parameter patient is a person that is unknown, or not of the group", at+1)
 		}
 		if err != nil {
 			return err
@@ -305,7 +304,7 @@ func (j job) answerProgress(c call, now time.Time) {
 	}
 	c.Set("X-Progress", progress)
 	c.Set("Retry-After", strconv.Itoa(min(max(int(left.Seconds()/4), 1), 60)))
-	c.Answer(http.StatusAccepted, "", nil)
+	c.Answer(202, "", nil)
 }
 
 func (s *server) deleteJob(ctx context.Context, c call) error {
@@ -318,7 +317,7 @@ func (s *server) deleteJob(ctx context.Context, c call) error {
 	})
 	if err == nil {
 		c.Explain("job " + c.Arguments()[0])
-		c.Answer(http.StatusAccepted, "", nil)
+		c.Answer(202, "", nil)
 	}
 	return err
 }

@@ -48,7 +48,7 @@ func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extracti
 			x.tables = append(x.tables, source.Table)
 		}
 	}
-	x.tables = append(x.tables, record.MergedNumbers)
+	x.tables = append(x.tables, people.NotesTable)
 	if !o.Since.IsZero() {
 		x.tables = append(x.tables, record.Removals)
 	}
@@ -125,7 +125,7 @@ func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) 
 	return p, err
 }
 
-// mayShow reports whether the caller may have a person who stands so.
+// mayShow reports whether the caller may have a person that stands so.
 func (x *extraction) mayShow(s people.Standing) bool {
 	return s.Status.State == people.Live && (s.Security == people.Unrestricted || s.Security == people.Restricted && x.Domain == "")
 }
@@ -296,7 +296,7 @@ func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) 
 	return p.member || x.Cohort == nil && !x.mayShow(p.standing), nil
 }
 
-// leave deletes a person who was in the last extract. What was under a merged number stays, if the retained one is a member.
+// leave deletes a person that was in the last extract. What was under a merged number stays, if the retained one is a member.
 func (x *extraction) leave(ctx context.Context, p *person) error {
 	wanted := x.wants
 	if p.standing.Status.State == people.Superseded {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -130,7 +129,7 @@ func (s *server) Routes() []service.Route {
 				return caller, func(ctx context.Context) error { return answer(ctx, call{c, caller}) }, err
 			}}
 	}
-	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
+	const get, post, del = "GET", "POST", "DELETE"
 	return []service.Route{
 		route("Export", "$export", true, s.export, get, post),
 		route("Export", "Patient/$export", true, s.export, get, post),

@@ -92,7 +92,7 @@ func submitted(rec record.Record) (all []service.Given) {
 		return nil
 	}
 	_, organisation, _ := strings.Cut(string(rec.Attributes), "\x00")
-	activity := service.Given{Codes: codesAt(resource, "usedCode", "code", "type"), Organisation: organisation}
+	activity := service.Given{Codes: codesAt(resource, "usedCode", "code"), Organisation: organisation}
 	for _, path := range [...]string{"performedDateTime", "performedPeriod.start", "effectiveDateTime", "effectiveInstant", "effectivePeriod.start",
 		"period.start", "onsetDateTime", "onsetPeriod.start", "recordedDate", "issued"} {
 		if activity.When = resource.Get(path).Str; activity.When != "" {

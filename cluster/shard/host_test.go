@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/consensus/transport"
+	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -52,6 +53,11 @@ func TestAShardRunsOnAHostAlone(t *testing.T) {
 		Counts: NewCounts(), EarlierLeases: func() bool { return false },
 	}
 	h.Clock.Base = SystemClock{}
+	h.Indexer.Begin(h)
+	if h.Index, err = index.Open(index.Options{Dir: t.TempDir()}); err != nil {
+		t.Fatal(err)
+	}
+	defer h.Index.Close()
 	h.Ctx, h.Stop = context.WithCancel(t.Context())
 	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: NewSubjectQueue(8, 8)}
 	r, err := s.OpenReplica(func(*Replica) Jobs { return stands }, nil)

@@ -347,6 +347,9 @@ func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 			} else if exists {
 				u.Document = made(now)
 			}
+			if queued.First && !u.Skips && len(u.Document) == 0 {
+				continue // a deletion costs bleve a look into each segment
+			}
 		}
 		updates = append(updates, u)
 	}

@@ -3,7 +3,7 @@ description: >-
   Extracts of many people as of one moment, with or without names, as the FHIR Bulk Data standard has them; groups; and calls, which
   invite the members of a group.
 defaults:
-  reads: {schema: Resource, types: [application/fhir+json, application/json]}
+  reads: {types: [application/fhir+json, application/json]}
   answers: {schema: Resource, types: [application/fhir+json]}
   refuses: {schema: OperationOutcome, types: [application/fhir+json]}
   parameters:
