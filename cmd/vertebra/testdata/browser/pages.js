@@ -125,6 +125,10 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await follow(page, "Start");
   await press(page, "open a full record");
   await shows(page, "Penicillin", ".allergic");
+  await page.getByLabel("Words to find in this record").fill("cillin");
+  await page.keyboard.press("Enter");
+  await shows(page, "Penicillin", "#content");
+  await inspect(page, "person-words");
 });
 
 test("odd and restricted records, and a pasted token", async () => {
