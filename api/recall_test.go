@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/pointers"
 	"vertebra/api/prescriptions/operations"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -95,14 +96,14 @@ func TestRecall(t *testing.T) {
 	}
 	run("who is told of whom", func(t *testing.T) {
 		open, restricted, hidden, old, oldHidden, withdrawn := someoneNumbered(1), someoneNumbered(2), someoneNumbered(3), someoneNumbered(4), someoneNumbered(5), someoneNumbered(6)
-		s.load(open.line("U", withPractice, ""), restricted.line("R", withPractice, ""), hidden.line("V", withPractice, ""), old.plain(), oldHidden.plain())
-		for i, d := range []details{open, restricted, hidden, old, oldHidden, withdrawn, someoneNumbered(7)} {
+		s.load(open.line("U", withPractice, ""), restricted.line("R", withPractice, ""), hidden.line("V", withPractice, ""), old.plain(), oldHidden.plain(), someoneNumbered(8).line("V", "", ""))
+		for i, d := range []details{open, restricted, hidden, old, oldHidden, withdrawn, someoneNumbered(7), someoneNumbered(8)} {
 			s.vaccinate(d.number, "ab-12 3", vaccineA, fmt.Sprint("2025-10-1", i))
 		}
 		s.vaccinate(open.number, "other", vaccineA, "2025-11-01")
 		s.load(mergedInto(old, open.number), mergedInto(oldHidden, hidden.number), withdrawn.line("U", "", `"invalidated":true`))
 		before := s.Now().Truncate(time.Millisecond)
-		answer := s.recall("lot="+url.QueryEscape(" AB1–23"), "total", "3", "withheld", "2", "next", "", "people",
+		answer := s.recall("lot="+url.QueryEscape(" AB1–23"), "total", "3", "withheld", "3", "next", "", "people",
 			`[{"nhsNumber":"`+open.number+`","when":"2025-10-13T10:20:00+00:00","code":"`+vaccineA+`","lot":"ab-12 3","organisation":"FX127","practice":"A83008"},`+
 				`{"nhsNumber":"`+restricted.number+`","when":"2025-10-11T10:20:00+00:00","code":"`+vaccineA+`","lot":"ab-12 3"},`+
 				`{"nhsNumber":"`+nth(7)+`","when":"2025-10-16T10:20:00+00:00","code":"`+vaccineA+`","lot":"ab-12 3","organisation":"FX127"}]`)
@@ -112,8 +113,8 @@ func TestRecall(t *testing.T) {
 		if got := s.lastAccessed(); got != "3 FindRecipients" {
 			t.Error("in the log:", got)
 		}
-		s.expect(s.ask("user:backoffice", "GET", recallPath+"?lot=ab123", ""), 200, "total", "5", "withheld", "0", "people.#(withheld==true)#.nhsNumber",
-			`["`+hidden.number+`","`+withdrawn.number+`"]`, "people.2.practice", "", "people.2.organisation", "")
+		s.expect(s.ask("user:backoffice", "GET", recallPath+"?lot=ab123", ""), 200, "total", "6", "withheld", "0", "people.#(withheld==true)#.nhsNumber",
+			`["`+hidden.number+`","`+withdrawn.number+`","`+nth(8)+`"]`, "people.2.practice", "", "people.2.organisation", "")
 		s.recall("lot=ab123&limit=1", "total", "3", "people.#", "1")
 		if got := s.lastAccessed(); got != "1 FindRecipients" {
 			t.Error("in the log:", got)
@@ -261,4 +262,13 @@ func TestRecallWaitsForOlderRecords(t *testing.T) {
 	}
 	s.backfilling.Store(false)
 	s.recall("lot=1", "people", "[]")
+}
+
+func TestRecordSearchFindsReferralsAndTheirPointers(t *testing.T) {
+	r := newBarsRig(t)
+	r.grant(t, "sandbox", "A83008", pointers.KnownTypes()...)
+	r.send(referralMessage(self, msgFocus+"note", `[{"text":"Wheezy since Monday"}]`)).is(200)
+	r.call("user:clinician", "GET", recordSearchPath+self+"?_content=wheezy", "").is(200, "hits.#.resourceType", `["ServiceRequest"]`, "notSearched", "[]")
+	r.call("user:clinician", "GET", recordSearchPath+self+"?_content=current&sections=pointers", "").is(200, "hits.#.resourceType", `["DocumentReference"]`)
+	r.call("user:clinician", "GET", recordSearchPath+someone+"?_content=wheezy", "").is(200, "total", "0")
 }
