@@ -75,9 +75,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 		(&shard.Decision{Shard: asks, Subject: "s"}).TakeTurn(client)
 	}()
 	until(t, "the turn is waited for", func() bool {
-		line.Mu.Lock()
-		defer line.Mu.Unlock()
-		return line.Inside == 2
+		return line.Waiting("s") == 1
 	})
 	hangUp()
 	<-asking

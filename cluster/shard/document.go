@@ -3,6 +3,8 @@ package shard
 import (
 	"strings"
 
+	"github.com/google/uuid"
+
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -11,7 +13,15 @@ import (
 // DocumentID is a record's id in the search index of a node: its table, its
 // subject and the rest of its key.
 func DocumentID(k record.Key) string {
-	return string([]byte{byte(k.Table)}) + string(k.Subject) + "\x00" + k.Rest
+	head := string([]byte{byte(k.Table)}) + string(k.Subject)
+	// Bleve's dictionary of ids costs by their length, so a UUID takes its sixteen bytes.
+	if id, err := uuid.Parse(k.Rest); err == nil && id.String() == k.Rest {
+		return head + "\x00u" + string(id[:])
+	}
+	if k.Rest == "" {
+		return head + "\x00"
+	}
+	return head + "\x00t" + k.Rest
 }
 
 // DocumentKey is the inverse of DocumentID.
@@ -20,6 +30,11 @@ func DocumentKey(id string) (record.Key, bool) {
 		return record.Key{}, false
 	}
 	subject, rest, ok := strings.Cut(id[1:], "\x00")
+	if len(rest) == 1+len(uuid.UUID{}) && rest[0] == 'u' {
+		rest = uuid.UUID([]byte(rest[1:])).String()
+	} else if rest != "" {
+		rest = rest[1:]
+	}
 	return record.Key{Table: record.Table(id[0]), Subject: record.Subject(strings.Clone(subject)), Rest: strings.Clone(rest)}, ok
 }
 

@@ -43,14 +43,14 @@ operations:
     route: GET /bulk-data/FHIR/R4/files/{job}/{file}
     summary: Download a file of the manifest.
     answers: {schema: binary, types: [application/fhir+ndjson, application/vnd.apache.parquet]}
-  DeleteJob: {route: "DELETE /bulk-data/FHIR/R4/jobs/{job}", summary: "Stop a job, or remove its files.", answers: *begun}
+  DeleteJob: {route: "DELETE /bulk-data/FHIR/R4/jobs/{job}", summary: "Stop a job, or remove its files.", reads: *begun, answers: *begun}
   CreateGroup: {route: POST /bulk-data/FHIR/R4/Group, summary: Make a group of filters or of named members.}
   SearchGroups:
     route: GET /bulk-data/FHIR/R4/Group
     summary: Find a group by its name, or list all.
     parameters: [{name: name, in: query, example: everybody}]
   ReadGroup: {route: "GET /bulk-data/FHIR/R4/Group/{group}", summary: Read a group.}
-  DeleteGroup: {route: "DELETE /bulk-data/FHIR/R4/Group/{group}", summary: Delete a group., answers: *begun}
+  DeleteGroup: {route: "DELETE /bulk-data/FHIR/R4/Group/{group}", summary: Delete a group., reads: *begun, answers: *begun}
 schemas:
   Manifest:
     type: object
