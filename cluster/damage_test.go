@@ -283,7 +283,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 		return func() bool { _, away := n.Searchers(); return len(away) == 0 }
 	}
 	until(t, "it is searched", searched(last))
-	if err := last.Index.Flush(t.Context()); err != nil {
+	if err := last.Indexer.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	files, err := filepath.Glob(filepath.Join(last.config.Dir, "index", "*.zap"))

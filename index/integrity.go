@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	scorchsegment "github.com/blevesearch/scorch_segment_api/v2"
@@ -177,7 +179,7 @@ func (e *Engine) FileIDs() ([]string, error) {
 
 // Reseal writes the files with these ids anew; the sealer gives the new ones a key. It
 // returns when the old ones are gone. Searches and writes go on.
-func (e *Engine) Reseal(ids []string) error {
+func (e *Engine) Reseal(ctx context.Context, ids []string) error {
 	drop := map[string]struct{}{}
 	for _, id := range ids {
 		drop[id] = struct{}{}
@@ -185,8 +187,31 @@ func (e *Engine) Reseal(ids []string) error {
 	if len(drop) == 0 {
 		return nil
 	}
-	if err := e.guarded(func() error { return e.scorch().DropFileWriterIDs(drop) }); err != nil {
-		return fmt.Errorf("index: %w", err)
+	// Bleve's call never returns where only its root file has an old id: it waits for a merge that it does not plan. It has rewritten
+	// that file by then, so it is left waiting.
+	returned := make(chan error, 1)
+	go func() { returned <- e.guarded(func() error { return e.scorch().DropFileWriterIDs(drop) }) }()
+	for rewritten := false; ; {
+		select {
+		case err := <-returned:
+			if err != nil {
+				return fmt.Errorf("index: %w", err)
+			}
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(resealPatience):
+		}
+		if rewritten {
+			return nil
+		}
+		now, err := e.FileIDs()
+		if err != nil {
+			return err
+		}
+		rewritten = !slices.ContainsFunc(now, func(id string) bool { return slices.Contains(ids, id) })
 	}
-	return nil
 }
+
+// resealPatience is how long bleve has to remove files that it no longer uses.
+const resealPatience = time.Second

@@ -175,5 +175,5 @@ func (f *Folder) resealIndex(newest uint32) error {
 			old = append(old, id)
 		}
 	}
-	return shard.FromIndex(f.Index.Reseal(old))
+	return shard.FromIndex(f.Index.Reseal(f.Ctx, old))
 }
