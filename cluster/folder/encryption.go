@@ -118,13 +118,19 @@ func (f *Folder) Encryption() (EncryptionStatus, error) {
 
 // resealLoop brings files to the newest version of the key.
 func (f *Folder) resealLoop(ctx context.Context) {
-	for {
+	const soon = 250 * time.Millisecond
+	for wait := soon; ; wait = min(2*wait, resealEvery) {
+		// A file that is renamed meanwhile is passed over, so what is left is tried again soon.
 		if err := f.resealAll(ctx); err != nil && ctx.Err() == nil {
 			f.Log.Error("files are not all encrypted with the newest key yet", "error", err)
+			wait = resealEvery
+		} else if left, _ := f.Encryption(); left.older() == 0 {
+			wait = resealEvery
 		}
 		select {
 		case <-f.reseal:
-		case <-f.Clock.Base.After(resealEvery):
+			wait = soon
+		case <-f.Clock.Base.After(wait):
 		case <-ctx.Done():
 			return
 		}
