@@ -49,7 +49,13 @@ func mergeSettings(flags *pflag.FlagSet, environ []string, into any) (unknown []
 		return nil, err
 	}
 	k := koanf.New(".")
-	if err := k.Load(posflag.Provider(flags, ".", k), nil); err != nil {
+	valueOf := func(flag *pflag.Flag) (string, any) {
+		if kindOf(flag) == "mode" {
+			return flag.Name, flag.Value.String()
+		}
+		return flag.Name, posflag.FlagVal(flags, flag)
+	}
+	if err := k.Load(posflag.ProviderWithFlag(flags, ".", k, valueOf), nil); err != nil {
 		return nil, fmt.Errorf("flags: %w", err)
 	}
 	if err := k.Unmarshal("", into); err != nil {
@@ -79,12 +85,12 @@ func (g given) set(flag *pflag.Flag) error {
 		case isList:
 		case g.list:
 			return refuse("is a list, and has one value")
-		case text == "" && flag.Value.Type() != "string":
+		case text == "" && kindOf(flag) != "string":
 			return nil
 		default:
-			if err := flag.Value.Set(decimal(flag.Value.Type(), text)); err != nil {
+			if err := flag.Value.Set(decimal(kindOf(flag), text)); err != nil {
 				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false", "mode": ": true, false or auto"}
-				return refuse("%q is no %s%s", text, flag.Value.Type(), hints[flag.Value.Type()])
+				return refuse("%q is no %s%s", text, kindOf(flag), hints[kindOf(flag)])
 			}
 		}
 	}
@@ -233,7 +239,7 @@ func (v decimalValue) Set(text string) error { return v.Value.Set(decimal(v.Type
 func inDecimal(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {
-			switch flag.Value.Type() {
+			switch kindOf(flag) {
 			case "int", "int64", "uint64":
 				flag.Value = decimalValue{flag.Value}
 			}

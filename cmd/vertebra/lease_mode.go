@@ -47,5 +47,13 @@ func (m *leaseMode) Set(text string) error {
 // String implements pflag.Value.
 func (m *leaseMode) String() string { return string(*m) }
 
-// Type implements pflag.Value.
-func (*leaseMode) Type() string { return "mode" }
+// Type implements pflag.Value. Help shows a switch, as which the flag was released.
+func (*leaseMode) Type() string { return "bool" }
+
+// kindOf is the type of a flag's value.
+func kindOf(flag *pflag.Flag) string {
+	if _, is := flag.Value.(*leaseMode); is {
+		return "mode"
+	}
+	return flag.Value.Type()
+}
