@@ -148,6 +148,11 @@ func (j *jobs) IsWhole(ctx context.Context) bool {
 	return j.whole.Load()
 }
 
+// HasPostings reports whether all records of the shard have the postings of all composites.
+func (j *jobs) HasPostings(ctx context.Context) bool {
+	return j.whole.Load() || j.hasNoted(ctx, slices.DeleteFunc(j.all.config.Added(), func(note uint64) bool { return note >= madeNote(0) }))
+}
+
 // IsMade reports whether the shard is whole, and all search records are made as by this build.
 func (j *jobs) IsMade(ctx context.Context) bool {
 	if !j.made.Load() && j.hasNoted(ctx, j.all.config.owed()) {

@@ -38,6 +38,7 @@ func (*lonely) Begin()                                                     {}
 func (*lonely) Wake()                                                      {}
 func (*lonely) OnApplied([]storage.Entry, [][]record.Result)               {}
 func (*lonely) OnVisible(uint64)                                           {}
+func (*lonely) HasPostings(context.Context) bool                           { return true }
 func (*lonely) IsWhole(context.Context) bool                               { return true }
 func (*lonely) IsMade(context.Context) bool                                { return true }
 

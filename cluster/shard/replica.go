@@ -267,6 +267,8 @@ type Jobs interface {
 	OnVisible(visible uint64)
 	// IsWhole reports whether all records of the shard have all postings and terms that searches of this build use.
 	IsWhole(ctx context.Context) bool
+	// HasPostings reports that of the postings alone.
+	HasPostings(ctx context.Context) bool
 	// IsMade reports whether the shard is whole, and all search records are made as by this build.
 	IsMade(ctx context.Context) bool
 }

@@ -119,7 +119,7 @@ func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Fo
 // search searches by the node's routes. The parts have every slot exactly once if each is of the generation that the routes
 // know; otherwise the search is made again.
 func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
-	indexed := false // the search index is needed
+	indexed, waited := false, time.Duration(0) // whether the search index is needed, and how long it was waited for
 	for tries := 0; tries < searchTries; {
 		routes := t.routes.Load()
 		here, away := routes.searchers(indexed)
@@ -129,7 +129,12 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
 		}
 		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.Away()) == 0 }) {
-			break
+			// No other node has the shard. A small index is there in a moment.
+			if waited += LeaderPoll; waited > indexPatience || t.Host.Indexer.Remaining() > indexPatience || ctx.Err() != nil {
+				break
+			}
+			<-t.Host.Clock.Base.After(LeaderPoll)
+			continue
 		}
 		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away, indexed)
 		if errors.Is(err, ErrNotHeld) {
@@ -166,6 +171,9 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 	return Found{}, Retry(ErrUnavailable, time.Second)
 }
 
+// indexPatience is how long a search waits for the search index.
+const indexPatience = 2 * time.Second
+
 // errNotIndexed: the search needs the search index, which is being made or is far behind.
 var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNotHeld)
 
@@ -190,6 +198,7 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 		err = errNotIndexed
 	}
 	if errors.Is(err, errNotIndexed) {
+		whole = AreAll(in, func(r *Replica) bool { return r.Jobs.HasPostings(ctx) })
 		if s = NewSearch(ctx, q.WithoutEngine(), whole, false); s.open != nil {
 			return Found{}, errNotIndexed
 		}
