@@ -40,7 +40,6 @@ func (*lonely) OnApplied([]storage.Entry, [][]record.Result)               {}
 func (*lonely) OnVisible(uint64)                                           {}
 func (*lonely) HasPostings(context.Context) bool                           { return true }
 func (*lonely) IsWhole(context.Context) bool                               { return true }
-func (*lonely) HasPostings(context.Context) bool                           { return true }
 func (*lonely) IsMade(context.Context) bool                                { return true }
 
 // A shard needs no Node to take decisions and to be read.
