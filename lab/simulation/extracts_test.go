@@ -42,10 +42,10 @@ func (e *extracts) work(w *world, ready func()) {
 		versions[p.number()] = clerk.send(httpPort, p.read()).Version()
 		changed[p.number()], everybody[p.number()] = versions[p.number()], 1
 	}
+	ready() // an older build refuses the service until the upgrade is over
 	made := c.send(httpPort, post(bulkData+"/Group", `{"resourceType":"Group","modifierExtension":[{"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",`+
 		`"valueExpression":{"language":"application/x-fhir-query","expression":"Patient?general-practitioner=X99999"}}]}`))
 	group, since := bulkData+"/Group/"+gjson.GetBytes(made.Body, "id").Str, ""
-	ready()
 	for round := 0; c.expect(http.StatusCreated, "a group", made) && c.rest(4*time.Minute); round++ {
 		want, request := maps.Clone(changed), call.New(http.MethodGet, group+"/$export?_type=Patient"+since)
 		calls := round%3 == 2
