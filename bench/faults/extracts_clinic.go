@@ -72,10 +72,16 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 		locators = append(locators, vertebrav1.NewLocatorClient(conn))
 	}
 	paced(float64(b.run.Writes)/steadyBatch, steadyStreams, func(worker int, _ time.Duration) { b.changeSome(ctx, locators, worker) })
-	clerk := call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"clinic"}, "Nhsd-Session-Urid": {"555254240100"}, "Nhsd-User-Roles": {"R8010"}}, callPatience)
+	clerk := call.NewClient(http.Header{
+		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"clinic"},
+		"Nhsd-User-Role-Ids": {"1"}, "Nhsd-User-Roles": {"R8010"}, "Nhsd-Session-Urid": {"1"},
+	}, callPatience)
 	context.AfterFunc(ctx, clerk.Close)
 	paced(clinicReads, 8, func(worker int, due time.Duration) {
 		a, _ := clerk.Send(ctx, b.nodes[worker%len(b.nodes)].http, call.New(http.MethodGet, call.Demographics+"/Patient/"+b.plain[rand.IntN(len(b.plain))]))
+		if a.Status != http.StatusOK && a.Settled() {
+			b.find("a read has status %d: %.300s", a.Status, a.Body)
+		}
 		b.history.Lock()
 		defer b.history.Unlock()
 		if a.Status == http.StatusOK {

@@ -13,7 +13,7 @@ func TestExtracts(t *testing.T) {
 	c := Default(builtBinary(t))
 	c.Shards, c.Dir = 2, t.TempDir()
 	r, err := Extracts(t.Context(), c, ExtractRun{People: 1000, Writes: 200, Steady: time.Second})
-	if err != nil || len(r.Findings) > 0 || r.Resources < 900 || r.Released < 900 {
+	if err != nil || len(r.Findings) > 0 || r.Resources < 900 || r.Released < 900 || r.ReadsBefore == 0 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
