@@ -108,7 +108,7 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await page.locator("#details summary").click();
   await change("9995000008", { op: "add", path: "/telecom/-", value: { system: "email", use: "home", value: "m.okafor@example.com" } });
   await shows(page, "m.okafor@example.com");
-  await page.locator("#events [data-changed]").waitFor(); // an event is listed once it has left the outbox
+  await page.locator("#events [data-changed]").waitFor(); // each panel is a call of its own, and may change a refresh later
   assert.equal(await page.locator("#details:has([data-changed]) details[open] summary:focus").count(), 1, "the panel says when, and keeps its fold and the focus");
   assert.deepEqual(await page.locator("section:has([data-changed])").evaluateAll((panels) => panels.map(({ id }) => id)), ["details", "versions", "events"]);
   assert.match(await page.locator("#details header").evaluate((head) => getComputedStyle(head, "::after").content), /Changed at .*\d\d:\d\d/);
