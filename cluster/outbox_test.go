@@ -469,6 +469,23 @@ func TestDeliveriesThatAreTooLargeTogetherAreGivenAlone(t *testing.T) {
 	}
 }
 
+func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3, newPost().config)
+	tellOnce(t, nodes[0], "s", "a")
+	tellOnce(t, nodes[0], "other", "b")
+	for i, n := range nodes {
+		var recent []RecentEvent
+		whenLed(t, func() (err error) {
+			recent, err = n.RecentEvents(t.Context(), "s")
+			return err
+		})
+		if len(recent) != 1 || recent[0].Type != "told" {
+			t.Errorf("node %d lists %+v", i, recent)
+		}
+	}
+}
+
 // A hundred thousand is for the measurement; here are few, and leaders change all the time,
 // mailboxes fail, and one node goes.
 func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {

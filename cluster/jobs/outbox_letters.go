@@ -42,7 +42,7 @@ type OutboxRequest struct {
 	// Behind is the event behind which a part of that begins; nil asks for all, as older builds do.
 	Behind *EventID `json:"behind,omitempty"`
 	// About asks for the recent events of a subject.
-	About record.Subject `json:"about,omitempty"`
+	About string `json:"about,omitempty"`
 }
 
 // OutboxAnswer answers an OutboxRequest.
@@ -202,7 +202,7 @@ func (j *jobs) tendOutbox(ctx context.Context, q OutboxRequest) (answer OutboxAn
 	case q.Replay != "":
 		answer.Replayed, answer.Behind, err = j.replay(ctx, record.Subject(q.Replay), q.Since, q.Behind)
 	case q.About != "":
-		answer.Events, err = j.recentEvents(ctx, q.About)
+		answer.Events, err = j.recentEvents(ctx, record.Subject(q.About))
 	default:
 		answer.Letters, err = j.deadLetters(ctx, q.Limit)
 	}

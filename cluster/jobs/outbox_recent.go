@@ -22,7 +22,7 @@ type RecentEvent struct {
 // RecentEvents lists the newest events about a subject, in their order: up to 100, of the last 5,000 entries of its shard.
 func (a *All) RecentEvents(ctx context.Context, about record.Subject) ([]RecentEvent, error) {
 	s := a.ShardOf(about)
-	answer, err := askOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: about})
+	answer, err := askOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: string(about)})
 	return answer.Events, err
 }
 

@@ -2,6 +2,7 @@ package record
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -217,6 +218,17 @@ func TestSubjectNeverPrints(t *testing.T) {
 				t.Errorf("%s prints %s", verb, out)
 			}
 		}
+	}
+}
+
+func TestARedactedSubjectIsNotReadBack(t *testing.T) {
+	sent, err := json.Marshal(Key{Subject: "9000000009"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got Key
+	if err := json.Unmarshal(sent, &got); err == nil {
+		t.Errorf("%s is read as the subject %s", sent, string(got.Subject))
 	}
 }
 

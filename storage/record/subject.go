@@ -1,6 +1,7 @@
 package record
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -43,13 +44,15 @@ func (s Subject) Slot() Slot {
 	return Slot(xxhash.Sum64String(string(s)) % Slots)
 }
 
+const redactedPrefix = "subject#"
+
 // Redacted is what stands for the subject in logs: five hexadecimal digits.
 //
 // Twenty bits are enough to follow one person through an incident's log and too
 // few to find the person again: about a thousand NHS numbers share each value.
 // A longer hash was rejected, since all 10^9 numbers can be hashed in seconds.
 func (s Subject) Redacted() string {
-	return fmt.Sprintf("subject#%05x", xxhash.Sum64String("log:"+string(s))>>44)
+	return fmt.Sprintf(redactedPrefix+"%05x", xxhash.Sum64String("log:"+string(s))>>44)
 }
 
 // Format implements fmt.Formatter: every verb prints Redacted.
@@ -60,6 +63,16 @@ func (s Subject) LogValue() slog.Value { return slog.StringValue(s.Redacted()) }
 
 // MarshalText implements encoding.TextMarshaler, so that JSON logs are redacted too.
 func (s Subject) MarshalText() ([]byte, error) { return []byte(s.Redacted()), nil }
+
+// UnmarshalText refuses what MarshalText wrote, which would be taken for another subject. A message that has to carry a subject
+// has a string for it.
+func (s *Subject) UnmarshalText(text []byte) error {
+	if strings.HasPrefix(string(text), redactedPrefix) {
+		return errors.New("record: a redacted subject cannot be read back")
+	}
+	*s = Subject(text)
+	return nil
+}
 
 var (
 	_ fmt.Formatter  = Subject("")
