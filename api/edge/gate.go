@@ -40,6 +40,8 @@ const (
 	gateInterval = 250 * time.Millisecond
 	// gateLeast is what it never falls below, unless Limits.Concurrent does.
 	gateLeast = 64
+	// busyWait is the wait for a core from which on work that can wait gives way.
+	busyWait = time.Millisecond
 )
 
 // gate bounds the calls in progress. The bound falls while goroutines wait too long for
@@ -277,4 +279,11 @@ func (g *gate) adjust(now time.Time) {
 	g.share()
 	g.serve()
 	g.adjusted(g.limit, wait)
+}
+
+// busy reports whether calls are arriving while goroutines wait for a core.
+func (g *gate) busy() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.before > busyWait && time.Since(g.set) < 2*gateInterval
 }

@@ -314,6 +314,9 @@ func (s *served) Moments() service.Moments {
 	return moments
 }
 
+// Busy implements service.Edge.
+func (s *served) Busy() bool { return s.edge.gate.busy() }
+
 // Steps implements service.Edge.
 func (s *served) Steps() service.Steps {
 	return &steps{call: &call{Exchange: &Exchange{}, edge: s.edge}}

@@ -23,6 +23,8 @@ const (
 	maxDuplicates = 10
 	// A slot's queue of loaded people is worked off by queueBatch every queueInterval: 400 a second in a cluster.
 	queueBatch, queueInterval = 4, 40 * time.Second
+	// busyInterval stands for queueInterval while calls wait for the node's cores.
+	busyInterval = 10 * queueInterval
 )
 
 // Tasks implements service.Worker.
@@ -198,28 +200,35 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 				return ended(err)
 			}
 		}
-		return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			old, _, err := r.Get(key)
+		return workedOff(done, s.edge.Busy())
+	}, nil
+}
+
+// workedOff removes some entries of a queue, and says when its next turn is.
+func workedOff(done []record.Write, busy bool) service.Timer {
+	return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+		old, _, err := r.Get(key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		left := 0
+		for _, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
 			if err != nil {
 				return record.Mutation{}, err
 			}
-			left := 0
-			for _, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
-				if err != nil {
-					return record.Mutation{}, err
-				}
-				if left++; left > len(done) {
-					break
-				}
+			if left++; left > len(done) {
+				break
 			}
-			next := head(key, old.Version+1, queueOpen, now.Add(queueInterval))
-			switch {
-			case left == 0 && string(old.Body) == queueClosing:
-				next = record.Write{Key: key}
-			case left <= len(done):
-				next.Body = []byte(queueClosing)
-			}
-			return record.Mutation{Subject: key.Subject, Writes: append(slices.Clone(done), next)}, nil
 		}
-	}, nil
+		next := head(key, old.Version+1, queueOpen, now.Add(queueInterval))
+		switch {
+		case left == 0 && string(old.Body) == queueClosing:
+			next = record.Write{Key: key}
+		case left <= len(done):
+			next.Body = []byte(queueClosing)
+		case busy:
+			next = head(key, next.Version, queueOpen, now.Add(busyInterval))
+		}
+		return record.Mutation{Subject: key.Subject, Writes: append(slices.Clone(done), next)}, nil
+	}
 }

@@ -173,6 +173,8 @@ type Edge interface {
 	AccountChange(operation string, caller access.Caller, people []record.Subject) error
 	// Moments are for extracts.
 	Moments() Moments
+	// Busy reports whether calls wait for this node's cores. Work that can wait is then put off.
+	Busy() bool
 	// Steps are for work that is no call's.
 	Steps() Steps
 	// Correlate gives the call of a context a correlation id where it came without.
