@@ -66,6 +66,24 @@ func TestCollectionIsInvisible(t *testing.T) {
 	}
 }
 
+func TestACollectionGoesInSmallSteps(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, testConfig(t.TempDir()))
+	defer closeNode(t, n)
+	for i := range 200 {
+		decide(t, n, "s", record.RequestID{}, put("s", fmt.Sprint("name", i), "leeds"))
+	}
+	r := jobs.Of(n.ShardOf("s").Held.Load())
+	floor := r.Visible.Load()
+	if err := r.Collect(t.Context(), floor); err != nil {
+		t.Fatal(err)
+	}
+	left, err := r.State.Collectable()
+	if steps := r.Visible.Load() - floor; steps < 3 || r.State.Floor() != floor || left || err != nil {
+		t.Errorf("%d steps to the floor %d of %d; some are left: %v, %v", steps, r.State.Floor(), floor, left, err)
+	}
+}
+
 // gone is a state that has left the node since it was opened.
 type gone struct{ shard.Reading }
 

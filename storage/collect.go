@@ -240,3 +240,17 @@ func (s *Shard) Collectable() (bool, error) {
 	}
 	return false, nil
 }
+
+// FloorAfter returns the lowest floor that lets so many more versions go; most, where that lets fewer go.
+func (s *Shard) FloorAfter(versions int, most uint64) (uint64, error) {
+	for kv, err := range scan(s.db, indexSpan(spaceGarbage, s.id, min(s.Floor(), most), most)) {
+		if err != nil {
+			return 0, err
+		}
+		if versions--; versions == 0 {
+			at, _, err := cutIndexed(kv.key)
+			return at, err
+		}
+	}
+	return most, nil
+}

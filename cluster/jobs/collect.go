@@ -15,6 +15,11 @@ const (
 	// collectAfter is how long a version that was replaced stays readable, so that a search
 	// with several pages, or a client with a position, still finds it.
 	collectAfter = time.Minute
+	// A collection goes in steps of firstStep versions, each a sixteenth longer than the one before: so it keeps up with any rate
+	// of writes. From lastStep on it takes no rests.
+	firstStep, lastStep = 64, 1024
+	// stepRest is how many times as long as a step took is rested after it, for mostStepRest at most.
+	stepRest, mostStepRest = 3, 100 * time.Millisecond
 )
 
 // collector proposes "collect up to F" for one shard, where F was visible
@@ -104,9 +109,32 @@ func (a *All) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
 	return a.Kept(ctx, low, high)
 }
 
-// Collect proposes collections until everything up to the floor is collected: one
-// command does a bounded piece of it, so that it holds nobody up. 0 is no floor.
+// Collect has everything up to the floor collected, in small steps with rests. Reads of the shard wait while a step is applied, at
+// all replicas at once, and a thousand versions take some 50 ms. 0 is no floor.
 func (j *jobs) Collect(ctx context.Context, floor uint64) error {
+	for versions := firstStep; versions < lastStep && floor > 0; versions += versions / 16 {
+		began := j.Clock.Base.Now()
+		step, err := j.State.FloorAfter(versions, floor)
+		if err != nil {
+			return err
+		}
+		if step == floor || step <= j.State.Floor() {
+			break
+		}
+		if err := j.collectUpTo(ctx, step); err != nil {
+			return err
+		}
+		select {
+		case <-j.Clock.Base.After(min(stepRest*j.Clock.Base.Now().Sub(began), mostStepRest)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return j.collectUpTo(ctx, floor)
+}
+
+// collectUpTo proposes collections until everything up to the floor is collected: one command does a bounded piece of it.
+func (j *jobs) collectUpTo(ctx context.Context, floor uint64) error {
 	for floor > 0 {
 		collected, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: floor}, shard.Turn{})
 		if err != nil {
