@@ -28,6 +28,8 @@ const (
 	// maxFindings is how many findings of one kind are kept: after a few the rest are
 	// seldom news.
 	maxFindings = 50
+	// toldFailures is how many failed requests a finding describes.
+	toldFailures = 10
 )
 
 // load is the clients of a run, and what they were told.
@@ -41,7 +43,9 @@ type load struct {
 	// failed counts the requests that the service did not answer at the first try.
 	failed atomic.Int64
 
-	mu       sync.Mutex
+	mu sync.Mutex
+	// failures tell when the first of those requests ended, and how.
+	failures []string
 	findings []Finding
 	kept     map[string]int // by kind
 }
@@ -52,6 +56,16 @@ func newLoad(l *lab, c Config) *load {
 
 // now is the time since the run began, by a clock that never jumps.
 func (l *load) now() time.Duration { return time.Since(l.began) }
+
+// fail counts a request that the service did not answer at the first try.
+func (l *load) fail(a call.Answer) {
+	if l.failed.Add(1) > toldFailures {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failures = append(l.failures, fmt.Sprintf("at %v: status %d %s", l.now().Round(time.Millisecond), a.Status, gjson.GetBytes(a.Body, "issue.0.diagnostics").Str))
+}
 
 func (l *load) find(kind string, s *subject, format string, arguments ...any) {
 	f := Finding{Kind: kind, Subject: -1, Detail: fmt.Sprintf(format, arguments...)}
@@ -147,7 +161,7 @@ func (w *worker) end(s *subject, o operation) {
 func (w *worker) ask(ctx context.Context, r call.Request) call.Answer {
 	a, err := w.send(ctx, w.home, r)
 	if !a.Settled() {
-		w.load.failed.Add(1)
+		w.load.fail(a)
 	}
 	if err != nil {
 		_ = wait(ctx, retryPause) // the context of an operation does not end
@@ -259,7 +273,7 @@ func (w *worker) settle(ctx context.Context, r call.Request) call.Answer {
 	if a.Settled() {
 		return a
 	}
-	if w.load.failed.Add(1); a.Status == http.StatusTooManyRequests {
+	if w.load.fail(a); a.Status == http.StatusTooManyRequests {
 		_ = wait(ctx, retryPause)
 		return a
 	}

@@ -110,7 +110,7 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 		r = load.result(faults)
 		if c.Mix == mixResize && len(faults) > 0 {
 			if r.Resizing = load.resizing(faults[0]); r.Resizing.Failed > 0 {
-				load.find(requestsFailed, nil, "%d, although nothing was broken", r.Resizing.Failed)
+				load.find(requestsFailed, nil, "%d, although nothing was broken; %s", r.Resizing.Failed, strings.Join(load.failures, "; "))
 			}
 		}
 		load.audit(ctx)

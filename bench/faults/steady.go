@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/bench/call"
 )
 
 // Config.Writes are made as a system that writes much makes them: in batches over the locator's stream, by steadyStreams clients.
@@ -95,7 +96,7 @@ func (w *worker) touch(ctx context.Context, locator vertebrav1.LocatorClient, ba
 			o.Outcome = mismatched
 		default:
 			o.Outcome = ambiguous
-			w.load.failed.Add(1)
+			w.load.fail(call.Answer{Status: int(result.GetError().GetHttpStatus()), Body: result.GetError().GetOutcome()})
 		}
 		w.end(s, o)
 	}
