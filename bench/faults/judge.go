@@ -51,7 +51,9 @@ func judgeValues(s *subject) (found []Finding) {
 			continue
 		}
 		written := register{o.Expect + 1, o.Value}
-		begun[written] = o.Call
+		if first, sent := begun[written]; !sent || o.Call < first { // one without an answer may be sent again
+			begun[written] = o.Call
+		}
 		if o.Outcome == succeeded {
 			if other, ok := acknowledged[written.version]; ok {
 				found = append(found, Finding{wrongAnswer, s.ordinal, fmt.Sprintf("version %d was acknowledged for %s and for %s", written.version, other, o.Value)})

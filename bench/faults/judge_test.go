@@ -55,6 +55,7 @@ func TestJudges(t *testing.T) {
 		{"compared rightly", []operation{wrote(10, 20, 1, "Bad"), refusedAt(21, 22, 1, "Cad")}, ""},
 		{"compared wrongly", []operation{wrote(10, 20, 1, "Bad"), refusedAt(21, 22, 2, "Cad")}, notLinearizable},
 		{"open and done late", []operation{left(10, 1, "Bad"), read(20, 30, 1, "Aaa"), read(40, 50, 2, "Bad")}, ""},
+		{"open, found, and sent again", []operation{left(10, 1, "Bad"), searched(20, 30, "Bad", 2, "Bad"), left(40, 1, "Bad")}, ""},
 		{"open and never done", []operation{left(10, 1, "Bad"), wrote(20, 30, 1, "Cad"), read(40, 50, 2, "Cad")}, ""},
 		{"open and done too late", []operation{left(10, 1, "Bad"), wrote(20, 30, 1, "Cad"), read(40, 50, 2, "Bad")}, notLinearizable},
 		{"searched and not found", []operation{wrote(10, 20, 1, "Bad"), searched(21, 22, "Bad", 0, "")}, notLinearizable},
