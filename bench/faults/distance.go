@@ -104,14 +104,14 @@ func searchExpected(from, _ string) (longest time.Duration, how string) {
 		crossing, _ := readExpected(from, leader)
 		longest = max(longest, crossing)
 	}
-	return longest, "a round trip to the farthest leader, if there is one everywhere"
+	return longest, "without leases, a round trip to the farthest leader, if there is one everywhere"
 }
 
 func readExpected(from, leader string) (time.Duration, string) {
 	if from == leader {
-		return nearest(from), "a round trip to the nearest voter"
+		return nearest(from), "without a lease, a round trip to the nearest voter"
 	}
-	return roundTrip(from, leader), "a round trip to the leader's data centre"
+	return roundTrip(from, leader), "without a lease, a round trip to the leader's data centre"
 }
 
 func writeExpected(from, leader string) (time.Duration, string) {
