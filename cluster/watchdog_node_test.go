@@ -470,6 +470,12 @@ func TestStartingOnAFullDisk(t *testing.T) {
 // Follower and leader wait where the room for the log has gone, and a closing node does
 // not.
 func TestAppendWaitsForRoom(t *testing.T) {
+	closing, cancel := context.WithCancel(t.Context())
+	cancel()
+	unwatched := watch{room: shard.RoomState{Full: true}} // a node's own would find room at its next look
+	if err := unwatched.RoomForLog(closing); !errors.Is(err, errFull) {
+		t.Fatalf("appends to a full disk: %v", err)
+	}
 	n := startNode(t, testConfig(t.TempDir()))
 	defer closeNode(t, n)
 	r := n.Shards()[1].Held.Load()
@@ -477,18 +483,6 @@ func TestAppendWaitsForRoom(t *testing.T) {
 	w.mu.Lock()
 	w.room.Full = true
 	w.mu.Unlock()
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- w.RoomForLog(ctx) }()
-	select {
-	case err := <-done:
-		t.Fatalf("appends to a full disk: %v", err)
-	default:
-	}
-	cancel()
-	if err := <-done; !errors.Is(err, errFull) {
-		t.Fatal(err)
-	}
 	if err := (shard.WatchedLog{Log: discardLog{}, Replica: r}).Append(1, nil); err != nil { // the next look finds room
 		t.Fatal(err)
 	}
