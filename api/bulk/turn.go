@@ -15,8 +15,6 @@ import (
 const (
 	// A turn begins no further page after turnTime, or with turnBytes in its files. That much is done again when its node is lost.
 	turnTime, turnBytes = 4 * time.Second, 256 << 20
-	// busyRest is how many times as long as it has worked a job rests while calls wait for the node's cores.
-	busyRest = 3
 	// listedAtOnce is a page of an order that names its people.
 	listedAtOnce = 64
 	// maxFaults is after how many turns in a row a job fails whose error does not pass by itself.
@@ -82,7 +80,7 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 			break
 		}
 		worked := time.Since(paged) // what follows waits for the log
-		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.edge, next, false), s.giveWay(ctx, worked))
+		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.edge, next, false), s.edge.Moments().Rest(ctx, worked))
 	}
 	if err == nil {
 		err = errors.Join(x.invite(ctx, true), x.files.store(ctx, true), x.members.store(ctx, s.edge, next, true))
@@ -93,15 +91,6 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 		}
 	}
 	return made, next, err
-}
-
-// giveWay rests after some work: for the node's share, and on a busy node so that the job has a quarter of one core's time at most.
-func (s *server) giveWay(ctx context.Context, worked time.Duration) error {
-	until := time.Now().Add(busyRest * worked)
-	if err := s.edge.Moments().Rest(ctx, worked); err != nil || !s.edge.Busy() {
-		return err
-	}
-	return service.Pause(ctx, time.Until(until))
 }
 
 // page visits the next few people.
