@@ -41,6 +41,9 @@ const (
 // the same moment; most entries of as many tables are deleted before that.
 const logL0Tables = 64
 
+// stateL0Deepest is how deep flushed tables of the state lie before writes are held back.
+const stateL0Deepest = 24
+
 // stateBlockBytes is how much of the state is compressed, read and cached in one piece: half a
 // dozen people. In pebble's 4 KiB there are one or two, who share hardly anything that could be
 // left out, and compactions are busy with handing blocks on.
@@ -198,6 +201,7 @@ func stateOptions(o Options, cache *pebble.Cache) *pebble.Options {
 		p.Levels[i].BlockSize = stateBlockBytes
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
+	schedule(p)
 	return p
 }
 
@@ -216,6 +220,7 @@ func logOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	p.MemTableSize = logMemTableBytes
 	p.L0CompactionThreshold, p.L0StopWritesThreshold = logL0Tables, 3*logL0Tables
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
+	schedule(p)
 	return p
 }
 
@@ -229,11 +234,10 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 		FormatMajorVersion:          formats[0].of, // AllKnow raises it
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
-		L0StopWritesThreshold:       24,
+		L0StopWritesThreshold:       stateL0Deepest,
 		Logger:                      log,
 		EventListener:               newEventListener(o.Events, log),
 	}
-	p.Experimental.CompactionScheduler = newQuietScheduler()
 	return p
 }
 

@@ -44,8 +44,8 @@ type MergeRequest struct {
 }
 
 // AnswerMerge answers a MergeRequest. Before the freeze a node is ready when both replicas have nothing left to do of earlier
-// splits and merges, and after it when the frozen state is on disk. It flushes both times: the first leaves little to the
-// second, for which requests wait.
+// splits and merges and compactions keep up, and after it when the frozen state is on disk. It flushes both times: the first leaves
+// little to the second, for which requests wait.
 func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, err error) {
 	var both [2]*Replica
 	for i, id := range []ShardID{q.Shard, q.Into} {
@@ -62,6 +62,9 @@ func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, er
 			return false, err
 		}
 		return true, ends.State.Flush()
+	}
+	if t.Host.Store.Behind() {
+		return false, nil
 	}
 	for i, generation := range []uint32{q.Generation, q.IntoGeneration} {
 		r := both[i]

@@ -41,8 +41,9 @@ type SplitAnswer struct {
 	Ready  bool    `json:"ready,omitempty"`
 }
 
-// AnswerSplit answers a SplitRequest. A replica is ready when it has copied all keys, and the search index has all of
-// it, or both halves would be indexed from the beginning. It then flushes its state: the new shard is opened only after a flush, and this one leaves little to that.
+// AnswerSplit answers a SplitRequest. A replica is ready when it has copied all keys, compactions keep up, and the search index has
+// all of it, or both halves would be indexed from the beginning. It then flushes its state: the new shard is opened only after a
+// flush, and this one leaves little to that.
 func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 	answer := SplitAnswer{Claims: t.Claims()}
 	s := t.Numbered(q.Shard)
@@ -54,7 +55,7 @@ func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 		return answer, nil
 	}
 	b := r.State.Bounds()
-	if answer.Ready = ShardID(b.Next) == q.New && !b.Sorting() && r.Searchable.Load(); !answer.Ready {
+	if answer.Ready = ShardID(b.Next) == q.New && !b.Sorting() && r.Searchable.Load() && !t.Host.Store.Behind(); !answer.Ready {
 		return answer, nil
 	}
 	return answer, r.State.Flush()
