@@ -24,6 +24,7 @@ func (c *crew) run(work func()) {
 	case c.work <- work:
 	default:
 		go func() {
+			growStack(0)
 			for ; work != nil; work = c.next() {
 				work()
 			}
@@ -45,3 +46,12 @@ func (c *crew) next() (work func()) {
 
 // close ends the crew; work that was begun is finished. Nothing may be run after.
 func (c *crew) close() { close(c.done) }
+
+// growStack makes the stack as large as a write needs it, while there is hardly anything to move. Growing it deep in the work, in
+// several steps, is what a client pays that opens a stream for each batch.
+//
+//go:noinline
+func growStack(at int) byte {
+	var room [24 << 10]byte
+	return room[at]
+}
