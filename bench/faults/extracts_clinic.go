@@ -38,6 +38,9 @@ type optOut struct {
 // clinicReads is how many reads a second are made, and clinicOptOuts how many people opt out.
 const clinicReads, clinicOptOuts = 200, 5
 
+// clinicReaders is how many reads may be under way. With few, reads wait for each other in the bench and not in the service.
+const clinicReaders = 96
+
 // beginClinic starts clients that write, read and opt out until the context ends.
 func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) {
 	b.changes = map[string][]change{}
@@ -77,7 +80,7 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 		"Nhsd-User-Role-Ids": {"1"}, "Nhsd-User-Roles": {"R8010"}, "Nhsd-Session-Urid": {"1"},
 	}, callPatience)
 	context.AfterFunc(ctx, clerk.Close)
-	paced(clinicReads, 8, func(worker int, due time.Duration) {
+	paced(clinicReads, clinicReaders, func(worker int, due time.Duration) {
 		a, _ := clerk.Send(ctx, b.nodes[worker%len(b.nodes)].http, call.New(http.MethodGet, call.Demographics+"/Patient/"+b.plain[rand.IntN(len(b.plain))]))
 		if a.Status != http.StatusOK && a.Settled() {
 			b.find("a read has status %d: %.300s", a.Status, a.Body)
