@@ -53,7 +53,7 @@ func services(e *Edge) edge.Services {
 		return demographics.Serve(on, e.config.Numbers, sandbox)
 	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer)
 	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
-	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople)
+	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople, cluster.VersionUnusual)
 	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}}
 	packs := operations.PacksBackfill(cluster.VersionBulk)
 	prescribing := operations.Service()

@@ -65,7 +65,8 @@ func newSpine(t testing.TB) *spine {
 	s.await("the cluster's version and its backfills", func() bool {
 		done, _ := node.Backfilled(t.Context(), "quality")
 		packed, _ := node.Backfilled(t.Context(), "packs")
-		return done && packed && node.Writes(cluster.VersionQuality)
+		posted, _ := node.Backfilled(t.Context(), "unusual")
+		return done && packed && posted && node.Writes(cluster.VersionQuality)
 	})
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
 		Metrics: s.metrics, Domains: []string{"dars-0001"}, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})

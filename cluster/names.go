@@ -151,6 +151,7 @@ const (
 	VersionMatching      = shard.VersionMatching
 	VersionQuality       = shard.VersionQuality
 	VersionBulk          = shard.VersionBulk
+	VersionUnusual       = shard.VersionUnusual
 )
 
 // The errors of shards, which have their meaning there.

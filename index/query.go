@@ -83,6 +83,10 @@ type Query struct {
 type Owner struct {
 	// Table has the subject's own record.
 	Table uint8
+	// Unusual is a field whose postings have the subject as their value. Once Backfill is done, a record without one is not read:
+	// Match has to make the same of it as of none.
+	Unusual  uint16
+	Backfill string
 	// Match is given the attributes of that record; nil where there is none.
 	Match func(subject string, attributes []byte) Match
 }

@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -70,7 +71,7 @@ func (p Person) foundAsBefore(stored, register []byte) bool {
 	}
 	was, err := attributesOf(p.Before)
 	is, err2 := attributesOf(record.Record{Attributes: stored})
-	return err == nil && err2 == nil && was.Status == is.Status &&
+	return err == nil && err2 == nil && was.Standing == is.Standing &&
 		fhir.SameBut(p.Before.Body, was.Outline, p.Body, is.Outline, searchedAlike)
 }
 
@@ -82,17 +83,18 @@ func searchedAlike(name, before, after []byte) bool {
 	return bytes.Equal(was.document, is.document)
 }
 
-// personPostings returns the index entries of a document.
-func personPostings(d index.Document) []record.Posting {
-	if len(d) == 0 {
-		return nil
+// post gives the write of a Patient the postings of its search record and of its standing.
+func post(w *record.Write) error {
+	made := Profile().Postings(w.Document)
+	w.Postings = slices.Grow(w.Postings, len(made))
+	for _, p := range made {
+		w.Postings = append(w.Postings, record.Posting(p))
 	}
-	made := Profile().Postings(d)
-	postings := make([]record.Posting, len(made))
-	for i, p := range made {
-		postings[i] = record.Posting(p)
+	standing, err := people.StandingOf(record.Record{Attributes: w.Attributes})
+	if standing.IsUnusual() {
+		w.Postings = append(w.Postings, people.UnusualPosting(w.Key.Subject))
 	}
-	return postings
+	return err
 }
 
 type documentBuilder struct{ document index.Document }

@@ -112,6 +112,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 			// Fuzzy with one: everybody of a day of birth, side by side, since a mistyped family name
 			// is found by any given name that sounds right.
 			{Number: 11, Parts: []index.Part{whole(fieldBirth)}, Covers: true, Since: 5},
+			// 12 is people.FieldUnusual.
 		},
 		// What postings do not name in advance: a mistyped family name beside a given name
 		// that sounds right, over years of birth. Terms cost bleve forty times a posting, hence

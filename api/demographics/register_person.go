@@ -119,12 +119,12 @@ func PersonWrites(p Person) ([]record.Write, error) {
 		writes[0].SameDocument = p.Before.SameDocument
 	} else {
 		writes[0].Document = PersonDocument(p)
-		writes[0].Postings = personPostings(writes[0].Document)
+		err = post(&writes[0])
 	}
 	if !p.Register.IsZero() || p.RegisterBefore.Version != 0 {
 		writes = append(writes, register)
 	}
-	return writes, nil
+	return writes, err
 }
 
 // nextRegister returns the register after a change of the stored Patient from
@@ -146,9 +146,12 @@ func nextRegister(old Register, before, after []byte) Register {
 // former returns old with the items of list that after no longer has with the
 // same values of the given members.
 func former(old []json.RawMessage, before, after []byte, list string, members ...string) []json.RawMessage {
-	is := gjson.GetBytes(after, list)
+	was, is := gjson.GetBytes(before, list), gjson.GetBytes(after, list)
 	next := old[:len(old):len(old)]
-	each(gjson.GetBytes(before, list), func(item gjson.Result) {
+	if was.Raw == is.Raw {
+		return newest(next)
+	}
+	each(was, func(item gjson.Result) {
 		if item.IsObject() && !holds(is, item, members) {
 			next = append(next, json.RawMessage(item.Raw))
 		}

@@ -87,7 +87,9 @@ func (s *server) describe(ctx context.Context, look people.Shards, q question, p
 			return err
 		}
 		if known {
-			standing, _ := people.StandingOf(patient) // one that cannot be read is withheld
+			// The search went by a posting. Whether somebody is named does not hang on that alone.
+			standing, err := people.StandingOf(patient)
+			one.Withheld = one.Withheld || err != nil || standing.IsUnusual()
 			security, one.Practice = standing.Security, people.ParticularsOf(patient.Body).Practice
 		}
 		for _, h := range person {

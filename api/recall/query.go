@@ -123,7 +123,7 @@ func (q question) query() *index.Query {
 		Name: queryName, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
 		Certain: len(all) == 1 && q.from == "" && q.to == "",
 		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.fits(d) },
-		Owner:   &index.Owner{Table: uint8(record.Demographics), Match: matchOf},
+		Owner:   &index.Owner{Table: uint8(record.Demographics), Unusual: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
 	}
 }
 
@@ -160,7 +160,7 @@ func matchOf(subject string, attributes []byte) index.Match {
 		switch standing, err := people.StandingOf(record.Record{Attributes: attributes}); {
 		case standing.Status.State == people.Superseded:
 			letter = matchMerged
-		case err != nil || standing.Status.State == people.Invalidated || standing.Security == people.VeryRestricted:
+		case err != nil || standing.IsUnusual():
 			letter = matchWithheld
 		}
 	}

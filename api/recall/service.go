@@ -99,8 +99,9 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		everybody := len(listed)
-		if caller := c.Caller(); caller.Mode != access.HealthcareWorker || !slices.Contains(caller.Roles, access.BackOfficeRole) {
+		everybody, caller := len(listed), c.Caller()
+		backOffice := caller.Mode == access.HealthcareWorker && slices.Contains(caller.Roles, access.BackOfficeRole)
+		if !backOffice {
 			listed = slices.DeleteFunc(listed, isWithheld)
 		}
 		page := struct {
@@ -123,6 +124,9 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		if err != nil {
 			return fhir.Answer{}, err
 		}
+		page.People = slices.DeleteFunc(page.People, func(one recipient) bool { return one.Withheld && !backOffice })
+		late := len(listed) - len(page.People)
+		page.Total, page.Withheld = page.Total-late, page.Withheld+late
 		for _, one := range page.People {
 			c.About(record.Subject(one.Number))
 		}

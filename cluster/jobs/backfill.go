@@ -122,6 +122,12 @@ func (a *All) Backfilled(ctx context.Context, name string) (bool, error) {
 	return true, nil
 }
 
+// ShowsBackfilled implements shard.Jobs.
+func (j *jobs) ShowsBackfilled(view *storage.View, name string) (bool, error) {
+	note, _, err := view.Get(noteKey(shard.ClaimOf(j.ID, view.Bounds()), backfillNotes+name))
+	return err == nil && string(note.Body) == BackfillDone, err
+}
+
 // noteBackfill writes how a backfill of the shard stands, unless it is done, which it reports.
 func (j *jobs) noteBackfill(ctx context.Context, b Backfill, stands string) (done bool, err error) {
 	key := noteKey(j.claim(), backfillNotes+b.Name)

@@ -58,6 +58,8 @@ const (
 	VersionQuality
 	// VersionBulk brought extracts, groups, calls, submissions and recalls, and from here on deletions of resources are noted.
 	VersionBulk
+	// VersionUnusual: from here on a Patient that cannot be listed as it is has a posting that says so.
+	VersionUnusual
 
-	VersionNewest = VersionBulk
+	VersionNewest = VersionUnusual
 )

@@ -40,6 +40,7 @@ func (*lonely) OnApplied([]storage.Entry, [][]record.Result)               {}
 func (*lonely) OnVisible(uint64)                                           {}
 func (*lonely) HasPostings(context.Context) bool                           { return true }
 func (*lonely) IsWhole(context.Context) bool                               { return true }
+func (*lonely) ShowsBackfilled(*storage.View, string) (bool, error)        { return true, nil }
 func (*lonely) IsMade(context.Context) bool                                { return true }
 
 // A shard needs no Node to take decisions and to be read.

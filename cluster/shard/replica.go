@@ -271,4 +271,6 @@ type Jobs interface {
 	HasPostings(ctx context.Context) bool
 	// IsMade reports whether the shard is whole, and all search records are made as by this build.
 	IsMade(ctx context.Context) bool
+	// ShowsBackfilled reports whether a backfill is done in a view of the shard.
+	ShowsBackfilled(view *storage.View, name string) (bool, error)
 }

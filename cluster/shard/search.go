@@ -219,6 +219,9 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 // searchIn runs the search in replicas, and returns where they are.
 func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 	defer func() {
+		if err == nil && len(s.owners) > 0 {
+			err = s.askOwner(in)
+		}
 		for _, view := range s.views {
 			view.Close()
 		}
@@ -298,7 +301,7 @@ type search struct {
 	open     *index.Query // what no posting list serves; nil when there is nothing
 	reading  *index.Reading
 	recalled map[record.Table]func(record.Record) index.Document
-	owners   map[record.Subject]struct{} // that Query.Owner was asked about
+	owners   map[record.Subject]*storage.View // that Query.Owner is yet to be asked about
 	matcher  *index.Matcher
 	Matches  map[string]float64
 	Passed   int                     // postings
@@ -369,7 +372,7 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 }
 
 // full reports whether the answer is known to be "too many".
-func (s *search) full() bool { return len(s.Matches) > s.query.Limit }
+func (s *search) full() bool { return len(s.Matches)+len(s.owners) > s.query.Limit }
 
 // run considers every candidate until there are too many matches.
 func (s *search) run() error {
@@ -389,7 +392,7 @@ func (s *search) run() error {
 		case !ok || at < 0:
 		case c.Certain && s.query.Owner != nil:
 			if failed = s.look(); failed == nil {
-				failed = s.own(s.views[at], key.Subject)
+				s.own(s.views[at], key.Subject)
 			}
 		default:
 			failed = s.Consider(s.views[at], key, nil)
@@ -461,7 +464,8 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 		return nil
 	}
 	if s.query.Owner != nil {
-		return s.own(view, key.Subject)
+		s.own(view, key.Subject)
+		return nil
 	}
 	// It may be of the document, which is the iterator's, and a map takes the new key also where
 	// it has an equal one.
@@ -482,21 +486,4 @@ func (s *search) look() error {
 		return s.ctx.Err()
 	}
 	return nil
-}
-
-// own adds the match that the query's Owner makes of a subject.
-func (s *search) own(view *storage.View, subject record.Subject) error {
-	if _, asked := s.owners[subject]; asked {
-		return nil
-	}
-	if s.owners == nil {
-		s.owners = map[record.Subject]struct{}{}
-	}
-	s.owners[subject] = struct{}{}
-	own, _, err := view.Get(record.Key{Subject: subject, Table: record.Table(s.query.Owner.Table)})
-	if err == nil {
-		m := s.query.Owner.Match(string(subject), own.Attributes)
-		s.Matches[m.Of] = max(s.Matches[m.Of], m.Score)
-	}
-	return err
 }

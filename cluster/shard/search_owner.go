@@ -1,0 +1,73 @@
+package shard
+
+import (
+	"slices"
+
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// own notes a subject that has a hit, for a query with an Owner.
+func (s *search) own(view *storage.View, subject record.Subject) {
+	if s.owners == nil {
+		s.owners = map[record.Subject]*storage.View{}
+	}
+	s.owners[subject] = view
+}
+
+// askOwner turns the subjects that were noted into the matches that the query's Owner makes of them. in are the views' replicas.
+func (s *search) askOwner(in []*Replica) error {
+	owner, byView := s.query.Owner, map[*storage.View][]record.Subject{}
+	for subject, view := range s.owners {
+		byView[view] = append(byView[view], subject)
+	}
+	s.owners = nil
+	for i, view := range s.views {
+		subjects := byView[view]
+		if len(subjects) == 0 {
+			continue
+		}
+		slices.Sort(subjects)
+		read := subjects
+		whole, err := in[i].Jobs.ShowsBackfilled(view, owner.Backfill)
+		if whole {
+			read, err = posted(view, owner.Unusual, subjects)
+		}
+		if err != nil {
+			return err
+		}
+		for _, subject := range subjects {
+			var own record.Record
+			if len(read) > 0 && read[0] == subject {
+				if own, _, err = view.Get(record.Key{Subject: subject, Table: record.Table(owner.Table)}); err == nil {
+					err = s.ctx.Err()
+				}
+				if read = read[1:]; err != nil {
+					return err
+				}
+			}
+			m := owner.Match(string(subject), own.Attributes)
+			s.Matches[m.Of] = max(s.Matches[m.Of], m.Score)
+		}
+	}
+	return nil
+}
+
+// posted returns those of some sorted subjects that are a value of a field. It seeks as often as the shorter of the two lists is long.
+func posted(view *storage.View, field uint16, subjects []record.Subject) (found []record.Subject, err error) {
+	for len(subjects) > 0 {
+		passed := len(subjects)
+		for next, err := range view.Postings(field, []byte(subjects[0]), nil) {
+			if err != nil {
+				return nil, err
+			}
+			var is bool
+			if passed, is = slices.BinarySearch(subjects, record.Subject(next.Value)); is {
+				found, passed = append(found, subjects[passed]), passed+1
+			}
+			break
+		}
+		subjects = subjects[passed:]
+	}
+	return found, nil
+}
