@@ -16,6 +16,13 @@ func loseTwo(t *testing.T, people int) (last *Node, before folder.Identity) {
 	nodes := startCluster(t, 3, compactOften)
 	populate(t, nodes[0], people)
 	settle(t, nodes[0])
+	// A write is acknowledged when two nodes have it, and these may be the two that are lost.
+	for _, other := range nodes[1:] {
+		for i, s := range other.Shards() {
+			has := s.Held.Load().Visible.Load()
+			until(t, "the node that is left has all", func() bool { return nodes[0].Shards()[i].Held.Load().Visible.Load() >= has })
+		}
+	}
 	var ended error
 	for _, n := range nodes {
 		ended = errors.Join(ended, n.Close())
