@@ -98,7 +98,11 @@ func TestPersonWrites(t *testing.T) {
 				of = v
 			}
 		}
-		if of != c.of || (len(w.Postings) == 0) != (c.of == "") || !w.KeepHistory || w.Version != 4 || w.Key.Table != record.Demographics {
+		searched := slices.DeleteFunc(slices.Clone(w.Postings), func(p record.Posting) bool { return p.Field == people.FieldUnusual })
+		if unusual := len(searched) < len(w.Postings); unusual != (c.of != jane) {
+			t.Errorf("%s: unusual is %v", c.says, unusual)
+		}
+		if of != c.of || (len(searched) == 0) != (c.of == "") || !w.KeepHistory || w.Version != 4 || w.Key.Table != record.Demographics {
 			t.Errorf("%s: of %q, %d postings", c.says, of, len(w.Postings))
 		}
 		if len(writes) == 2 && (writes[1].Version != c.register || writes[1].Key.Table != record.Register) {
