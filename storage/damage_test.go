@@ -278,7 +278,7 @@ func TestDamageTakesNoCore(t *testing.T) {
 			t.Fatal("the damage is not met")
 		}
 	}
-	if took := time.Since(began); took < (tries-1)*damagePause {
+	if took := time.Since(began); took < (tries-1)*failurePause {
 		t.Errorf("%d tries in %v", tries, took)
 	}
 }

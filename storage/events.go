@@ -17,8 +17,7 @@ type databaseLogger struct {
 	errors *errorPace
 }
 
-// errorPace bounds how many errors are logged in errorSpan. Pebble tries a flush that failed again at
-// once: a node whose data folder was gone logged 3 MB of that a second.
+// errorPace bounds how many errors are logged in errorSpan. Pebble tries a flush that failed again and again, with an error each time.
 type errorPace struct {
 	mu    sync.Mutex
 	began time.Time
@@ -85,12 +84,11 @@ func newEventListener(e Events, log databaseLogger) *pebble.EventListener {
 		} else {
 			log.Errorf("background error: %s", err)
 		}
-		if pebble.IsCorruptionError(err) {
-			time.Sleep(damagePause)
-		}
+		time.Sleep(failurePause)
 	}
 	return l
 }
 
-// damagePause holds up background work that has met damage. Pebble tries again at once, which takes a core until the store is closed.
-const damagePause = 10 * time.Millisecond
+// failurePause holds up background work that has failed. Pebble tries again at once, which takes a core for as long as the cause
+// lasts. It holds its lock meanwhile, so the pause is short.
+const failurePause = 10 * time.Millisecond

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
@@ -63,6 +64,20 @@ func TestFlushOutlivesFaults(t *testing.T) {
 	}
 	if shard.DurableIndex() != 50 {
 		t.Fatalf("durable %d after a flush", shard.DurableIndex())
+	}
+	must(t, s.Close())
+}
+
+// TestFaultsTakeNoCore: work in the background that fails is not tried again at once.
+func TestFaultsTakeNoCore(t *testing.T) {
+	const tries = 20
+	f := &faults{hit: func(op errorfs.Op) bool { return op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") }}
+	s, shard := faultyShard(t, f, Events{BackgroundError: func(error) { f.on.Store(f.count.Load() < tries) }})
+	f.on.Store(true)
+	began := time.Now()
+	must(t, shard.Flush())
+	if took := time.Since(began); f.count.Load() < tries || took < (tries-1)*failurePause {
+		t.Errorf("%d tries in %v", f.count.Load(), took)
 	}
 	must(t, s.Close())
 }
