@@ -53,6 +53,8 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 	get(t, n, "s", Freshness{})
 	r := n.Shards()[1].Held.Load()
 	r.Stall.Lock() // nothing becomes visible here
+	resume := sync.OnceFunc(r.Stall.Unlock)
+	defer resume() // or a test that fails never ends
 	run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 	until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
 		_, _, err := run.Round(t.Context())
@@ -63,7 +65,7 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 	_, _, err := run.Round(t.Context())
 	t.Log("the next round:", err)
 	_ = run.Moved()
-	r.Stall.Unlock()
+	resume()
 	release()
 	until(t, "all has arrived", func() bool { return len(inbox(t, leader, "x")) >= events })
 	if got := inbox(t, leader, "x"); !slices.Equal(got, want) {

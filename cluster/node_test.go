@@ -47,6 +47,7 @@ func startNode(t testing.TB, config Config) *Node {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = n.Close() }) // most tests close it before
 	if err := n.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"vertebra/cluster/control"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -29,7 +31,8 @@ func TestMain(m *testing.M) {
 	if !chosen {
 		_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*cores())) // a number is right
 	}
-	os.Exit(m.Run())
+	// A node that is left running takes the cores of the tests after it. Engine.Reseal says why one call of bleve's stays.
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/blevesearch/bleve/v2/index/scorch.(*Scorch).DropFileWriterIDs"))
 }
 
 // startCluster starts nodes that found a cluster over loopback, each in a data centre of
