@@ -36,9 +36,10 @@ func merge(t testing.TB, n *Node, a, b placement.ShardID) placement.ShardID {
 
 func beginMerge(t testing.TB, n *Node, a, b placement.ShardID) (planned placement.Merge) {
 	t.Helper()
-	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
-	whenLed(t, func() (err error) {
-		if planned, _ = n.Directory.Load().Placement.MergeOf(a); planned.Into == 0 {
+	beginResize(t, n, func(now placement.Placement) (err error) {
+		if under, begun := now.MergeOf(a); begun {
+			planned = under
+		} else if _, there := now.Shard(planned.Shard); planned.Into == 0 || there { // or else it is done already
 			planned, err = n.MergeShards(t.Context(), a, b)
 		}
 		return err

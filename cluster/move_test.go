@@ -38,8 +38,10 @@ func until(t testing.TB, what string, holds func() bool) {
 func atRest(t testing.TB, n *Node) bool {
 	t.Helper()
 	status, err := n.Status(t.Context())
-	return err == nil && status.Healthy && len(status.Moves) == 0 &&
-		n.Directory.Load().Stored // a new cluster is healthy before anybody can operate it
+	e := n.Directory.Load()
+	unheard := slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Active && e.Knows[of.ID] == 0 })
+	// A new cluster is healthy before anybody can operate it, and before its nodes have said which versions they know.
+	return err == nil && status.Healthy && len(status.Moves) == 0 && e.Stored && !unheard
 }
 
 func settle(t testing.TB, n *Node) {

@@ -40,14 +40,28 @@ func split(t testing.TB, n *Node, ids ...placement.ShardID) {
 
 func beginSplit(t testing.TB, n *Node, id placement.ShardID) (planned placement.Split) {
 	t.Helper()
-	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
-	whenLed(t, func() (err error) {
-		if planned, _ = n.Directory.Load().Placement.SplitOf(id); planned.New == 0 {
+	beginResize(t, n, func(now placement.Placement) (err error) {
+		if under, begun := now.SplitOf(id); begun {
+			planned = under
+		} else if was, _ := now.Shard(id); planned.New == 0 || was.Generation == planned.Generation { // or else it is done already
 			planned, err = n.SplitShard(t.Context(), id)
 		}
 		return err
 	})
 	return planned
+}
+
+// beginResize tries to begin a split or a merge. A try that lost its leader may have got through, and the next would be refused or
+// would split again: so each is shown the placement with all that was committed.
+func beginResize(t testing.TB, n *Node, try func(now placement.Placement) error) {
+	t.Helper()
+	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
+	whenLed(t, func() error {
+		if err := n.AwaitControl(t.Context()); err != nil {
+			return err
+		}
+		return try(n.Directory.Load().Placement)
+	})
 }
 
 func awaitSplit(t testing.TB, n *Node, planned placement.Split) {
