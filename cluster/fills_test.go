@@ -80,6 +80,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 	case <-time.After(30 * time.Second):
 		t.Fatal("no state is sent")
 	}
+	term := replicaOf(nodes[0], 1).Group().Term()
 	leader, _ := leading(t, nodes)
 	before := leader.Shards()[1].Held.Load().Group().LastIndex()
 	for i := range 300 {
@@ -88,13 +89,18 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 	}
 	written := leader.Shards()[1].Held.Load().Group().LastIndex() - before
 	close(disk.open)
+	leaders := 0 // on a busy machine they change meanwhile, and each may send its state
+	until(t, "it votes", func() bool {
+		leaders = 1 + int(replicaOf(nodes[0], 1).Group().Term()-term)
+		r := replicaOf(joined, 1)
+		return r != nil && r.Votes()
+	})
 	settle(t, nodes[0])
-	until(t, "it votes", func() bool { r := joined.Shards()[1].Held.Load(); return r != nil && r.Votes() })
 	everyone(t, []*Node{joined}, 60)
 	counted.mu.Lock()
 	defer counted.mu.Unlock()
-	if counted.count != 1 || written < 300 {
-		t.Errorf("the state came %d times while %d entries were written", counted.count, written)
+	if counted.count < 1 || counted.count > leaders || written < 300 {
+		t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
 	}
 	first, last, err := leader.Store.Log(1).Bounds()
 	if err != nil {

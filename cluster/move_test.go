@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -213,14 +214,20 @@ func compareAll(t testing.TB, n *Node) {
 		return true
 	})
 	shards := map[placement.ShardID]int{}
-	err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
-		if c.Err != nil || len(c.Differ) > 0 || len(c.Replicas) < 3 {
-			t.Errorf("shard %d at %d: %v, differ %v, replicas %v", c.Shard, c.At, c.Err, c.Differ, c.Replicas)
-		}
-		shards[c.Shard] = c.Slots
+	whenLed(t, func() (unled error) {
+		clear(shards)
+		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
+			if errors.Is(c.Err, ErrUnavailable) && c.At == 0 { // nothing was compared
+				unled = c.Err
+			} else if c.Err != nil || len(c.Differ) > 0 || len(c.Replicas) < 3 {
+				t.Errorf("shard %d at %d: %v, differ %v, replicas %v", c.Shard, c.At, c.Err, c.Differ, c.Replicas)
+			}
+			shards[c.Shard] = c.Slots
+		})
+		return cmp.Or(err, unled)
 	})
-	if err != nil || len(shards) != len(n.Shards()) {
-		t.Errorf("compared %v: %v", shards, err)
+	if len(shards) != len(n.Shards()) {
+		t.Errorf("compared %v", shards)
 	}
 }
 

@@ -20,7 +20,11 @@ func TestATransferHolds(t *testing.T) {
 	for _, s := range n.Shards()[1:] {
 		until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 	}
-	e := n.Directory.Load()
+	var e *control.Entries
+	until(t, "no node counts as slow", func() bool { // on a busy machine one may, and is given nothing to lead
+		e = n.Directory.Load()
+		return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
+	})
 	settings := e.Settings
 	led := func(after time.Duration) (count int) {
 		settings.Kept = e.KeptAt(n.Now().Add(after))
