@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -465,4 +466,44 @@ func TestInspectAcrossEras(t *testing.T) {
 	if err != nil || remains.Shards[0].Last < 1<<eraBits {
 		t.Errorf("%+v, %v", remains, err)
 	}
+}
+
+// A deposed leader finishes its backup after the next one has read the archive. The log is shipped behind that backup from then on.
+func TestShippingFollowsABackupThatCameLate(t *testing.T) {
+	t.Parallel()
+	n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
+	until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
+	if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	a := openArchive(t, location, nil)
+	// shipped writes people, and returns the archive's newest moment once that has them.
+	shipped := func(people int) archive.Moment {
+		populate(t, n, people)
+		written := n.Now()
+		until(t, "the log is shipped", func() bool {
+			r := reportOf(t, n)
+			return r.Last != nil && r.Job == nil && r.Progress != nil && r.Progress.Restorable.After(written)
+		})
+		return restorationOf(t, a, archive.Choice{}).Moment
+	}
+	shipped(10)
+	m := shipped(20)
+	late := m.Backup
+	late.ID, late.Cut = archive.NewID(m.Cut.Time), m.Cut
+	if err := a.Cluster(late.Cluster).PutBackup(t.Context(), late); err != nil {
+		t.Fatal(err)
+	}
+	plan, key := reportOf(t, n).Plan, backup.PlanKey()
+	plan.Last = &backup.Outcome{ID: late.ID, Archive: location, Time: late.Time}
+	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		old, _, err := v.Get(key)
+		body, failed := json.Marshal(plan)
+		return record.Mutation{Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: body}}}, errors.Join(err, failed)
+	})
+	shipped(25) // a step that was under way may have shipped these behind the backup before
+	if m = shipped(30); m.Backup.ID != late.ID {
+		t.Errorf("the log is shipped behind %s, and the last backup is %s", m.Backup.ID, late.ID)
+	}
+	everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 30)
 }

@@ -237,7 +237,7 @@ func (r *run) write(ctx context.Context, j *job, cut archive.Cut) error {
 	if _, err := r.at.Backup(ctx, b.ID); err != nil {
 		return err
 	}
-	r.backup, r.chains, r.written = &b, j.chains, b.Cut
+	r.backup, r.chains, r.written, r.heard = &b, j.chains, b.Cut, b.Time
 	r.restorable(b.Time)
 	r.forget(b.Time)
 	return nil

@@ -38,6 +38,7 @@ type run struct {
 	chains  map[uint16]*chain
 	written archive.Cut
 	shipped time.Time // when the log was last shipped
+	heard   time.Time // the moment of the last backup that the run has written, or has looked for in the archive
 	job     *job
 
 	mu sync.Mutex
@@ -73,10 +74,12 @@ func (r *run) loop() {
 	for ctx.Err() == nil {
 		stepping, cancel := context.WithTimeout(ctx, stepPatience)
 		p, err := r.plan()
-		if err == nil && !opened {
-			// No cut before this: it would tell the replicas that the archive needs nothing of the past.
+		// A deposed leader may finish its backup after this one has read the archive.
+		if last := r.lastIn(p); err == nil && (!opened || last.After(r.heard)) {
 			if err = r.recall(stepping); err == nil {
-				opened = r.node.Run(func() { r.cutLoop(ctx) })
+				r.heard = last
+				// No cut before this: it would tell the replicas that the archive needs nothing of the past.
+				opened = opened || r.node.Run(func() { r.cutLoop(ctx) })
 			} else if p.Job != nil && p.Job.Archive == r.location {
 				r.judge(*p.Job, err)
 			}
@@ -96,6 +99,14 @@ func (r *run) loop() {
 			r.wait(ctx, r.pace)
 		}
 	}
+}
+
+// lastIn returns the moment of a plan's last backup; zero unless that is in the run's archive.
+func (r *run) lastIn(p Plan) time.Time {
+	if p.Last == nil || p.Last.Archive != r.location {
+		return time.Time{}
+	}
+	return p.Last.Time
 }
 
 // recall reads from the archive what the newest backup is, and how far its chains are.

@@ -240,6 +240,30 @@ func TestFind(t *testing.T) {
 	}
 }
 
+// A deposed leader has finished a backup late, and the next leader has shipped the log behind the one before it.
+func TestFindWhatWasShippedPastABackup(t *testing.T) {
+	a := must(Open(t.TempDir(), nil))
+	first := putBackup(t, a.Cluster("c1"), ShardCut{}, 0, 10, 12, 30)
+	late := putBackup(t, a.Cluster("c1"), ShardCut{}, 10.5, 11, 20)
+	for at, want := range map[time.Time]Moment{
+		minute(10.7): {late, Cut{Time: minute(10.5)}},
+		minute(11.5): {late, Cut{Time: minute(11)}},
+		minute(12.5): {first, Cut{Time: minute(12)}},
+		minute(21):   {late, Cut{Time: minute(20)}},
+		minute(31):   {first, Cut{Time: minute(30)}},
+		{}:           {first, Cut{Time: minute(30)}},
+	} {
+		if m, err := a.Find(t.Context(), Choice{At: at}); err != nil || m.Backup.ID != want.Backup.ID || !m.Cut.Time.Equal(want.Cut.Time) {
+			t.Errorf("at %v: %v of %s, %v", at, m.Cut.Time, m.Backup.ID, err)
+		}
+	}
+	for at, want := range map[float64]string{16: "12:12:00.000Z and 2026-12-24T12:20:00.000Z", 25: "12:20:00.000Z and 2026-12-24T12:30:00.000Z"} {
+		if _, err := a.Find(t.Context(), Choice{At: minute(at)}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("at minute %v: %v", at, err)
+		}
+	}
+}
+
 func TestExpired(t *testing.T) {
 	var backups []Backup
 	for _, at := range []float64{0, 10, 20} {

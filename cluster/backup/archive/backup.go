@@ -245,12 +245,12 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 	all = slices.DeleteFunc(all, func(b Backup) bool {
 		return want.Cluster != "" && b.Cluster != want.Cluster || want.Backup != "" && b.ID != want.Backup
 	})
-	// newest is the last backup of each cluster at or before the time, and next the first one after it.
-	newest := map[string]Backup{}
+	// upTo are the backups of each cluster at or before the time, and next is the first one after it.
+	upTo := map[string][]Backup{}
 	var next time.Time
 	for _, b := range all {
 		if want.At.IsZero() || !b.Time.After(want.At) {
-			newest[b.Cluster], m.Backup = b, b
+			upTo[b.Cluster], m.Backup = append(upTo[b.Cluster], b), b
 		} else if next.IsZero() {
 			next = b.Time
 		}
@@ -264,27 +264,25 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 	switch {
 	case len(all) == 0:
 		return m, errors.New("there is no such backup in the archive")
-	case len(newest) == 0:
+	case len(upTo) == 0:
 		return m, fmt.Errorf("the archive has nothing so old: its oldest moment is %s", Stamp(next))
 	case want.Backup != "":
 		return Moment{m.Backup, m.Backup.Cut}, nil
 	}
 	var fits []string
 	var before time.Time
-	for id, b := range newest {
-		cut, after, err := a.Cluster(id).Around(ctx, b, want.At)
+	for id, backups := range upTo {
+		found, after, err := a.Cluster(id).momentAt(ctx, backups, want.At)
 		if err != nil {
 			return m, err
 		}
-		if want.At.IsZero() || want.At.Sub(cut.Time) <= 2*IdleCutEvery {
-			fits, m = append(fits, id), Moment{b, cut}
+		if want.At.IsZero() || want.At.Sub(found.Cut.Time) <= 2*IdleCutEvery {
+			fits, m = append(fits, id), found
 		}
-		if cut.Time.After(before) {
-			before = cut.Time
+		if found.Cut.Time.After(before) {
+			before = found.Cut.Time
 		}
-		if !after.IsZero() && (next.IsZero() || after.Before(next)) {
-			next = after
-		}
+		next = sooner(next, after)
 	}
 	slices.Sort(fits)
 	switch {
@@ -296,6 +294,33 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 		return m, fmt.Errorf("the archive has nothing of that time: its newest moment is %s", Stamp(before))
 	}
 	return m, fmt.Errorf("the archive has nothing of that time: the nearest moments are %s and %s", Stamp(before), Stamp(next))
+}
+
+// momentAt is Around for the last of some backups. It also looks behind the backup before: a new leader ships the log there until
+// it hears that the deposed one has finished the last, and older builds did so until their next backup.
+func (c Cluster) momentAt(ctx context.Context, backups []Backup, at time.Time) (m Moment, next time.Time, err error) {
+	m.Backup = backups[len(backups)-1]
+	if m.Cut, next, err = c.Around(ctx, m.Backup, at); err != nil || len(backups) == 1 {
+		return m, next, err
+	}
+	earlier := backups[len(backups)-2]
+	_, times, err := c.cutNames(ctx, earlier.ID)
+	if err != nil || len(times) == 0 || !times[len(times)-1].After(m.Backup.Time) {
+		return m, next, err // nothing of it is read, so damage there does not stand in the way
+	}
+	cut, after, err := c.Around(ctx, earlier, at)
+	if cut.Time.After(m.Cut.Time) {
+		m = Moment{earlier, cut}
+	}
+	return m, sooner(next, after), err
+}
+
+// sooner returns the first of two times, of which the zero time is none.
+func sooner(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // Stamp is the time of a cut as it is shown, which names the same cut when it is given back.
