@@ -136,22 +136,23 @@ const SpanSnapshot = shard.SpanSnapshot
 
 // The cluster versions from which on services write what older builds cannot read.
 const (
-	VersionFirstSignals  = shard.VersionFirstSignals
-	VersionMerges        = shard.VersionMerges
-	VersionAuditIndex    = shard.VersionAuditIndex
-	VersionHookReasons   = shard.VersionHookReasons
-	VersionImmunisations = shard.VersionImmunisations
-	VersionReferrals     = shard.VersionReferrals
-	VersionMessagePeople = shard.VersionMessagePeople
-	VersionMessagePlaces = shard.VersionMessagePlaces
-	VersionRestrictions  = shard.VersionRestrictions
-	VersionSessionEnds   = shard.VersionSessionEnds
-	VersionStatedRoles   = shard.VersionStatedRoles
-	VersionTidyPeople    = shard.VersionTidyPeople
-	VersionMatching      = shard.VersionMatching
-	VersionQuality       = shard.VersionQuality
-	VersionBulk          = shard.VersionBulk
-	VersionUnusual       = shard.VersionUnusual
+	VersionFirstSignals    = shard.VersionFirstSignals
+	VersionMerges          = shard.VersionMerges
+	VersionAuditIndex      = shard.VersionAuditIndex
+	VersionHookReasons     = shard.VersionHookReasons
+	VersionImmunisations   = shard.VersionImmunisations
+	VersionReferrals       = shard.VersionReferrals
+	VersionMessagePeople   = shard.VersionMessagePeople
+	VersionMessagePlaces   = shard.VersionMessagePlaces
+	VersionRestrictions    = shard.VersionRestrictions
+	VersionSessionEnds     = shard.VersionSessionEnds
+	VersionStatedRoles     = shard.VersionStatedRoles
+	VersionTidyPeople      = shard.VersionTidyPeople
+	VersionMatching        = shard.VersionMatching
+	VersionQuality         = shard.VersionQuality
+	VersionBulk            = shard.VersionBulk
+	VersionUnusual         = shard.VersionUnusual
+	VersionPostcodeSectors = shard.VersionPostcodeSectors
 )
 
 // The errors of shards, which have their meaning there.

@@ -60,6 +60,8 @@ const (
 	VersionBulk
 	// VersionUnusual: from here on a Patient that cannot be listed as it is has a posting that says so.
 	VersionUnusual
+	// VersionPostcodeSectors added areas that are stored by postcode sector, and subscriptions without a service type.
+	VersionPostcodeSectors
 
-	VersionNewest = VersionUnusual
+	VersionNewest = VersionPostcodeSectors
 )
