@@ -17,6 +17,7 @@ import (
 // TestOperateAccess: an application is registered and changed part by part, its keys are
 // rotated while tokens are given out, and what cannot be is refused with the reason.
 func TestOperateAccess(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	admin := httptest.NewServer(r.edge.Operator())
 	t.Cleanup(admin.Close)
@@ -77,6 +78,7 @@ func TestOperateAccess(t *testing.T) {
 
 // TestWhatOperatorsAllowIsWrittenDown: an auditor sees who was let in, and to what.
 func TestWhatOperatorsAllowIsWrittenDown(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	for _, c := range []struct{ method, path, body, want string }{

@@ -16,6 +16,7 @@ import (
 // TestUserActsForTheRolesOrganisation: whatever a header says, and wherever an operation takes its organisation from
 // one. An application serves the organisations that it may, and the log names none of the others as having asked.
 func TestUserActsForTheRolesOrganisation(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")

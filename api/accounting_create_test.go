@@ -11,6 +11,7 @@ import (
 // TestWhomACreateTellsOfIsWrittenDown: whoever tries to create somebody is told who has that name, birth
 // date and postcode, as by a search; those people can see it.
 func TestWhomACreateTellsOfIsWrittenDown(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	base := r.serve(t).URL

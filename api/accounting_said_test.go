@@ -10,6 +10,7 @@ import (
 // TestWhatClientsSayForgesNoEntry: a role is written down of who has it, and whom a refused request asked about however its
 // query was encoded.
 func TestWhatClientsSayForgesNoEntry(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")

@@ -113,6 +113,7 @@ func audited(t testing.TB, method, url string, header ...string) (int, string) {
 // TestEveryAccessIsWrittenDown: reads, searches, refusals, over HTTP, gRPC and a stream,
 // the operator's calls too: who, whom, what and the answer, once each.
 func TestEveryAccessIsWrittenDown(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")
@@ -186,6 +187,7 @@ func TestEveryAccessIsWrittenDown(t *testing.T) {
 
 // TestReidentifiedPeopleAreWrittenDown: whoever asks who looked at them is told who found out whom a pseudonym stands for.
 func TestReidentifiedPeopleAreWrittenDown(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	if status, body := r.operate(t, "POST", "domains", `{"domain":"dars-0001"}`); status != 200 {
@@ -215,6 +217,7 @@ func TestReidentifiedPeopleAreWrittenDown(t *testing.T) {
 // TestOrganisationIsWrittenDownAsVouchedFor: not as a client says, which only chooses whose
 // pointers it may see.
 func TestOrganisationIsWrittenDownAsVouchedFor(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.tokens[access.TokenID("t")] = access.Caller{Mode: access.Application, Application: "app-1", Organisation: "A83008"}
@@ -228,6 +231,7 @@ func TestOrganisationIsWrittenDownAsVouchedFor(t *testing.T) {
 // TestWhatCannotBeWrittenDownIsNotAnswered: neither over HTTP nor in a stream, and nothing
 // is done when it is known before.
 func TestWhatCannotBeWrittenDownIsNotAnswered(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")
@@ -283,6 +287,7 @@ func openAuditLog(t testing.TB, dir string) *audit.Log {
 // TestAccessesAreShippedOnce ships while answers of the cluster get lost and the node is
 // started again, and asks the operator's call for all of it.
 func TestAccessesAreShippedOnce(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "audit")
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	shipper := func(l *audit.Log) *archive.Shipper {
@@ -390,6 +395,7 @@ func TestAccessesAreShippedOnce(t *testing.T) {
 // newest first, and neither by whom there nor of anybody else; and what may not be told to
 // who lives with a child is not.
 func TestWhoLookedAtMyRecord(t *testing.T) {
+	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	look := func(at time.Duration, service, organisation string, about ...record.Subject) {

@@ -37,6 +37,7 @@ func (r *rig) gauge(t testing.TB, name string) float64 {
 
 // TestUnreadStreamsAreBounded: streams whose client reads late hold no more than the limits say, and then it gets all.
 func TestUnreadStreamsAreBounded(t *testing.T) {
+	t.Parallel()
 	const streams, batches, gets, limit = 4, 5, 60, 2_000_000
 	r := newRig(t, edge.Limits{AnswersBytes: limit, AnswerBytes: 400_000, StreamBytes: 40_000})
 	largePatient(t, r)
@@ -88,6 +89,7 @@ func TestUnreadStreamsAreBounded(t *testing.T) {
 // TestUnreadCallsAreBounded: a client that asks again and again, and reads nothing, has reads refused once its share of
 // the room is gone. What it changed is answered, and all is as before when its connection has ended.
 func TestUnreadCallsAreBounded(t *testing.T) {
+	t.Parallel()
 	const calls = 60
 	r := newRig(t, edge.Limits{AnswersBytes: 100_000, AnswerBytes: 20_000})
 	largePatient(t, r)

@@ -35,6 +35,7 @@ func (c busyCluster) Search(ctx context.Context, q *index.Query, f cluster.Fresh
 // TestQuestionsTooBroadForOneSearch: a time with more than one search may look at is asked for in parts, for patients and
 // auditors, and what cannot be answered at all is an error.
 func TestQuestionsTooBroadForOneSearch(t *testing.T) {
+	t.Parallel()
 	over := busyCluster{&apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, 7}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 10000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
@@ -75,6 +76,7 @@ func TestQuestionsTooBroadForOneSearch(t *testing.T) {
 
 // TestAnHourOfManyAccesses: a hospital patient has 240 accesses in 40 hours, and asks for one hour of them.
 func TestAnHourOfManyAccesses(t *testing.T) {
+	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 1000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}

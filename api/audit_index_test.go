@@ -43,6 +43,7 @@ func indexStep(t *testing.T, over *apitest.Cluster, lost bool) (more bool) {
 // loses its log, while the index is made, merged and cut off, and blocks are forgotten. At every moment the index gives the
 // accesses to a person that a search through everything gives. The first blocks are of before there was an index.
 func TestIndexOfAccesses(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := mathrand.New(mathrand.NewPCG(seed, 7))
@@ -134,6 +135,7 @@ func TestIndexOfAccesses(t *testing.T) {
 // TestIndexAndLateBlocks: what comes to a shard out of its turn is found at once and for good: accesses that a node could not
 // ship while the index went on, and blocks under names below those that are being taken up.
 func TestIndexAndLateBlocks(t *testing.T) {
+	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	edge := auditedEdge(t, over, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
 	type node struct {
@@ -211,6 +213,7 @@ func TestIndexAndLateBlocks(t *testing.T) {
 
 // TestIndexOfManyRuns: an index goes on to take blocks up when it has many runs that are too far apart to be merged.
 func TestIndexOfManyRuns(t *testing.T) {
+	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2020, 11, 20, 12, 0, 0, 0, time.UTC)}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return true }}

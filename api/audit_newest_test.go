@@ -22,6 +22,7 @@ import (
 // in a moment and says where it ends, and all together tell each access once, the newest first. So it is before there is
 // an index, while it is made, and when blocks come late; with the whole index one answer has all.
 func TestPersonIsAnsweredStepByStep(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 		indexed, looked := false, 0

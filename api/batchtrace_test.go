@@ -65,6 +65,7 @@ func (s *spine) traceReply() (reply string, chunks int) {
 }
 
 func TestBatchTrace(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	run := func(name string, story func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
@@ -216,6 +217,7 @@ func TestBatchTrace(t *testing.T) {
 
 // TestAReplyInChunks: each turn of a service sends one chunk, and the sender sees the reply only when it is whole.
 func TestAReplyInChunks(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	s.openMailboxes()
 	s.older.Store(true) // so that the batch trace leaves the message where it is

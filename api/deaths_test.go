@@ -83,6 +83,7 @@ func notification(code string) string {
 }
 
 func TestDeaths(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	const died, corrected = "2024-05-02", "2024-05-03"
 	run := func(name string, story func(t *testing.T)) {
@@ -408,6 +409,7 @@ func (s *spine) version(subject string, table record.Table) uint64 {
 
 // TestARegisteredDeathStopsPrescriptions, and they stay stopped when it is taken back.
 func TestARegisteredDeathStopsPrescriptions(t *testing.T) {
+	t.Parallel()
 	w := newWaysOut(t, "U", "9990000034")
 	statuses := func() string {
 		_, answer := w.ask("Prescriptions/TrackPrescriptions", "worker", "HTTP", w.asking["Prescriptions/TrackPrescriptions"](w))

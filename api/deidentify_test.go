@@ -16,6 +16,7 @@ import (
 
 // TestManyPeopleAreWrittenDownOnce: however many a request is about, and however often it names them.
 func TestManyPeopleAreWrittenDownOnce(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	if status, body := r.operate(t, "POST", "domains", `{"domain":"dars-0001"}`); status != 200 {

@@ -11,6 +11,7 @@ import (
 // TestARepeatedCoverageIsNotWrittenAgain: the request that comes again is answered as before, also where
 // the person's number was merged into another or withdrawn meanwhile. Nothing is written for the other.
 func TestARepeatedCoverageIsNotWrittenAgain(t *testing.T) {
+	t.Parallel()
 	const coverage = `{"resourceType":"Coverage","status":"active","subscriber":{"identifier":{"value":"` + self + `"}},"beneficiary":{"identifier":{"value":"1"}},
 		"identifier":[{"value":"2"}],"payor":[{"identifier":{"value":"3"}}],"period":{"end":"2030-12-31"}}`
 	for _, since := range []string{`{}`, `{"supersededBy":"` + someone + `"}`, `{"invalidated":true}`} {

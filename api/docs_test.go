@@ -10,6 +10,7 @@ import (
 
 // Mailboxes, bulk data and tokens have no .proto file, so nothing else notices a route of theirs that is not described.
 func TestPlainRoutesAreDescribed(t *testing.T) {
+	t.Parallel()
 	for _, path := range []string{"/openapi.json", "/openapi3.json"} {
 		answer := httptest.NewRecorder()
 		api.Pages(nil, nil).ServeHTTP(answer, httptest.NewRequest("GET", path, nil))
@@ -25,6 +26,7 @@ func TestPlainRoutesAreDescribed(t *testing.T) {
 
 // The page at /docs stays light however many services there are.
 func TestDescriptionIsCompressed(t *testing.T) {
+	t.Parallel()
 	request, answer := httptest.NewRequest("GET", "/openapi3.json", nil), httptest.NewRecorder()
 	request.Header.Set("Accept-Encoding", "gzip")
 	api.Pages(nil, nil).ServeHTTP(answer, request)

@@ -15,6 +15,7 @@ import (
 // TestEveryErrorHasARow reads the packages whose errors can reach the edge and
 // looks for each exported one in the table.
 func TestEveryErrorHasARow(t *testing.T) {
+	t.Parallel()
 	rows := map[string]bool{}
 	for _, r := range declared().Errors() {
 		if rows[r.Name] {

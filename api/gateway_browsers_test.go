@@ -27,6 +27,7 @@ func asksFirst(t *testing.T, url, asked string) []string {
 
 // TestPreflight: any path of any service answers without a token, and allows each header that is asked for.
 func TestPreflight(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	for _, path := range []string{"/personal-demographics/FHIR/R4/Patient/9000000009", producerPath + "/DocumentReference", "/clinical-prescription-tracker/RequestGroup",
 		"/messageexchange/X26ABC1/inbox", "/oauth2/token", "/oauth2/userinfo", "/personal-demographics/FHIR/R4/nowhere"} {
@@ -45,6 +46,7 @@ func TestPreflight(t *testing.T) {
 
 // TestNoPageSpeaksForTheGateway: whatever header the node believes of a gateway, no page of another origin may send it.
 func TestNoPageSpeaksForTheGateway(t *testing.T) {
+	t.Parallel()
 	edge, err := api.New(api.Config{Cluster: &apitest.Cluster{}, Access: access.Gateway{}, Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", errors.New("none") }})
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 // operation's, such as a path that is too long or a body that is, reads as everything that
 // the service of its path refuses.
 func TestRefusalsBeforeRoutingAreInTheServicesWords(t *testing.T) {
+	t.Parallel()
 	server := newRig(t, edge.Limits{BodyBytes: 1000}).serve(t)
 	for prefix, want := range map[string]struct{ kind, member, system string }{
 		"/messageexchange/X26ABC1/inbox":                     {"application/json", "errorDescription", ""},

@@ -20,6 +20,7 @@ import (
 // TestUnaryRequestsOnTwoThings: a client that sends one request id with each call of one action
 // of its user has each call carried out. Over HTTP the paths tell them apart, over gRPC the messages.
 func TestUnaryRequestsOnTwoThings(t *testing.T) {
+	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
 	t.Run("pointers", func(t *testing.T) {
 		client := vertebrav1.NewPointerProducerClient(connection)
@@ -67,6 +68,7 @@ func TestUnaryRequestsOnTwoThings(t *testing.T) {
 // TestUnaryBodyWithoutType: a body that does not say what it is is taken over gRPC where it is taken
 // over HTTP, and refused where it is refused there.
 func TestUnaryBodyWithoutType(t *testing.T) {
+	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
 	body := &httpbody.HttpBody{Data: []byte(`{}`)}
 	_, err := vertebrav1.NewDemographicsClient(connection).CreatePatient(requestContext(t), &vertebrav1.CreatePatientRequest{Body: body})
@@ -80,6 +82,7 @@ func TestUnaryBodyWithoutType(t *testing.T) {
 // TestUnaryFailuresInTheServicesWords: what the edge refuses for all services is said in each one's
 // own words, as over HTTP.
 func TestUnaryFailuresInTheServicesWords(t *testing.T) {
+	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
 	const wrong = "no position"
 	ctx := metadata.AppendToOutgoingContext(producerContext(t), "vertebra-position", wrong)

@@ -51,6 +51,7 @@ func requestContext(t testing.TB, pairs ...string) context.Context {
 // TestUnary: a native call goes the way of an HTTP one: headers in metadata, the
 // same checks, the OperationOutcome as the status's detail.
 func TestUnary(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	client := vertebrav1.NewDemographicsClient(r.dial(t))
@@ -96,6 +97,7 @@ func checkDetail(t *testing.T, err error, code codes.Code, says string) {
 
 // TestHealth: the standard health service says what the node says, to who asks and to who watches.
 func TestHealth(t *testing.T) {
+	t.Parallel()
 	var full atomic.Bool
 	client := healthv1.NewHealthClient(newRig(t, edge.Limits{}).dialWhen(t, func() error {
 		if full.Load() {

@@ -14,6 +14,7 @@ import (
 const readAllocations = 100
 
 func TestReadAllocatesNoMoreThanItMay(t *testing.T) {
+	// Not parallel: it counts the allocations of the whole process.
 	r := newRig(t, edge.Limits{})
 	largePatient(t, r)
 	edge, request := r.handler(t), readRequest("http://node")

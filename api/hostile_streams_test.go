@@ -80,6 +80,7 @@ const healthPath = "/grpc.health.v1.Health/Check"
 // TestHostileStreams: what HTTP/2 under gRPC can be made to say. Each attempt ends with its
 // connection or is answered, and another client is served meanwhile.
 func TestHostileStreams(t *testing.T) {
+	// Not parallel: it counts the goroutines of the whole process.
 	r := newRig(t, edge.Limits{})
 	address, other := r.listen(t)
 	healthy := func(when string) {
@@ -193,6 +194,7 @@ func TestHostileStreams(t *testing.T) {
 
 // TestHostileCalls: what a call over gRPC can be made to say.
 func TestHostileCalls(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	address, conn := r.listen(t)
 	health := healthv1.NewHealthClient(conn)
@@ -242,6 +244,7 @@ func TestHostileCalls(t *testing.T) {
 // TestWatchesAreBounded: nobody has to say who they are to watch a node's health, so a connection has so many and no
 // more; another has its own, and who goes makes room.
 func TestWatchesAreBounded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	address, other := r.listen(t)
 	const most = 100
@@ -286,6 +289,7 @@ func TestWatchesAreBounded(t *testing.T) {
 // TestHalfAMessage: a message that does not come is waited for as long as the limits say, in a
 // call and in a stream that asks nobody who they are; also of who has called before.
 func TestHalfAMessage(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{RequestTime: time.Millisecond})
 	r.tokens[access.TokenID("known1")] = access.Caller{Mode: access.Application, Application: "known"}
 	address, connection := r.listen(t)
@@ -306,6 +310,7 @@ func TestHalfAMessage(t *testing.T) {
 
 // TestHalfAMessageInALocatorStream: who calls is known there and may pause, but not within a message.
 func TestHalfAMessageInALocatorStream(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{RequestTime: time.Millisecond})
 	address, connection := r.listen(t)
 	silent, err := vertebrav1.NewLocatorClient(connection).Stream(t.Context())

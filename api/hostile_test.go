@@ -60,6 +60,7 @@ func request(line, headers, body string) string {
 
 // TestHostileRequests: what HTTP itself can be made to say.
 func TestHostileRequests(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	address := r.serve(t).Listener.Addr().String()
 	read := "GET " + patientPath + "/9000000009"
@@ -150,6 +151,7 @@ func innocent(t *testing.T, name string, status int, body string) {
 // part of this one. (RFC 9112, 6.1, would have the connection end as well; net/http does not,
 // and takes the length away before anybody can see that it was there.)
 func TestNothingIsSmuggled(t *testing.T) {
+	t.Parallel()
 	address := newRig(t, edge.Limits{}).serve(t).Listener.Addr().String()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
@@ -178,6 +180,7 @@ func TestNothingIsSmuggled(t *testing.T) {
 
 // TestPathsLeadNowhere: no spelling of a path reaches what the plain one would not.
 func TestPathsLeadNowhere(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	address := r.serve(t).Listener.Addr().String()
 	for _, prefix := range []string{
@@ -236,6 +239,7 @@ func hostileBodies() map[string]string {
 // TestHostileBodies: every operation that takes a body refuses what is none, at once and in
 // words, whoever sends it.
 func TestHostileBodies(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	r.tokens[access.TokenID("everything")] = access.Caller{
@@ -308,6 +312,7 @@ func TestHostileBodies(t *testing.T) {
 // TestSlowClientsAreCutOff: a header or a body that does not come is waited for as long as
 // the limits say; and one that nobody reads the answer of does no harm.
 func TestSlowClientsAreCutOff(t *testing.T) {
+	t.Parallel()
 	address := newRig(t, edge.Limits{HeaderTime: 100 * time.Millisecond, RequestTime: 200 * time.Millisecond}).serve(t).Listener.Addr().String()
 	for name, test := range map[string]struct {
 		text string
@@ -329,6 +334,7 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 // TestBodiesAreBounded: bodies that many send slowly take no more memory than the limits
 // say; one more is told to come back. What was announced and not sent takes none.
 func TestBodiesAreBounded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 1000, BodiesBytes: 10_000})
 	address := r.serve(t).Listener.Addr().String()
 	var slow []net.Conn
@@ -370,6 +376,7 @@ func TestBodiesAreBounded(t *testing.T) {
 
 // TestStrangersBodiesKeepNobodyOut: strangers who send large bodies slowly leave room for those of who has called before.
 func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 1000, BodiesBytes: 10_000})
 	r.tokens[access.TokenID("known1")] = access.Caller{Mode: access.HealthcareWorker, Application: "known", User: "1", RoleIDs: []string{"1"}}
 	base := r.serve(t).URL
@@ -400,6 +407,7 @@ func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
 
 // TestSlowFormsHoldNoPlace: who sends half of the form for a token takes no place of a call.
 func TestSlowFormsHoldNoPlace(t *testing.T) {
+	t.Parallel()
 	address := newTokenRig(t, edge.Limits{Concurrent: 1}).serve(t).Listener.Addr().String()
 	const form = "Content-Type: application/x-www-form-urlencoded\r\nConnection: close\r\n"
 	for range 20 {
@@ -418,6 +426,7 @@ func TestSlowFormsHoldNoPlace(t *testing.T) {
 // TestManyConnectionsAtOnce: a crowd that connects and says nothing does not keep anybody
 // else from being served, and is gone when its time is over.
 func TestManyConnectionsAtOnce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{HeaderTime: 300 * time.Millisecond})
 	address := r.serve(t).Listener.Addr().String()
 	var silent sync.WaitGroup

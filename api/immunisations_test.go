@@ -86,6 +86,7 @@ func (r *personaRig) signals() (all []events.CloudEvent) {
 }
 
 func TestImmunisationLife(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	r.put(t, hiding(self, "U", "Quincey"))
 	first, retry := dose(t, self, "a"), []string{"X-Request-ID", uuid.NewString()}
@@ -146,6 +147,7 @@ func TestImmunisationLife(t *testing.T) {
 }
 
 func TestImmunisationAccess(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	const typeRefused, refused = "Unauthorized request for vaccine type", "Unauthorized request"
 	flu := r.call("app:imms-flu", "POST", imms, dose(t, self, "flu")).is(201).get(":Location")
@@ -171,6 +173,7 @@ func TestImmunisationAccess(t *testing.T) {
 }
 
 func TestImmunisationSearch(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	r.put(t, hiding(self, "U", "Quincey"))
 	nurse := []string{"contained.1", `{"resourceType":"Practitioner","id":"n"}`, "performer.1", `{"actor":{"reference":"#n"}}`}
@@ -197,6 +200,7 @@ func TestImmunisationSearch(t *testing.T) {
 }
 
 func TestImmunisationsOfRestrictedPeople(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	at := r.call("app:imms", "POST", imms, dose(t, formerNumber, "a")).is(201).get(":Location")
 	person := func(code string) {
@@ -219,6 +223,7 @@ func TestImmunisationsOfRestrictedPeople(t *testing.T) {
 
 // TestImmunisationRaces: of requests at once for one identifier, or one version, one succeeds.
 func TestImmunisationRaces(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	var at atomic.Value
 	race := func(good, bad int, request func(i int) personaAnswer) {
@@ -253,6 +258,7 @@ func TestImmunisationRaces(t *testing.T) {
 }
 
 func TestImmunisationLimitOfAPerson(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	_, err := r.cluster.Decide(t.Context(), self, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Subject: self, Writes: []record.Write{{Key: record.Key{Subject: self, Table: record.ImmunisationIdentifiers}, Version: 1999}}}, nil
@@ -266,6 +272,7 @@ func TestImmunisationLimitOfAPerson(t *testing.T) {
 }
 
 func TestOperatorsAddVaccineTypes(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	const types = "/admin/v1/vaccine-types"
 	chickenpox := dose(t, self, "a", diseases+".0.coding.0.code", `"38907003"`)
@@ -289,6 +296,7 @@ func TestOperatorsAddVaccineTypes(t *testing.T) {
 }
 
 func TestPublishedVaccinationsAreKept(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	r.call("", "POST", "/admin/v1/organisations", `{"ods":"A83008","asids":["200000000115"]}`).is(200)
 	message, err := os.ReadFile("immunisations/testdata/message.json")
@@ -321,6 +329,7 @@ func TestPublishedVaccinationsAreKept(t *testing.T) {
 }
 
 func TestImmunisationsInTheLocator(t *testing.T) {
+	t.Parallel()
 	r := newImmsRig(t)
 	r.put(t, hiding(self, "R", "Quincey"))
 	r.merge(formerNumber, self)
@@ -359,6 +368,7 @@ func TestImmunisationsInTheLocator(t *testing.T) {
 }
 
 func TestImmunisationsWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
 	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &upgrading{c, cluster.VersionImmunisations - 1} }, "app:imms")
 	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(503)
 	for _, at := range []string{imms + anID, byPerson + self, bySupplier + "a"} {

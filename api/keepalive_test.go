@@ -20,6 +20,7 @@ import (
 // Clients that ping their connection as often as gRPC lets them, to notice a dead node, are not thrown off for it: neither with a
 // quiet stream nor with no call at all.
 func TestQuietClientsMayPing(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"a quiet stream", "no call"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { pingQuietly(t, name != "no call") })

@@ -64,6 +64,7 @@ func askURL(t testing.TB, method, url, body string, header ...string) (int, http
 // TestLimits: what is over a limit is refused with an OperationOutcome, and the
 // request's id comes back.
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	base := newRig(t, edge.Limits{BodyBytes: 1000, QueryBytes: 500}).serve(t).URL
 	for _, c := range []struct {
 		method, path, body string
@@ -84,6 +85,7 @@ func TestLimits(t *testing.T) {
 // TestConcurrency: one call more than the limit is told to come back, and there is
 // room again afterwards.
 func TestConcurrency(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{Concurrent: 1})
 	r.load(t, "testdata/people.ndjson")
 	base := r.serve(t).URL
@@ -115,6 +117,7 @@ func TestConcurrency(t *testing.T) {
 // TestDeadline: X-Sync-Wait ends a call that the cluster does not answer, as an
 // unknown outcome that the same request id asks for again.
 func TestDeadline(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.cluster.Before = func(ctx context.Context, _ string) error { <-ctx.Done(); return ctx.Err() }
 	status, header, body := ask(t, r.serve(t).URL, http.MethodGet, "/Patient/9000000009", "", "X-Sync-Wait", "0.25")
@@ -126,6 +129,7 @@ func TestDeadline(t *testing.T) {
 // TestPanic: a defect is answered as an unknown error with an id; the log line has
 // the id and where it was, and not what.
 func TestPanic(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.cluster.Before = func(context.Context, string) error { panic("Smith 9000000009") }
 	status, _, body := ask(t, r.serve(t).URL, http.MethodGet, "/Patient/9000000009", "")
@@ -145,6 +149,7 @@ func TestPanic(t *testing.T) {
 
 // TestPanicBeside: what panics beside the call, in a goroutine, ends the call only.
 func TestPanicBeside(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	r.cluster.Before = func(_ context.Context, name string) error {
@@ -161,6 +166,7 @@ func TestPanicBeside(t *testing.T) {
 
 // TestFaultsAreLoggedWithoutTheirText: a foreign error may quote what it choked on.
 func TestFaultsAreLoggedWithoutTheirText(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.cluster.Before = func(context.Context, string) error {
 		return fmt.Errorf("decode %q: %w", "9000000009", record.ErrCorrupt)
@@ -174,6 +180,7 @@ func TestFaultsAreLoggedWithoutTheirText(t *testing.T) {
 // TestAge: the age of an answer is in whole seconds, rounded up, and only where the
 // client allowed one; a position is handed on.
 func TestAge(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	r.cluster.Stale = 1200 * time.Millisecond
@@ -198,6 +205,7 @@ const newcomer = `{"resourceType":"Patient","name":[{"use":"usual","given":["Jay
 // asked for the claim several times over: whoever does not wait for it does not get
 // through.
 func TestCreatedOnce(t *testing.T) {
+	t.Parallel()
 	const requests = 8
 	r := newRig(t, edge.Limits{})
 	var asked atomic.Int32
@@ -240,6 +248,7 @@ func TestCreatedOnce(t *testing.T) {
 
 // TestNumberTaken: an allocated number that is somebody's is exchanged for another.
 func TestNumberTaken(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	base := r.serve(t).URL
 	stream, err := vertebrav1.NewLocatorClient(r.dial(t)).Stream(t.Context())
@@ -263,6 +272,7 @@ func TestNumberTaken(t *testing.T) {
 // TestCreateResumes: wherever a creation is cut off, the same request sent again
 // ends with one person, the one that the first made where it had.
 func TestCreateResumes(t *testing.T) {
+	t.Parallel()
 	for cut := 1; ; cut++ {
 		r := newRig(t, edge.Limits{})
 		calls := 0
@@ -298,6 +308,7 @@ func TestCreateResumes(t *testing.T) {
 // TestLateCreate: a creation whose outcome nobody knows keeps its claim, and cannot happen any more once
 // another request has taken that over.
 func TestLateCreate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	decides := 0
 	r.cluster.Before = func(_ context.Context, name string) error {
@@ -335,6 +346,7 @@ func TestLateCreate(t *testing.T) {
 // TestRoutesAreDescribed walks the OpenAPI description: each operation answers at
 // its path, and no other method does.
 func TestRoutesAreDescribed(t *testing.T) {
+	t.Parallel()
 	var description struct {
 		Paths map[string]map[string]struct {
 			OperationID string `json:"operationId"`
@@ -393,6 +405,7 @@ func routed(t *testing.T) (count int) {
 // one and a write are told to come back, and a read that may be old is answered.
 // With that stuck too, the health checks and the operator's calls still are.
 func TestOverload(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{Concurrent: 8})
 	r.load(t, "testdata/people.ndjson")
 	base := r.serve(t).URL
@@ -492,6 +505,7 @@ func refuseUnread(t *testing.T, base string) {
 // TestCoreWaitSheds: the limit falls while goroutines wait for a core, and calls
 // over it are told to come back.
 func TestCoreWaitSheds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{Concurrent: 100, CoreWait: time.Millisecond})
 	limit := func() float64 {
 		families, err := r.metrics.Gather()

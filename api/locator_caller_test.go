@@ -56,6 +56,7 @@ func locatorCalls(t *testing.T, conn *grpc.ClientConn) map[string]error {
 // TestPanicWhileLocatorIdentifies: a defect in finding out who calls ends the call only, gives
 // its place back, and is logged under the id that was answered.
 func TestPanicWhileLocatorIdentifies(t *testing.T) {
+	t.Parallel()
 	r := newTokenRig(t, edge.Limits{Concurrent: 1})
 	r.cluster.Before = func(context.Context, string) error { panic("Smith") }
 	for name, err := range locatorCalls(t, r.dial(t)) {
@@ -71,6 +72,7 @@ func TestPanicWhileLocatorIdentifies(t *testing.T) {
 // TestStrangersAskWithinTheGate: while there is no place nobody is looked up, neither for the
 // locator nor for a method that a service does not have.
 func TestStrangersAskWithinTheGate(t *testing.T) {
+	t.Parallel()
 	r := newTokenRig(t, edge.Limits{Concurrent: 1, Wait: 50 * time.Millisecond})
 	var looks atomic.Int32
 	inside, leave, left := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -106,6 +108,7 @@ func TestStrangersAskWithinTheGate(t *testing.T) {
 // TestStreamEndsWithItsToken: operations that come when the token has ended are refused, as
 // calls are.
 func TestStreamEndsWithItsToken(t *testing.T) {
+	t.Parallel()
 	r := newTokenRig(t, edge.Limits{})
 	caller, _ := access.PersonaCaller("healthcare-worker")
 	caller.Expires = r.cluster.Time.Add(10 * time.Minute)

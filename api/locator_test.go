@@ -32,6 +32,7 @@ func patch(number string, version uint64, id, gender string) *vertebrav1.Operati
 // TestStream: every operation of a batch has its own answer or its own error, in
 // place; those on one person happen in order.
 func TestStream(t *testing.T) {
+	t.Parallel()
 	const id = "60E0B220-8136-4CA5-AE46-1D97EF59D068"
 	r := newRig(t, edge.Limits{})
 	stream, err := vertebrav1.NewLocatorClient(r.dial(t)).Stream(t.Context())
@@ -76,6 +77,7 @@ func TestStream(t *testing.T) {
 // TestALoadOutlivesItsLeader: people who were on their way to a leader that is lost are stored by its successor, in the
 // same batch. A client that is asked to come again in five seconds has given up.
 func TestALoadOutlivesItsLeader(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	var decisions atomic.Int32
 	r.cluster.Before = func(_ context.Context, name string) error {
@@ -109,6 +111,7 @@ func TestALoadOutlivesItsLeader(t *testing.T) {
 // TestStreamIsBounded: with as many batches unanswered as the limit allows, the
 // server takes no further one.
 func TestStreamIsBounded(t *testing.T) {
+	t.Parallel()
 	const limit = 3
 	r := newRig(t, edge.Limits{StreamBatches: limit, BatchOperations: 4})
 	var inside, most atomic.Int32
@@ -160,6 +163,7 @@ func TestStreamIsBounded(t *testing.T) {
 
 // TestGetMany: results in the order asked for, everything where no kind is named.
 func TestGetMany(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	client := vertebrav1.NewLocatorClient(r.dial(t))
@@ -197,6 +201,7 @@ func TestGetMany(t *testing.T) {
 // TestAnswersAreBounded: a few bytes that ask for the same large record again and again are
 // answered with as much as the limits say, and with an error for each that is too much.
 func TestAnswersAreBounded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{AnswerBytes: 10_000})
 	size := len(largePatient(t, r))
 	request := &vertebrav1.GetManyRequest{}
@@ -217,6 +222,7 @@ func TestAnswersAreBounded(t *testing.T) {
 // TestWrite: one write alone is answered as in a stream; a message without one, and a
 // person who is nobody, are the client's mistake.
 func TestWrite(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	locator := vertebrav1.NewLocatorClient(r.dial(t))
 	write := func(o *vertebrav1.Operation) string {
@@ -246,6 +252,7 @@ func TestWrite(t *testing.T) {
 // TestReadsShareAView: the reads of a batch are read at one view of their shard; as soon
 // as the batch writes, a read has a view of its own, and shows what was written before it.
 func TestReadsShareAView(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	var views atomic.Int32
 	r.cluster.Before = func(_ context.Context, name string) error {

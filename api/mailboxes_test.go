@@ -95,6 +95,7 @@ func (x *exchangeOver) sent(w *httptest.ResponseRecorder) string {
 
 // TestMailboxIsNew: a mailbox can send, and be sent to, as soon as it is registered.
 func TestMailboxIsNew(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	x.cluster.Behind = 2 // no node but the leader has heard of them
 	x.sent(x.send(strings.NewReader("hello")))
@@ -103,6 +104,7 @@ func TestMailboxIsNew(t *testing.T) {
 // TestMailboxLargeBody: bodies around the size of a piece come out as they went in, and a
 // large one is never held whole.
 func TestMailboxLargeBody(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	for _, size := range []int64{1, mailboxes.MaxInline - 1, mailboxes.MaxInline, mailboxes.MaxInline + 1, 3*mailboxes.MaxInline + 7} {
 		content := make([]byte, size)
@@ -118,6 +120,7 @@ func TestMailboxLargeBody(t *testing.T) {
 // TestMailboxUploadMemory: an upload allocates what the cluster in memory keeps of it, once,
 // and no body of its own.
 func TestMailboxUploadMemory(t *testing.T) {
+	// Not parallel: it measures the memory of the whole process.
 	x := newExchange(t)
 	var before, after runtime.MemStats
 	x.sent(x.send(bytes.NewReader(make([]byte, 2*mailboxes.MaxInline))))
@@ -147,6 +150,7 @@ func (s stalled) Read([]byte) (int, error) {
 
 // TestMailboxesShareTransfers: one that sends slowly, as often as it can, keeps out no other.
 func TestMailboxesShareTransfers(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	read, end := make(chan struct{}), make(chan struct{})
 	var uploads sync.WaitGroup
@@ -175,6 +179,7 @@ func (c *cutOff) Read(p []byte) (int, error) {
 
 // TestMailboxCutOff: what was cut off is not taken, and the chunk can be sent again.
 func TestMailboxCutOff(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	for _, left := range []int{10, mailboxes.MaxInline + 10} {
 		if w := x.send(&cutOff{left}); w.Code != http.StatusBadRequest {
@@ -201,6 +206,7 @@ func TestMailboxCutOff(t *testing.T) {
 // TestMailboxGzip: compressed content comes out as it went in, or unpacked for a client that
 // says that it must be.
 func TestMailboxGzip(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)
@@ -231,6 +237,7 @@ func TestMailboxGzip(t *testing.T) {
 // TestMailboxSenderNoteIsRepaired: the message is there when the node dies before the
 // sender's note; the request sent again makes the note and no second message.
 func TestMailboxSenderNoteIsRepaired(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	lost := false
 	x.cluster.Before = func(_ context.Context, name string) error {
@@ -261,6 +268,7 @@ func TestMailboxSenderNoteIsRepaired(t *testing.T) {
 
 // TestMailboxPersists: a piece is tried again while there is no leader.
 func TestMailboxPersists(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	failures := 0
 	x.cluster.Applied = func(m record.Mutation) error {
@@ -278,6 +286,7 @@ func TestMailboxPersists(t *testing.T) {
 
 // TestMailboxReplay: a request that was answered is not answered again.
 func TestMailboxReplay(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	r := func() *http.Request { return httptest.NewRequest(http.MethodGet, "/messageexchange/A/inbox", nil) }
 	authorization := mailboxes.Sign(x.mailbox("A"), "n", "1", x.cluster.Time)
@@ -293,6 +302,7 @@ func TestMailboxReplay(t *testing.T) {
 // TestMailboxNonceOutcomeLost: a nonce that was used by a try whose outcome was lost is its
 // own request's, and nobody else's.
 func TestMailboxNonceOutcomeLost(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	losses := 0
 	x.cluster.Applied = func(m record.Mutation) error {
@@ -318,6 +328,7 @@ func TestMailboxNonceOutcomeLost(t *testing.T) {
 // TestMailboxRequestID: a request that is sent again makes one message; another message
 // under the same request id is another.
 func TestMailboxRequestID(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	request := uuid.NewString()
 	post := func(id, body string, headers ...string) string {
@@ -358,6 +369,7 @@ func TestMailboxRequestID(t *testing.T) {
 // TestMailboxSentAgainForNothing: a message that nobody fetched, or half of one, is not there any more. Whoever
 // sends it again, with the request id that it had, has it delivered, once.
 func TestMailboxSentAgainForNothing(t *testing.T) {
+	t.Parallel()
 	for name, send := range map[string]func(x *exchangeOver, request string) string{
 		"small": func(x *exchangeOver, request string) string {
 			return x.sent(x.send(strings.NewReader("s"), "X-Request-ID", request))
@@ -394,6 +406,7 @@ func TestMailboxSentAgainForNothing(t *testing.T) {
 // TestMailboxChunkAgain: a chunk that is sent again is compared with the one that is there,
 // also when the note of its message was lost with a node.
 func TestMailboxChunkAgain(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	request := []string{"X-Request-ID", uuid.NewString(), "mex-Chunk-Range", "1:2"}
 	alive := true
@@ -427,6 +440,7 @@ func TestMailboxChunkAgain(t *testing.T) {
 
 // TestOperatorMailboxes: an operator registers and lists mailboxes; secrets do not come out.
 func TestOperatorMailboxes(t *testing.T) {
+	t.Parallel()
 	x := newExchange(t)
 	call := func(method, target, body string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()

@@ -12,6 +12,7 @@ import (
 )
 
 func TestMatching(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	niamh := details{nth(5), "O'Leary", "Niamh", "female", "1975-06-07", "LS1 4AP"}
 	anne := details{nth(6), "Hart-Lowe", "Anne-Marie", "female", "1975-06-07", "LS2 9JT"}
@@ -93,6 +94,7 @@ func TestMatching(t *testing.T) {
 
 // TestMatchingTravels: another node makes the same queries from their arguments.
 func TestMatchingTravels(t *testing.T) {
+	t.Parallel()
 	probe := matching.Probe{Name: matching.Name{Family: "O’Leary", Given: "Niamh"}, Gender: "female", Birth: "1975-06-07", Postcode: "LS1 4AP"}
 	makers := demographics.Service().Queries
 	for _, query := range []func(matching.Probe, int) *index.Query{demographics.Index{}.Exact, demographics.Index{}.Fuzzy} {

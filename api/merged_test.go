@@ -89,6 +89,7 @@ func released(t *testing.T, send func(method, path, as, body string) (int, strin
 // TestOptOutBindsEveryNumber: whom an opt-out under one of several numbers binds. a>b merges a into b, a> has a stand
 // for itself, and a! is the opt-out under a.
 func TestOptOutBindsEveryNumber(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ what, steps, released string }{ // as a=b is what earlier builds did for a>b
 		{"nobody was merged", "a! a> b>", "bcde"},
 		{"before the merge", "a> b> a! a>b", "cde"},
@@ -132,6 +133,7 @@ func TestOptOutBindsEveryNumber(t *testing.T) {
 // TestSharingCountsForEveryNumber: who lets data be shared again does so under every number that had opted out, or is
 // told that there is an opt-out. a! opts out under a, a? lets data be shared by a new record, a+ by changing the record of a.
 func TestSharingCountsForEveryNumber(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ what, steps, refused, released string }{
 		{"one record, under the old number", "a! a>b a+", "", "abcde"},
 		{"a new one beside the opt-out", "a! a>b b?", "b?", "cde"},
@@ -179,6 +181,7 @@ func TestSharingCountsForEveryNumber(t *testing.T) {
 // TestARetryLiftsNoNewerOptOut: a change that is sent again is the old one, though the person has opted out under
 // another number since; one that was cut off is completed.
 func TestARetryLiftsNoNewerOptOut(t *testing.T) {
+	t.Parallel()
 	r, _ := mergingRig(t)
 	base, ids := r.serve(t).URL, map[string]string{}
 	send := func(method, path, body, request string) (int, string) {
@@ -227,6 +230,7 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 // TestAccessesUnderEveryNumber: who looked at somebody's record is told of all numbers that the person had, to the person
 // and to the auditor. What was looked at under several is one access.
 func TestAccessesUnderEveryNumber(t *testing.T) {
+	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	l := openAuditLog(t, t.TempDir())
 	for i, about := range []string{"a", "e", "ae", "b"} {
@@ -266,6 +270,7 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 // TestMergeCutOff: whoever is cut off in a merge has made none, however far they came: what is noted of it says nothing
 // yet, and it may be sent again.
 func TestMergeCutOff(t *testing.T) {
+	t.Parallel()
 	old, retained := merging["a"], merging["b"]
 	for steps := range 3 {
 		r, send := mergingRig(t)
@@ -300,6 +305,7 @@ func TestMergeCutOff(t *testing.T) {
 // TestMergesMakeNoCircle: merges at the same moment, of the same few numbers, into each other, into others than before
 // and taken back, in every order that chance gives their steps. Each number leads to one that stands for itself.
 func TestMergesMakeNoCircle(t *testing.T) {
+	t.Parallel()
 	letters := slices.Sorted(maps.Keys(merging))[:4]
 	seeds := map[[2]string]demographics.Seed{}
 	for _, old := range letters {
@@ -381,6 +387,7 @@ func mergeInSteps(t *testing.T, over *apitest.Cluster, seed demographics.Seed) i
 // TestMergesInStep: two numbers are merged into each other by two who take their steps in turn, as in a cluster whose
 // nodes are far apart. One of them is made; they do not hold each other up until both are given up.
 func TestMergesInStep(t *testing.T) {
+	t.Parallel()
 	over := &apitest.Cluster{}
 	var steps []func() (error, bool)
 	for _, letters := range []string{"ab", "ba"} {
@@ -409,6 +416,7 @@ func TestMergesInStep(t *testing.T) {
 
 // TestCircleIsRefused: who would merge somebody into a number that was merged into theirs is told which field is wrong.
 func TestCircleIsRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	for _, person := range []string{"ab", "bc", "c"} {
 		r.loadOne(t, merging[person[:1]], merging[person[1:]])
@@ -428,6 +436,7 @@ func TestCircleIsRefused(t *testing.T) {
 // TestUpdateOfWhatWasReadBeforeAMerge: who has read a number before it was merged does not change the record that stays, which
 // they have not seen, though both had the same version. Who has read since does.
 func TestUpdateOfWhatWasReadBeforeAMerge(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.loadOne(t, merging["a"], "")
 	r.loadOne(t, merging["b"], "")
@@ -460,6 +469,7 @@ func TestUpdateOfWhatWasReadBeforeAMerge(t *testing.T) {
 // TestCreateBesideAWithdrawnNumber: who is only known under a number that was merged into a withdrawn one is known to
 // nobody, and may be created.
 func TestCreateBesideAWithdrawnNumber(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	withdrawn := func(number, pds string) string {
 		return strings.TrimSuffix(hiding(number, "U", "Zettler"), "}") + `,"pds":` + pds + `}`
@@ -473,6 +483,7 @@ func TestCreateBesideAWithdrawnNumber(t *testing.T) {
 
 // TestLongChain: who has had a dozen numbers, each merged into the next, is found under the first.
 func TestLongChain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	var numbers []string
 	for i := 999_000_100; len(numbers) < 12; i++ {
@@ -491,6 +502,7 @@ func TestLongChain(t *testing.T) {
 
 // TestStoredCircle: numbers that an earlier build merged into each other stand for nobody, as their reader is told.
 func TestStoredCircle(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.put(t, string(mergedPerson(merging["a"], merging["b"])), string(mergedPerson(merging["b"], merging["a"])))
 	base := r.serve(t).URL
@@ -509,6 +521,7 @@ func TestStoredCircle(t *testing.T) {
 
 // TestEveryKindFollowsAChain: what is asked for alone is answered about the retained number, as the Patient is.
 func TestEveryKindFollowsAChain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	for _, person := range []string{"ab", "bc", "c"} {
 		r.loadOne(t, merging[person[:1]], merging[person[1:]])
@@ -526,6 +539,7 @@ func TestEveryKindFollowsAChain(t *testing.T) {
 
 // TestOldMergesAreNoted: merges that earlier builds made without a note get theirs from a node of this one.
 func TestOldMergesAreNoted(t *testing.T) {
+	t.Parallel()
 	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
 	start := func() edge.NodeCluster {
 		node, err := cluster.Start(t.Context(), config)

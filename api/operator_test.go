@@ -20,6 +20,7 @@ import (
 // The operator sees every kept version; what is wrong with the question is named,
 // and never answered with somebody.
 func TestOperatorHistory(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	const number = "9000000009"
@@ -68,6 +69,7 @@ func TestOperatorHistory(t *testing.T) {
 // TestOperatorHistoryIsWhole: a record that a system has updated daily for years has all of its versions, and an answer that
 // cannot be finished is not taken for one that is.
 func TestOperatorHistoryIsWhole(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	const number, versions = "9000000009", 2500
 	for i := range versions {
@@ -88,6 +90,7 @@ func TestOperatorHistoryIsWhole(t *testing.T) {
 
 // TestOperatorOfEvents: what would come to nothing, since nothing has that name, is refused.
 func TestOperatorOfEvents(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	for path, bodies := range map[string][2]string{
 		"events/stage":  {`{"event":"vaccinations-1","stage":"withdrawn"}`, `{"event":"vaccination-1","stage":"withdrawn"}`},
@@ -103,6 +106,7 @@ func TestOperatorOfEvents(t *testing.T) {
 
 // TestOperatorReplaysToNobody: a name that was mistyped is refused; that nothing is delivered again would look like success.
 func TestOperatorReplaysToNobody(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	if status, answer := r.operate(t, "POST", "mailboxes", `{"mailbox_id":"A","ods_code":"X1","password":"p","shared_key":"k"}`); status != 200 {
 		t.Fatal(status, answer)
@@ -121,6 +125,7 @@ func TestOperatorReplaysToNobody(t *testing.T) {
 
 // TestOperatorListsWebhooks: so that one can be ended of which the id was lost with the answer.
 func TestOperatorListsWebhooks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	if status, answer := r.operate(t, "POST", "events/webhook", `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`); status != 200 {
 		t.Fatal(status, answer)
@@ -140,6 +145,7 @@ func TestOperatorListsWebhooks(t *testing.T) {
 
 // TestOperatorFaultIsLogged: under the id that the operator was answered with.
 func TestOperatorFaultIsLogged(t *testing.T) {
+	t.Parallel()
 	for _, path := range []string{"history", "mailboxes"} {
 		r := newRig(t, edge.Limits{})
 		r.cluster.Before = func(context.Context, string) error { return errors.New("a defect") }

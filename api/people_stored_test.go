@@ -18,6 +18,7 @@ import (
 // TestPeopleOfEarlierBuildsAreFound: people whom an earlier build stored are found as if they were loaded now, as soon as
 // the node has gone through them.
 func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
+	t.Parallel()
 	if made := demographics.Profile().Made; made != cluster.VersionTidyPeople {
 		t.Fatalf("search records are made anew for cluster version %d, and it is %d that brought others", made, cluster.VersionTidyPeople)
 	}

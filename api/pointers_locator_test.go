@@ -45,6 +45,7 @@ const crisisPlan, lloydGeorge = "http://snomed.info/sct|736253002", "http://snom
 // far as the caller's application may see them on behalf of the organisation; those under each of
 // a person's numbers, whichever is asked for.
 func TestLocatorPointers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	locator := vertebrav1.NewLocatorClient(r.dial(t))
 	load := func(json string) (answer string) {
@@ -122,6 +123,7 @@ func TestLocatorPointers(t *testing.T) {
 // TestPointersInABatch: a pointer that a stream loads is an access to the person whom it is
 // about, and a read of that person behind it shows it.
 func TestPointersInABatch(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")
@@ -177,6 +179,7 @@ func (v damagedView) Scan(subject record.Subject, table record.Table) iter.Seq2[
 // TestPointersThatCannotBeRead: those of a superseded number are an error then, and not left
 // out of what is answered about the retained one.
 func TestPointersThatCannotBeRead(t *testing.T) {
+	t.Parallel()
 	const old, retained = "9000000017", "9000000009"
 	r := newRig(t, edge.Limits{})
 	over := damaged{r.cluster, ""}
@@ -223,6 +226,7 @@ func external(t *testing.T, method, url, body string, headers map[string]string)
 // TestExternalClient: a client with a token and no gateway says its organisation itself,
 // and may what was granted to its application for that one.
 func TestExternalClient(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 4096})
 	base := r.serve(t).URL
 	r.tokens[access.TokenID("mine")] = access.Caller{Mode: access.Application, Application: "app-1"}
@@ -279,6 +283,7 @@ func TestExternalClient(t *testing.T) {
 // TestReadsRepair: an alias without its pointer is 404, at once while the pointer may still
 // come, and gone after the first read behind that.
 func TestReadsRepair(t *testing.T) {
+	t.Parallel()
 	l := newLocator(t)
 	const id, person = "Y05868-half", "9990000018"
 	draft, err := pointers.ParseUpsert([]byte(pointerTo(id, person)), pointers.Requester{ODS: "Y05868", Types: []string{crisisPlan}})

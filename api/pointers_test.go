@@ -114,6 +114,7 @@ func pointerTo(id, person string) string {
 // TestPointers: what the edge adds to the rules. Paths, several issues in one
 // outcome, the way from a Location to the pointer through either node.
 func TestPointers(t *testing.T) {
+	t.Parallel()
 	l := newLocator(t)
 	status, header, text := l.ask(t, 0, "POST", producerPath+"/DocumentReference", pointerTo("Y05868-x", "9990000018"))
 	location := header.Get("Location")
@@ -163,6 +164,7 @@ var pointerRounds = flag.Int("pointer-rounds", 100, "how often two clients creat
 // had their effect. One wins at most, and once nothing fails any more exactly one
 // pointer is there.
 func TestOneIDAtTheSameMoment(t *testing.T) {
+	t.Parallel()
 	people := [2]string{"9990000018", "9990000026"}
 	l := newLocator(t)
 	won, unknown := 0, 0

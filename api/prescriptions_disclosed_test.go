@@ -14,6 +14,7 @@ import (
 // TestOrdersOfRestrictedPeople: the pharmacy that the person nominated gets the order whole; another does not, whatever its
 // message says of itself. Without the address there is no signature over it either.
 func TestOrdersOfRestrictedPeople(t *testing.T) {
+	t.Parallel()
 	const nominated, other = "VNE51", "VNFKT"
 	for _, c := range []struct {
 		code, token, message string
@@ -45,6 +46,7 @@ func TestOrdersOfRestrictedPeople(t *testing.T) {
 
 // TestLocatorWithATokenForOneService: who names no kinds gets all that the token is for.
 func TestLocatorWithATokenForOneService(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	(&rig{cluster: r.cluster}).put(t, hiding(someone, "U", "Zettler"))
 	client := vertebrav1.NewLocatorClient((&rig{edge: r.edge}).dial(t))

@@ -3,20 +3,21 @@ package api_test
 import (
 	"net/http"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 	"github.com/tidwall/sjson"
+
+	"vertebra/lab/testenv"
 )
 
 // TestTheExamplesAreTaken: the public examples of one prescription, sent one after another, lead
 // where they say.
 func TestTheExamplesAreTaken(t *testing.T) {
-	const folder = "../../shared/examples/services/eps/spec/"
-	if _, err := os.Stat(folder); err != nil {
-		t.Skip("the public examples are not beside the repository")
-	}
+	t.Parallel()
+	folder := testenv.External(t, "examples", "services", "eps", "spec")
 	type sent struct{ persona, path, file, status string }
 	order := sent{"user:prescriber", "/$process-message", "prescribing/prescription-order/repeat-primary-example-req.json", "0001"}
 	release := sent{"user:dispenser", "/Task/$release", "dispensing/release/acute-primary-example-req.json", "0002"}
@@ -33,7 +34,7 @@ func TestTheExamplesAreTaken(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, ask := prescriptionRig(t)
 			for _, m := range messages {
-				raw, err := os.ReadFile(folder + m.file)
+				raw, err := os.ReadFile(filepath.Join(folder, m.file))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -69,6 +69,7 @@ func prescriptionMessage(t *testing.T, name string) string {
 // TestWhateverIsSentIsRefusedInOrder: no body makes a route fail, and every answer is in
 // the service's own type.
 func TestWhateverIsSentIsRefusedInOrder(t *testing.T) {
+	t.Parallel()
 	_, ask := prescriptionRig(t)
 	deep := strings.Repeat(`{"a":`, 100) + "1" + strings.Repeat("}", 100)
 	bodies := []string{"", "{", "null", "[]", `"x"`, "1e999", "{}", deep, `{"resourceType":1}`, `{"resourceType":"Bundle"}`, `{"resourceType":"Bundle","type":"transaction","entry":[1,null,{"resource":[]}]}`,
@@ -88,6 +89,7 @@ func TestWhateverIsSentIsRefusedInOrder(t *testing.T) {
 
 // TestThePathSaysWhichPrescription: the clinical tracker shows that one, whatever the query says.
 func TestThePathSaysWhichPrescription(t *testing.T) {
+	t.Parallel()
 	_, ask := prescriptionRig(t)
 	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
 		t.Fatal(status, answer)
@@ -106,6 +108,7 @@ func TestThePathSaysWhichPrescription(t *testing.T) {
 // TestAnOrderDoesNotTellWhereSomebodyLives: the clinical tracker shows of a restricted person's order no more than the
 // person's own record does, whichever number the order names.
 func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
+	t.Parallel()
 	const ordered, retained = "9995000008", "9990000042"
 	for code, told := range map[string][2]string{
 		"U": {"name,gender,birthDate,address", "name"}, "R": {"name,gender,birthDate", "name"}, "V": {"", ""},
@@ -141,6 +144,7 @@ func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
 // TestALostAnswerIsGivenAgain: an order, and a release, that were made and not answered
 // are answered when the same request comes again, and are not made twice.
 func TestALostAnswerIsGivenAgain(t *testing.T) {
+	t.Parallel()
 	for cut := 1; ; cut++ {
 		r, ask := prescriptionRig(t)
 		calls := 0
@@ -183,6 +187,7 @@ func TestALostAnswerIsGivenAgain(t *testing.T) {
 // TestAStatusUpdateIsRetried: with the same X-Request-ID and body it is answered as it was;
 // under another X-Request-ID it is a duplicate.
 func TestAStatusUpdateIsRetried(t *testing.T) {
+	t.Parallel()
 	once := prescriptionMessage(t, "update.json")
 	entry := gjson.Get(once, "entry.0").Raw
 	another := strings.ReplaceAll(entry, gjson.Get(entry, "resource.id").String(), uuid.NewString())
@@ -206,6 +211,7 @@ func TestAStatusUpdateIsRetried(t *testing.T) {
 // TestAStatusUpdateIsTakenWhole: of a message that says one task twice nothing is noted, so
 // that it may be said alone afterwards.
 func TestAStatusUpdateIsTakenWhole(t *testing.T) {
+	t.Parallel()
 	once := prescriptionMessage(t, "update.json")
 	entry := gjson.Get(once, "entry.0").Raw
 	_, ask := prescriptionRig(t)
@@ -224,6 +230,7 @@ func TestAStatusUpdateIsTakenWhole(t *testing.T) {
 // TestPrescriptionsAfterAMerge: what was ordered before a merge and after it is the same
 // person's, for trackers and when the person has died.
 func TestPrescriptionsAfterAMerge(t *testing.T) {
+	t.Parallel()
 	r, ask := prescriptionRig(t)
 	const old, retained, before, after = "9995000008", "9000000009", "E725A8-A83008-E4287S", "24F5DA-A83008-7EFE6Z"
 	locator := vertebrav1.NewLocatorClient(r.dial(t))
@@ -268,6 +275,7 @@ func TestPrescriptionsAfterAMerge(t *testing.T) {
 
 // TestADeathThatIsLoadedStopsPrescriptions: also where nobody is told of the load.
 func TestADeathThatIsLoadedStopsPrescriptions(t *testing.T) {
+	t.Parallel()
 	r, ask := prescriptionRig(t)
 	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
 		t.Fatal(status, answer)
@@ -285,6 +293,7 @@ func TestADeathThatIsLoadedStopsPrescriptions(t *testing.T) {
 
 // TestAnAddressIsNoDeath: who may correct an address does not stop somebody's prescriptions by a word in it.
 func TestAnAddressIsNoDeath(t *testing.T) {
+	t.Parallel()
 	r, ask := prescriptionRig(t)
 	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
 		t.Fatal(status, answer)
@@ -302,6 +311,7 @@ func TestAnAddressIsNoDeath(t *testing.T) {
 // TestAMessageOfAnotherIsLogged: that the token's user is another than the message's is
 // logged, whatever the message.
 func TestAMessageOfAnotherIsLogged(t *testing.T) {
+	t.Parallel()
 	r, ask := prescriptionRig(t)
 	for _, m := range []struct{ name, path, operation string }{
 		{"release.json", "/Task/$release", "ReleasePrescriptions"}, {"return.json", "/Task", "SendTask"}, {"withdraw.json", "/Task", "SendTask"},
@@ -319,6 +329,7 @@ func TestAMessageOfAnotherIsLogged(t *testing.T) {
 // TestACorrectedOrderIsNoRetry: an order that comes again is answered as it was, also where it
 // was put together anew; one with another dose is refused, though its message has the same id.
 func TestACorrectedOrderIsNoRetry(t *testing.T) {
+	t.Parallel()
 	_, ask := prescriptionRig(t)
 	body := prescriptionMessage(t, "order.json")
 	dose := gjson.Get(body, `entry.#(resource.resourceType=="MedicationRequest").resource.dosageInstruction.0.text`).Raw
@@ -337,6 +348,7 @@ func TestACorrectedOrderIsNoRetry(t *testing.T) {
 // TestACorrectedNotificationIsNoRetry: a notification or a claim that comes again is answered as it
 // was, also where it was put together anew; one that says anything else is refused, not thrown away.
 func TestACorrectedNotificationIsNoRetry(t *testing.T) {
+	t.Parallel()
 	_, ask := prescriptionRig(t)
 	post := func(persona, path, body, member string, value any) (int, string) {
 		t.Helper()
@@ -388,6 +400,7 @@ func TestACorrectedNotificationIsNoRetry(t *testing.T) {
 // TestOneParametersIDForEachRelease: a pharmacy's system that asks under the same Parameters.id each
 // time is given what has come since, and what it was given before only when a request comes again.
 func TestOneParametersIDForEachRelease(t *testing.T) {
+	t.Parallel()
 	_, ask := prescriptionRig(t)
 	const first, second = "E725A8-A83008-E4287S", "FB6EC1-A83008-DC0346"
 	body, request := prescriptionMessage(t, "release-nominated.json"), uuid.NewString()
@@ -409,6 +422,7 @@ func TestOneParametersIDForEachRelease(t *testing.T) {
 // TestOneParametersIDForEachPrescription: a pharmacy's system that makes Parameters.id of the prescription's
 // can release it again after it was returned, and gets a lost answer again whichever X-Request-ID it asks under.
 func TestOneParametersIDForEachPrescription(t *testing.T) {
+	t.Parallel()
 	_, ask := prescriptionRig(t)
 	ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json"))
 	body := prescriptionMessage(t, "release.json")

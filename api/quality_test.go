@@ -40,6 +40,7 @@ func (s *spine) rename(d details, family string) {
 }
 
 func TestQuality(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	run := func(name string, story func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
@@ -252,6 +253,7 @@ func (s *spine) stored(table record.Table, of ...details) (n int) {
 }
 
 func TestQualityIsPartialUntilTheBackfillIsDone(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	if done, err := s.Backfilled(t.Context(), "never begun"); done || err != nil {
 		t.Error(done, err)

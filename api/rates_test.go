@@ -45,6 +45,7 @@ func askAs(t testing.TB, base, token, method, path, body string) (*http.Response
 // TestRates: what an operator says of limits is in force, is told with each answer, and is
 // refused in the contract's words; who has nothing said of them is not limited.
 func TestRates(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	for _, name := range []string{"alpha1", "beta1", "gamma1", "maker1"} {
@@ -117,6 +118,7 @@ func TestRates(t *testing.T) {
 
 // TestRatesWithoutALeader: limits are those that the node has, and no read waits for newer ones where nobody can be asked.
 func TestRatesWithoutALeader(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	if status, body := r.operate(t, "POST", "limits", `{"of":"each","to":{"quota":"2/31d"}}`); status != 200 {
@@ -134,6 +136,7 @@ func TestRatesWithoutALeader(t *testing.T) {
 // TestOrganisationsShareTheirApplicationsLimit: an application that asks for pointers on behalf of many organisations has one
 // quota, and is written down by its name.
 func TestOrganisationsShareTheirApplicationsLimit(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.tokens[access.TokenID("alpha1")] = access.Caller{Mode: access.Application, Application: "alpha1"}
@@ -158,6 +161,7 @@ func TestOrganisationsShareTheirApplicationsLimit(t *testing.T) {
 
 // TestAServiceDeclaresItsRate: a registrar may send a hundred events a second where operators have set no limit.
 func TestAServiceDeclaresItsRate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.tokens[access.TokenID("registrar1")], _ = access.PersonaCaller("app:registrar")
 	base := r.serve(t).URL

@@ -87,6 +87,7 @@ func mergedInto(d details, retained string) string {
 }
 
 func TestRecall(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	run := func(name string, story func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
@@ -254,6 +255,7 @@ func TestRecall(t *testing.T) {
 }
 
 func TestRecallWaitsForOlderRecords(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	s.backfilling.Store(true)
 	w := s.ask("app:recall", "GET", recallPath+"?lot=1", "")
@@ -265,6 +267,7 @@ func TestRecallWaitsForOlderRecords(t *testing.T) {
 }
 
 func TestRecordSearchFindsReferralsAndTheirPointers(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	r.grant(t, "sandbox", "A83008", pointers.KnownTypes()...)
 	r.send(referralMessage(self, msgFocus+"note", `[{"text":"Wheezy since Monday"}]`)).is(200)

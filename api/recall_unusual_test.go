@@ -13,6 +13,7 @@ import (
 )
 
 func TestRecallOfPeopleThatEarlierBuildsStored(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	open, numbers := nth(1), []string{nth(1), nth(2), nth(3), nth(4)}
 	for i, standing := range []people.Standing{

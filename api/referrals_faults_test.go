@@ -38,6 +38,7 @@ func meetAtDecision(nth int32, all *sync.WaitGroup) func(context.Context, func()
 // TestAHoldIsSettled ends a booking's node at each of its mutations, with the mutation lost, applied, or applied only after
 // the hold has run out. Or the node is so slow that it goes on after that.
 func TestAHoldIsSettled(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		// at counts claim, hold, book, take.
 		at            int
@@ -96,6 +97,7 @@ func TestAHoldIsSettled(t *testing.T) {
 //
 //	go test ./api -run TestOneBookingForASlot -booking.rounds 1000 -booking.clients 200
 func TestOneBookingForASlot(t *testing.T) {
+	t.Parallel()
 	ended := map[string]int{}
 	for round := range *bookingRounds {
 		r := newBarsRig(t)

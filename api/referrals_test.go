@@ -20,6 +20,7 @@ import (
 )
 
 func TestReferralHeaders(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	const organisation, target = "NHSD-End-User-Organisation", "NHSD-Target-Identifier"
 	for _, c := range []struct {
@@ -53,6 +54,7 @@ func TestReferralHeaders(t *testing.T) {
 }
 
 func TestReferralMessagesAreChecked(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	const category, encounter = msgFocus + "category.0.coding.", "entry.3.resource.status"
 	plan := func(status string) string {
@@ -98,6 +100,7 @@ func TestReferralMessagesAreChecked(t *testing.T) {
 }
 
 func TestReferralLife(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	first, retry := referralMessage(self), []string{"X-Request-Id", uuid.NewString()}
 	made := r.send(first, retry...).is(200, msgHeader+"response.code", "ok", msgFocus+"meta.versionId", "1", msgFocus+"subject.reference", "Patient/"+self, "entry.2.resource.status", "planned")
@@ -158,6 +161,7 @@ func TestReferralLife(t *testing.T) {
 }
 
 func TestOneOfManyEqualReferralsIsTaken(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	statuses := make([]int, 8)
 	var ruled, clients sync.WaitGroup
@@ -173,6 +177,7 @@ func TestOneOfManyEqualReferralsIsTaken(t *testing.T) {
 }
 
 func TestLargeReferralMessagesAreKeptInParts(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	attachment := strings.Repeat("x", 1000<<10)
 	r.send(referralMessage(self, "entry.4", `{"resource":{"resourceType":"Binary","data":"`+attachment+`"}}`)).is(200)
@@ -196,6 +201,7 @@ func TestLargeReferralMessagesAreKeptInParts(t *testing.T) {
 }
 
 func TestRegisterOfServices(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	const falls = "2000099994"
 	x26 := func(method, path, body string, headers ...string) personaAnswer {
@@ -247,6 +253,7 @@ func TestRegisterOfServices(t *testing.T) {
 }
 
 func TestSlots(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	r.as("X27", centre, "POST", "/Slot", slotsBody(1)).is(403)
 	r.as("X26", centre, "POST", "/Slot", slotsBody(501)).is(422, "issue.0.code", "too-costly")
@@ -286,6 +293,7 @@ func TestSlots(t *testing.T) {
 }
 
 func TestBookingLife(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	slot := r.offer()
 	book := func(body string, headers ...string) personaAnswer {
@@ -358,6 +366,7 @@ func TestBookingLife(t *testing.T) {
 }
 
 func TestAServiceHasTwoHundredThousandSlots(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	counter := record.Key{Subject: "slots/X26/" + centre, Table: record.TimeSlots}
 	_, err := r.cluster.Decide(t.Context(), counter.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
@@ -376,6 +385,7 @@ func TestAServiceHasTwoHundredThousandSlots(t *testing.T) {
 }
 
 func TestAPersonHasAHundredOpenBookings(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	slots := gjson.Get(r.as("X26", centre, "POST", "/Slot", slotsBody(101)).is(200).Body.String(), "entry.#.resource.id").Array()
 	for _, slot := range slots[:99] {
@@ -399,6 +409,7 @@ func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 }
 
 func TestADeathEndsReferralsAndBookings(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	r.put(t, hiding(formerNumber, "U", "Quincey"))
 	first := referralMessage(formerNumber)
@@ -438,6 +449,7 @@ func TestADeathEndsReferralsAndBookings(t *testing.T) {
 }
 
 func TestWhereAPersonHasSoughtHelp(t *testing.T) {
+	t.Parallel()
 	r := newBarsRig(t)
 	search := "/Encounter?patient:identifier=" + identified + self
 	r.send(referralMessage(self)).is(200)

@@ -41,6 +41,7 @@ func restrictedLine(step string) string {
 // TestMergeKeepsTheStricter: of several numbers of one person each answers as the most restricted of them, in whatever
 // order they are loaded, until that one is loaded as less.
 func TestMergeKeepsTheStricter(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ what, steps, hidden string }{ // hidden: the letters whose address nobody is told
 		{"nobody is restricted", "aU bU aU>b", ""},
 		{"the one that is given up", "aR bU aR>b", "ab"},
@@ -108,6 +109,7 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 // TestMergesKeepRestrictions: loads of the same few numbers at the same moment, merged and not, restricted and not, in
 // every order that chance gives their steps. No number leads to one that is less restricted.
 func TestMergesKeepRestrictions(t *testing.T) {
+	t.Parallel()
 	letters := slices.Sorted(maps.Keys(merging))[:3]
 	seeds := map[string]demographics.Seed{}
 	for _, old := range letters {
@@ -189,6 +191,7 @@ func notified(mother, family, day string) string {
 // TestNewbornOfARestrictedMother: neither the answer to a birth nor what is found of the child tells where a restricted
 // mother lives, or whose child it is, whichever of her numbers the notification has.
 func TestNewbornOfARestrictedMother(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		steps  string
 		hidden bool
@@ -226,6 +229,7 @@ func TestNewbornOfARestrictedMother(t *testing.T) {
 // TestOldMergesRestrict: people whose other number is restricted, and who were merged by an earlier build, are restricted by a
 // node of this one.
 func TestOldMergesRestrict(t *testing.T) {
+	t.Parallel()
 	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
 	start := func() edge.NodeCluster {
 		node, err := cluster.Start(t.Context(), config)

@@ -37,6 +37,7 @@ var tableOf = map[string]string{
 // TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
 // believed and not listed lets every client be whoever it says.
 func TestHeadersOfAGatewayAreDocumented(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../docs/access.md")
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +64,7 @@ func TestHeadersOfAGatewayAreDocumented(t *testing.T) {
 // TestRulesNameEveryOperation: every operation of every interface has one line, and every
 // line is about an operation that there is.
 func TestRulesNameEveryOperation(t *testing.T) {
+	t.Parallel()
 	rules := api.Rules()
 	unused := map[string]bool{"access/IssueToken": true, "access/UserInfo": true, "locator/PutPerson": true, "locator/PatchPerson": true}
 	for service, table := range rules {
@@ -288,6 +290,7 @@ func newRulesRig(t *testing.T) *strictRig {
 // TestRulesEveryModeAndScope tries every operation in every mode of access, with the scopes
 // that it needs, without any, and with those of another mode.
 func TestRulesEveryModeAndScope(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	tried := map[string]bool{}
 	for _, s := range samples() {
@@ -348,6 +351,7 @@ func ofOtherMode(scope string, mode access.Mode) bool {
 
 // TestRulesActivities: what a user of ours may do depends on the activities of the role.
 func TestRulesActivities(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	all := []string{"B0825", "B0420", "B0058", "B0278", "B0570", "B0572", "B0401", "B0068", "B0001"}
 	tried := 0
@@ -376,6 +380,7 @@ func TestRulesActivities(t *testing.T) {
 
 // TestRulesLocator: what a batch reads and writes is what the services' tables open.
 func TestRulesLocator(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	client := vertebrav1.NewLocatorClient((&rig{edge: r.edge}).dial(t))
 	person := []byte(`{"resource":{"resourceType":"Patient"}}`)
@@ -435,6 +440,7 @@ func TestRulesLocator(t *testing.T) {
 
 // TestRulesWithoutRole: a user who lost every role is refused wherever workers may come, in whatever role they say to be.
 func TestRulesWithoutRole(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	tried := 0
 	for _, s := range samples() {

@@ -14,6 +14,7 @@ import (
 // TestMergedTwice: who was merged, and merged again, is found by what any of the records has, as one
 // person under the last number. That is no more than one result for an application.
 func TestMergedTwice(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	const first, second, last = "9990000042", "9990000026", "9990000034"
 	merged := func(number, family, by string) string {
@@ -31,6 +32,7 @@ func TestMergedTwice(t *testing.T) {
 
 // TestWhoIsFoundIsWrittenDown: those who are answered with, and nobody where there are too many.
 func TestWhoIsFoundIsWrittenDown(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.put(t, hiding("9990000042", "U", "Quincey"), hiding("9990000034", "U", "Quincey"), hiding("9990000026", "U", "Zettler"))

@@ -10,6 +10,7 @@ import (
 )
 
 func TestServerLines(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	log := slog.NewLogLogger(edge.ServerLines{Handler: slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})}, slog.LevelWarn)
 	for line, level := range map[string]string{

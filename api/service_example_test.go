@@ -179,6 +179,7 @@ func tellClinic(_ record.Reader, e service.Event) ([]service.Notice, error) {
 
 // TestServiceExample stores a recall, finds it, and moves the clock until the clinic has been told.
 func TestServiceExample(t *testing.T) {
+	t.Parallel()
 	services := api.NewNodeWith(recallService())
 	node, err := cluster.Start(t.Context(), services.Complete(cluster.Config{NodeID: "n1", Dir: t.TempDir()}))
 	if err != nil {

@@ -31,6 +31,7 @@ const (
 
 // TestCallsAreShallow takes stacks of a node that answers until one has the function in question.
 func TestCallsAreShallow(t *testing.T) {
+	// Not parallel: it reads the stacks of the whole process.
 	node, err := cluster.Start(t.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20})
 	if err == nil {
 		err = node.Ready(t.Context())

@@ -72,6 +72,7 @@ func tracedEncounter(id string, d details) string {
 }
 
 func TestSubmissions(t *testing.T) {
+	t.Parallel()
 	s := newSpine(t)
 	s.await("the cluster's version", func() bool { return s.Writes(cluster.VersionBulk) })
 	run := func(name string, story func(t *testing.T)) {

@@ -75,6 +75,7 @@ func summaryRig(t *testing.T) (*rig, func(method, path, body string, header ...s
 // TestSummaryUploadedOnce: a retry of a request is answered as the first was, and the
 // same event in another request is a duplicate.
 func TestSummaryUploadedOnce(t *testing.T) {
+	t.Parallel()
 	r, ask := summaryRig(t)
 	before := r.cluster.Writes()
 	for _, c := range []struct {
@@ -98,6 +99,7 @@ func TestSummaryUploadedOnce(t *testing.T) {
 // TestSummaryOfWhoWasMerged: who lets nobody see the summary is not shown by what a number holds that was
 // merged into the person's.
 func TestSummaryOfWhoWasMerged(t *testing.T) {
+	t.Parallel()
 	const old, between, retained = "9990000042", "9990000026", "9990000034"
 	r, ask := summaryRig(t)
 	r.put(t, hiding(old, "U", "Quincey"), hiding(retained, "U", "Quincey"))
@@ -130,6 +132,7 @@ func TestSummaryOfWhoWasMerged(t *testing.T) {
 // TestSummaryUnderEveryNumber: a summary is the person's, whichever number it came under, and the newest is shown. A
 // step is a summary that is uploaded (a1: the first, under a), loaded with the year in which it was made (a1@2019), or a merge.
 func TestSummaryUnderEveryNumber(t *testing.T) {
+	t.Parallel()
 	ids := []string{"", summaryID, "5EDA7E46-A386-44A7-A70C-589145D28C06", "00000000-0000-4000-8000-000000000003"}
 	for _, c := range []struct {
 		what, steps, asked string
@@ -206,6 +209,7 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 // TestLocatorHoldsNoRefusedSummary: who refused under a number that was merged since has no summary shown with
 // everything else, whichever number is asked for.
 func TestLocatorHoldsNoRefusedSummary(t *testing.T) {
+	t.Parallel()
 	const old, retained = "9990000042", "9000000009"
 	r, ask := summaryRig(t)
 	r.loadOne(t, old, "")
@@ -238,6 +242,7 @@ func TestLocatorHoldsNoRefusedSummary(t *testing.T) {
 // TestSummaryOutcomeUnknown: what cannot be known in time is said in the words of the
 // contract, with when to ask again.
 func TestSummaryOutcomeUnknown(t *testing.T) {
+	t.Parallel()
 	r, ask := summaryRig(t)
 	for _, c := range []struct {
 		err    error
@@ -262,6 +267,7 @@ func TestSummaryOutcomeUnknown(t *testing.T) {
 
 // TestSummaryCallers: nobody is taken on trust, as demographics takes them.
 func TestSummaryCallers(t *testing.T) {
+	t.Parallel()
 	_, ask := summaryRig(t)
 	for authorization, want := range map[string]int{"": 401, "Bearer abc1": 401, "Bearer clinician": 200, "Bearer application-restricted": 200, "Bearer patient-access": 401} {
 		if status, _, body := ask("GET", summaryFind, "", "Authorization", authorization); status != want {
@@ -284,6 +290,7 @@ func TestSummaryCallers(t *testing.T) {
 
 // TestSummaryAlert: an alert is kept, with the system that raised it.
 func TestSummaryAlert(t *testing.T) {
+	t.Parallel()
 	r, ask := summaryRig(t)
 	agent := func(system, more string) string {
 		return `{"who":{"identifier":{"system":"https://fhir.nhs.uk/Id/` + system + `","value":"9000000009"}}` + more + `,"requestor":false}`
@@ -315,6 +322,7 @@ func TestSummaryAlert(t *testing.T) {
 // TestLocatorHoldsSummaries: a summary is loaded over the stream and is one of the
 // records of everything that is held.
 func TestLocatorHoldsSummaries(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	client := vertebrav1.NewLocatorClient(r.dial(t))

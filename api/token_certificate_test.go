@@ -48,6 +48,7 @@ func selfSigned(t *testing.T) tls.Certificate {
 // TestTokenBoundToCertificate: a token of an application that is bound to its certificates
 // is none over a connection with another one or with none, over HTTP and gRPC alike.
 func TestTokenBoundToCertificate(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	if status, body := (&rig{edge: r.edge}).operate(t, "POST", "applications", `{"apiKey":"app-1","certificateBound":true}`); status != 200 {
 		t.Fatal(status, body)

@@ -173,6 +173,7 @@ func (r *strictRig) read(t *testing.T, token, number string, headers ...string) 
 // TestExchange: an id_token is exchanged for a user's token, and that for the next ones,
 // each refresh token once.
 func TestExchange(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
 	status, body := r.exchange(t, map[string]string{"subject_token": p.sign(t, "k1", r.worker(p.issuer, "555254240100"))})
 	for name, want := range map[string]string{"expires_in": "599", "token_type": "Bearer", "refresh_count": "0", "refresh_token_expires_in": "43200",
@@ -220,6 +221,7 @@ func TestExchange(t *testing.T) {
 // TestRefreshTriedAgain: a refresh that found no leader, at whichever step, leaves the user's
 // session as it was.
 func TestRefreshTriedAgain(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
 	_, body := r.exchange(t, map[string]string{"subject_token": p.sign(t, "k1", r.worker(p.issuer, "1"))})
 	for step := 1; ; step++ {
@@ -250,6 +252,7 @@ func TestRefreshTriedAgain(t *testing.T) {
 
 // TestExchangeRefreshNeedsIssuer: whose provider is believed no more gets no new token.
 func TestExchangeRefreshNeedsIssuer(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
 	_, body := r.exchange(t, map[string]string{"subject_token": p.sign(t, "k1", r.worker(p.issuer, "1"))})
 	r.operate(t, "DELETE", "/admin/v1/issuers?issuer="+url.QueryEscape(p.issuer), nil)
@@ -260,6 +263,7 @@ func TestExchangeRefreshNeedsIssuer(t *testing.T) {
 
 // TestSessionRole: one role need not be named, of several one has to be, and it is the user's.
 func TestSessionRole(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
 	one, two := r.user(t, p, r.worker(p.issuer, "11")), r.user(t, p, r.worker(p.issuer, "11", "22"))
 	for _, c := range []struct {
@@ -278,6 +282,7 @@ func TestSessionRole(t *testing.T) {
 
 // TestPatientToken: a patient reads one's own record.
 func TestPatientToken(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.NHSLogin)
 	token := r.user(t, p, r.patient(p.issuer, "9990000018"))
 	for number, want := range map[string]int{"9990000018": 404, "9000000009": 403} {
@@ -290,6 +295,7 @@ func TestPatientToken(t *testing.T) {
 // TestPublishedKeys: what an identity provider publishes is found by discovery, kept, and
 // let go when it is gone; what cannot be fetched is 403 only where nothing is kept.
 func TestPublishedKeys(t *testing.T) {
+	t.Parallel()
 	p := newProvider(t, "https://id.example")
 	r := newStrictRigFetching(t, p.fetch)
 	r.register(t, "app-1", strings.Fields(userScopes)...)
@@ -332,6 +338,7 @@ func TestPublishedKeys(t *testing.T) {
 
 // TestPublishedKeysOfApplication: the same for an application's.
 func TestPublishedKeysOfApplication(t *testing.T) {
+	t.Parallel()
 	p := newProvider(t, "https://app.example")
 	r := newStrictRigFetching(t, p.fetch)
 	if status, body := r.operate(t, "POST", "/admin/v1/applications", access.ClientChange{APIKey: "app-2", KeysURL: new(p.issuer + "/jwks")}); status != 200 {
@@ -356,6 +363,7 @@ func TestPublishedKeysOfApplication(t *testing.T) {
 
 // TestOrganisations: a system is one organisation's.
 func TestOrganisations(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	put := func(ods string, asids ...string) int {
 		status, _ := r.operate(t, "POST", "/admin/v1/organisations", access.Organisation{ODS: ods, ASIDs: asids})

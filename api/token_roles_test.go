@@ -69,6 +69,7 @@ func (r rolesRig) refreshed(t *testing.T, refresh string) (next, roles, token st
 
 // TestLastStatedRoles: a session goes by the newest id_token of its user, whatever became of that sign-in.
 func TestLastStatedRoles(t *testing.T) {
+	t.Parallel()
 	type in struct {
 		app, user string
 		issued    int
@@ -120,6 +121,7 @@ func TestLastStatedRoles(t *testing.T) {
 // TestStatedRolesOutliveSessions: the record is there as long as a session may be that began before it was last written,
 // and ends by itself.
 func TestStatedRolesOutliveSessions(t *testing.T) {
+	t.Parallel()
 	r := newRolesRig(t, func(c *apitest.Cluster) edge.Cluster { return c })
 	var due []record.Posting
 	r.cluster.Applied = func(m record.Mutation) error {
@@ -156,6 +158,7 @@ func (u *upgrading) Writes(version int) bool { return version <= u.version }
 
 // TestStatedRolesBeginWithTheCluster: an older node takes a token without roles for a gateway's, so there is none yet.
 func TestStatedRolesBeginWithTheCluster(t *testing.T) {
+	t.Parallel()
 	var u *upgrading
 	r := newRolesRig(t, func(c *apitest.Cluster) edge.Cluster {
 		u = &upgrading{c, cluster.VersionStatedRoles - 1}

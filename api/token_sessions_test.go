@@ -20,6 +20,7 @@ import (
 // TestSessionsOfAUserEnd: refresh tokens at once, access tokens on every node soon after, and nobody else's. The user
 // may sign in again, also within the same instant.
 func TestSessionsOfAUserEnd(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
 	signIn := func(user string) (token, refresh string) {
 		t.Helper()
@@ -78,6 +79,7 @@ func TestSessionsOfAUserEnd(t *testing.T) {
 
 // TestSessionsOfAPatientEnd: a patient is named by the NHS number.
 func TestSessionsOfAPatientEnd(t *testing.T) {
+	t.Parallel()
 	r, p := newExchangeRig(t, access.NHSLogin)
 	token := r.user(t, p, r.patient(p.issuer, "9990000018"))
 	if status, body := r.operate(t, "POST", "/admin/v1/sessions/end", map[string]string{"user": "999 000 0018"}); status != 200 && status != 400 {
@@ -91,6 +93,7 @@ func TestSessionsOfAPatientEnd(t *testing.T) {
 
 // TestEndOfSessionsIsWrittenDown with whose they were, while a node's older build is in the cluster too.
 func TestEndOfSessionsIsWrittenDown(t *testing.T) {
+	t.Parallel()
 	written := &writtenDown{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	for _, user := range []string{"555254239107", "9000000009"} {
@@ -108,6 +111,7 @@ func TestEndOfSessionsIsWrittenDown(t *testing.T) {
 // TestRefreshedRoles: a refreshed token has the roles that the identity provider lists now. A user without any goes on no
 // longer, and one whose provider is silent has the roles that it named last.
 func TestRefreshedRoles(t *testing.T) {
+	t.Parallel()
 	var answer func(w http.ResponseWriter)
 	asked := 0
 	directory := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

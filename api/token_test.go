@@ -144,6 +144,7 @@ func (r *strictRig) pseudonymise(t *testing.T, token string) (int, string) {
 // TestTokenGivenOutAndUsed: a token is the application's for ten minutes, and for what
 // it is registered for; an assertion is good once.
 func TestTokenGivenOutAndUsed(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	status, header, body := r.ask(t, r.assertion(t, "app-1", "once"))
 	if status != 200 || gjson.Get(body, "expires_in").Raw != `"599"` || gjson.Get(body, "token_type").String() != "Bearer" || header.Get("Cache-Control") != "no-store" {
@@ -173,6 +174,7 @@ func TestTokenGivenOutAndUsed(t *testing.T) {
 // TestTokenLimits: who asks for tokens too often is refused in the words for that, and the
 // assertion can be sent again; what anybody signs in another's name costs that one nothing.
 func TestTokenLimits(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	limit := (&rig{edge: r.edge}).operate
 	if status, body := limit(t, "POST", "limits", `{"of":"application","name":"app-1","to":{"quota":"2/1m"}}`); status != 200 {
@@ -215,6 +217,7 @@ func (l losing) Decide(ctx context.Context, subject record.Subject, request reco
 // TestTokenOutcomeLost: an assertion that is used for the first time is not refused for
 // what was done of the same call; the second use is.
 func TestTokenOutcomeLost(t *testing.T) {
+	t.Parallel()
 	r := newStrictRigBehind(t, func(c *apitest.Cluster) edge.Cluster { return losing{c} })
 	for _, want := range []int{200, 400} {
 		if status, _, body := r.ask(t, r.assertion(t, "app-1", "once")); status != want {
@@ -226,6 +229,7 @@ func TestTokenOutcomeLost(t *testing.T) {
 // TestTokenKeysRotate: a key that is added counts at once, one that is removed no more,
 // without any node being started again.
 func TestTokenKeysRotate(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	before := r.assertion(t, "app-1", "a")
 	r.key, _ = rsa.GenerateKey(rand.Reader, 2048)
@@ -244,6 +248,7 @@ func TestTokenKeysRotate(t *testing.T) {
 
 // TestTokenRequestForms: what is no form is answered as OAuth has it, and never by more.
 func TestTokenRequestForms(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	const form = "application/x-www-form-urlencoded"
 	for _, c := range []struct {
@@ -268,6 +273,7 @@ func TestTokenRequestForms(t *testing.T) {
 // a token, with one that is none, with the word that the sandbox takes, and with the
 // headers of a gateway, nobody is answered.
 func TestNothingWithoutAToken(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	var description struct {
 		Paths map[string]map[string]json.RawMessage `json:"paths"`
@@ -305,6 +311,7 @@ func TestNothingWithoutAToken(t *testing.T) {
 
 // TestNoCallWithoutAToken is the same for gRPC, the locator included.
 func TestNoCallWithoutAToken(t *testing.T) {
+	t.Parallel()
 	r := newStrictRig(t)
 	conn := (&rig{edge: r.edge}).dial(t)
 	server := grpc.NewServer() // for its list

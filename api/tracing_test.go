@@ -46,6 +46,7 @@ func told(s sdktrace.ReadOnlySpan) string {
 // TestSpans: a span for each request, in the client's trace, that says how the request
 // ended and nothing of what was in it.
 func TestSpans(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		method, path, body, parent string
 		fails                      error
@@ -97,6 +98,7 @@ func TestSpans(t *testing.T) {
 // TestSpansOverGRPC: a call is a span in the client's trace; a batch is one too, and its
 // operations are spans within it.
 func TestSpansOverGRPC(t *testing.T) {
+	t.Parallel()
 	r, recorder := traced(t)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "traceparent", clientParent, "x-request-id", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
 	connection := r.dial(t)
@@ -149,6 +151,7 @@ func TestSpansOverGRPC(t *testing.T) {
 
 // TestSpansAreOff: without a tracer a client's traceparent makes nothing.
 func TestSpansAreOff(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
 	var once sync.Once

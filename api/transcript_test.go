@@ -27,6 +27,7 @@ var rewrite = flag.Bool("rewrite", false, "write what the edge answers into the 
 // of testdata/people.ndjson. After a change that is meant, run with -rewrite and
 // read the difference.
 func TestTranscripts(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no transcripts", err)

@@ -48,6 +48,7 @@ import (
 // The operations are those that the node itself registers. One for which no request is known, or that gives no caller a good answer,
 // fails the test: it would be a way out that was never looked at.
 func TestWaysOut(t *testing.T) {
+	t.Parallel()
 	people := map[string]string{"U": "9990000034", "R": "9990000042", "V": "9990000026"}
 	leaky := map[string]bool{} // operations that tell of an unrestricted person: the test sees what it looks for
 	good := map[string]bool{}
@@ -109,6 +110,7 @@ func TestWaysOut(t *testing.T) {
 
 // TestAnInvalidatedNumber: nothing new is taken for it, and what is held under it stays to be read, without whose it was.
 func TestAnInvalidatedNumber(t *testing.T) {
+	t.Parallel()
 	w := newWaysOut(t, "U", "9990000034")
 	w.put(t, w.person(`,"pds":{"invalidated":true}`))
 	for _, operation := range []string{"Summaries/UploadSummary", "PointerProducer/CreatePointer", "PointerProducer/UpsertPointer", "Prescriptions/ProcessMessage"} {

@@ -39,6 +39,7 @@ func hiding(number, code, family string) string {
 // lives: by looking, by searching, by counting, by creating somebody alike, by changing what
 // may be there, and in batches.
 func TestWhereabouts(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	people := map[string]string{"9990000042": "R", "9990000026": "V", "9990000034": "U"}
 	families := map[string]string{"R": "Quincey", "V": "Brathwaite", "U": "Zettler"} // none is found for another
@@ -150,6 +151,7 @@ func TestWhereabouts(t *testing.T) {
 // TestWhereaboutsInARepeatedAnswer: what was answered when everybody might know where somebody lives is
 // not answered again when the caller may no longer know.
 func TestWhereaboutsInARepeatedAnswer(t *testing.T) {
+	t.Parallel()
 	r := newRulesRig(t)
 	people := &rig{cluster: r.cluster}
 	token := r.tokenOf(t, callerOf(access.HealthcareWorker, apiScopes[access.HealthcareWorker]+"personal-demographics-service"))
@@ -183,6 +185,7 @@ func TestWhereaboutsInARepeatedAnswer(t *testing.T) {
 // person's, when nobody had to hide it, does not tell where that person lives: neither by a search nor
 // by whether somebody alike may be created.
 func TestWhereaboutsOfAMergedNumber(t *testing.T) {
+	t.Parallel()
 	for _, code := range []string{"R", "V"} {
 		tried := func(postcode string) (search, create string) { // each in a cluster of its own: a create changes what is there
 			r := newRulesRig(t)

@@ -13,14 +13,15 @@ import (
 	"vertebra/api/demographics"
 	"vertebra/api/fhir"
 	"vertebra/api/people"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // TestSharedUpdatesAndReads runs the reads and updates of the shared cases.
 func TestSharedUpdatesAndReads(t *testing.T) {
-	text, err := os.ReadFile("../../../shared/cases/demographics-and-pointers.json")
+	text, err := os.ReadFile(testenv.External(t, "cases", "demographics-and-pointers.json"))
 	if err != nil {
-		t.Skip("the shared cases are not beside this repository")
+		t.Fatal(err)
 	}
 	ran := 0
 	for _, c := range gjson.ParseBytes(text).Array() {

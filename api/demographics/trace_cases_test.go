@@ -14,14 +14,15 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/demographics"
 	"vertebra/api/fhir"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // TestSharedCases runs the searches and creates of the shared cases against the rules.
 func TestSharedCases(t *testing.T) {
-	text, err := os.ReadFile("../../../shared/cases/demographics-and-pointers.json")
+	text, err := os.ReadFile(testenv.External(t, "cases", "demographics-and-pointers.json"))
 	if err != nil {
-		t.Skip("the shared cases are not beside this repository")
+		t.Fatal(err)
 	}
 	ran := 0
 	gjson.ParseBytes(text).ForEach(func(_, c gjson.Result) bool {

@@ -10,14 +10,12 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/xml"
+	"vertebra/lab/testenv"
 )
 
 // TestPublicMessagesArrive: each public message that others may publish arrives in a mailbox with all that it says.
 func TestPublicMessagesArrive(t *testing.T) {
-	const folder = "../../../shared/examples/services/nems"
-	if _, err := os.Stat(folder); err != nil {
-		t.Skip("the shared examples are not there:", err)
-	}
+	folder := testenv.External(t, "examples", "services", "nems")
 	arrive := 0
 	for _, pattern := range []string{"newborn-*.xml", "vaccinations-*.xml", "Professional-*.xml", "blood-*.xml"} {
 		files, err := filepath.Glob(filepath.Join(folder, pattern))

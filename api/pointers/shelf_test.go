@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/pointers"
+	"vertebra/lab/testenv"
 )
 
 // sharedCase is one case of the shared cases' file.
@@ -52,9 +54,9 @@ type sharedAnswer struct {
 
 // TestSharedCases runs the cases beside the repository through the rules.
 func TestSharedCases(t *testing.T) {
-	text, err := os.ReadFile("../../../shared/cases/demographics-and-pointers.json")
+	text, err := os.ReadFile(testenv.External(t, "cases", "demographics-and-pointers.json"))
 	if err != nil {
-		t.Skip("the shared cases are not here: ", err)
+		t.Fatal(err)
 	}
 	var cases []sharedCase
 	if err := json.Unmarshal(text, &cases); err != nil {
@@ -157,14 +159,14 @@ func matches(have string, want any) bool {
 // TestSharedExamples stores the sample pointers beside the repository and reads them
 // back key for key.
 func TestSharedExamples(t *testing.T) {
-	const folder = "../../../shared/examples/demographics-and-pointers/nrl/documentreference/"
+	folder := testenv.External(t, "examples", "demographics-and-pointers", "nrl", "documentreference")
 	for file, organisation := range map[string]string{
 		"RQI-736253002-Valid.json": "RQI", "Y05868-736253002-Valid.json": "Y05868", "Y05868-736253002-Valid-with-ssp-content.json": "Y05868",
 		"Y05868-736253002-Valid-with-date-and-meta-lastupdated.json": "Y05868",
 	} {
-		body, err := os.ReadFile(folder + file)
+		body, err := os.ReadFile(filepath.Join(folder, file))
 		if err != nil {
-			t.Skip("the shared examples are not here: ", err)
+			t.Fatal(err)
 		}
 		s := newService()
 		id := parse(t, string(body)).Get("id").Str()

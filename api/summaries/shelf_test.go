@@ -2,19 +2,19 @@ package summaries_test
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"vertebra/api/summaries"
+	"vertebra/lab/testenv"
 )
 
-// example reads one of the public examples beside the repository.
+// example reads one of the external examples and fills in its placeholders.
 func example(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "shared", "examples", "services", "scr", name))
+	text, err := os.ReadFile(testenv.External(t, "examples", "services", "scr", name))
 	if err != nil {
-		t.Skip("the shared examples are not beside the repository")
+		t.Fatal(err)
 	}
 	return strings.NewReplacer("{{BUNDLE_IDENTIFIER_VALUE}}", firstID, "{{COMPOSITION_ID}}", secondID,
 		"{{PATIENT_NHS_NUMBER}}", ann, "{{PERMISSION_CODE}}", "No").Replace(string(text))

@@ -1,20 +1,18 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 // TestSharedCases plays the shared black-box cases on one node; .ci/run plays them on three.
 func TestSharedCases(t *testing.T) {
 	t.Parallel()
-	cases := filepath.Join("..", "..", "..", "shared", "cases")
-	if _, err := os.Stat(filepath.Join(cases, "run")); err != nil {
-		t.Skip("the shared cases are not beside the repository")
-	}
+	cases := testenv.External(t, "cases")
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("the runner of the shared cases needs python3")

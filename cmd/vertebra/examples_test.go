@@ -11,16 +11,14 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
-// TestExamples sends the public examples that their source calls right to a sandbox, as they stand. VERTEBRA_EXAMPLES
-// names another folder of them.
+// TestExamples sends the valid external examples to a sandbox, unchanged.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	folder := cmp.Or(os.Getenv("VERTEBRA_EXAMPLES"), filepath.Join("..", "..", "..", "shared", "examples"))
-	if _, err := os.Stat(folder); err != nil {
-		t.Skipf("there are no examples in %s; VERTEBRA_EXAMPLES names their folder", folder)
-	}
+	folder := testenv.External(t, "examples")
 	s := exampleSandbox{startProcess(t, builtBinary(t), "dev", "--patients", "0"), folder}
 	for _, file := range s.files(t, "demographics-and-pointers/pds/patient/*.json") {
 		s.keeps(t, file)

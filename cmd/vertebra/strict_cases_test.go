@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 // sandboxOnly are the shared cases that cannot hold where access is strict, with the reason.
@@ -14,20 +16,12 @@ var sandboxOnly = map[string]string{
 	"C-134 nrl unparseable connection metadata is 401": "headers that a gateway would set say nothing: it is 401 for want of a token, in the words for that",
 }
 
-// TestSharedCasesStrict plays all shared cases against a sandbox with strict access: with
-// tokens that were given out for signed assertions and id_tokens, in place of its own. What
-// is on disk is encrypted, and in the end nothing that the sandbox leaves behind says whom
-// the cases were about. It takes up to a minute on a busy machine, so it is asked for;
-// .ci/run does.
+// TestSharedCasesStrict runs all external cases against a sandbox with strict access. A proxy replaces the sandbox's
+// tokens with tokens issued for signed assertions and id_tokens. The data directory is encrypted, and the test checks
+// that no file, log line, metric or trace identifies a patient.
 func TestSharedCasesStrict(t *testing.T) {
 	t.Parallel()
-	if os.Getenv("VERTEBRA_CASES") != "strict" {
-		t.Skip("asked for by VERTEBRA_CASES=strict")
-	}
-	cases := filepath.Join("..", "..", "..", "shared", "cases")
-	if _, err := os.Stat(filepath.Join(cases, "run")); err != nil {
-		t.Skip("the shared cases are not beside the repository")
-	}
+	cases := testenv.External(t, "cases")
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("the runner of the shared cases needs python3")

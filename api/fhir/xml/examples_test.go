@@ -12,9 +12,8 @@ import (
 	"testing"
 
 	"vertebra/api/fhir"
+	"vertebra/lab/testenv"
 )
-
-const examples = "../../../../shared/examples"
 
 // notFHIR is what some of the examples have that no release of FHIR has, by the end of the path where it is.
 func notFHIR(path string) bool {
@@ -27,9 +26,7 @@ func notFHIR(path string) bool {
 
 // TestExamples has every example in both forms: written, read and written again it says the same.
 func TestExamples(t *testing.T) {
-	if _, err := os.Stat(examples); err != nil {
-		t.Skip("the shared examples are not there:", err)
-	}
+	examples := testenv.External(t, "examples")
 	tried := 0
 	err := filepath.WalkDir(examples, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/lab/testenv"
 )
-
-// examples is where the public examples are, when they are there at all.
-const examples = "../../../../shared/examples/services/eps"
 
 // refusedExamples are those that are wrong by themselves, with what is said of them.
 var refusedExamples = map[string]string{
@@ -48,9 +46,7 @@ func TestTheExamplesAreRead(t *testing.T) {
 
 func exampleFiles(t *testing.T) map[string][]byte {
 	t.Helper()
-	if _, err := os.Stat(examples); err != nil {
-		t.Skip("the public examples are not beside the repository")
-	}
+	examples := testenv.External(t, "examples", "services", "eps")
 	files := map[string][]byte{}
 	err := filepath.WalkDir(examples, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
