@@ -117,7 +117,7 @@ func plainPersona(persona string) (Caller, bool) {
 	case "app:mns2":
 		return application("sandbox-mns-2", "mns:subscribe"), true
 	case "app:publisher":
-		return application("sandbox-publisher", "events:create:pds-*", "events:create:gpreg-*"), true
+		return application("sandbox-publisher", "events:create:pds-*", "events:create:gpreg-*", "events:create:nhs-number-change-*"), true
 	case "app:imms":
 		return application("sandbox-imms", "imms:*.CRUDS"), true
 	case "app:imms-flu":
