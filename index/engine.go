@@ -1,6 +1,7 @@
 package index
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -200,8 +201,8 @@ func (e *Engine) openBleve() error {
 	return nil
 }
 
-// openSound reads the files before bleve's loops do, which begin with Open, and takes the engine's name and
-// the shards' positions from them.
+// openSound verifies the files before bleve's background loops start, and reads the engine's name and the shards'
+// positions. It returns ErrOutdated if the index has another layout or other profile formats.
 func (e *Engine) openSound() (err error) {
 	if err := e.scorch().OpenMeta(); err != nil {
 		return err
@@ -223,12 +224,16 @@ func (e *Engine) openSound() (err error) {
 		switch {
 		case key == nameKey:
 			e.name = string(value)
-		case len(key) != 3: // bleve's own
+		case key == formatsKey, len(key) != 3: // checked below, or bleve's own
 		case key[0] != positionPrefix:
 			return ErrOutdated
 		case len(value) == 8:
 			e.positions[uint16(key[1])<<8|uint16(key[2])] = binary.BigEndian.Uint64(value)
 		}
+	}
+	formats := encodeFormats(e.profiles)
+	if e.name != "" && !bytes.Equal(internal[formatsKey], formats) {
+		return ErrOutdated
 	}
 	var pace func(context.Context, int) error
 	if e.options.Pace != nil {
@@ -243,6 +248,9 @@ func (e *Engine) openSound() (err error) {
 	e.name = rand.Text()
 	first := bleve.NewBatch()
 	first.SetInternal([]byte(nameKey), []byte(e.name))
+	if formats != nil {
+		first.SetInternal([]byte(formatsKey), formats)
+	}
 	return e.index.Batch(first)
 }
 

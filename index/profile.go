@@ -18,6 +18,9 @@ type Profile struct {
 	// they are found by what they have, and so are those of nodes with an earlier build: a change adds
 	// values beside those that earlier builds look for, and takes none away.
 	Made int
+	// Format is the version of documents that each node derives from records by itself. Raise it when the derivation
+	// changes: Open then returns ErrOutdated for an existing index, and the node rebuilds the index.
+	Format uint8
 }
 
 // Composite is a posting list over one or more fields: a key for every

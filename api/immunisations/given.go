@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Given is the service.Giving of vaccinations. A deleted one was not given.
+// Given returns the dose that a vaccination records, or nothing if the vaccination is deleted.
 func Given(rec record.Record) []service.Given {
 	s, err := decode(rec)
 	if err != nil || s.deleted {
@@ -19,15 +19,11 @@ func Given(rec record.Record) []service.Given {
 	gjson.ParseBytes(rec.Body).ForEach(func(member, value gjson.Result) bool {
 		switch member.Str {
 		case "lotNumber":
-			dose.Lot = value.Str
+			dose.Lot = value.String()
 		case "performer":
 			dose.Organisation = strings.TrimSpace(value.Get(`#(actor.type=="Organization").actor.identifier.value`).Str)
 		case "vaccineCode":
-			for _, coding := range value.Get("coding").Array() {
-				if service.NamesProducts(coding.Get("system").Str) {
-					dose.Codes = append(dose.Codes, coding.Get("code").Str)
-				}
-			}
+			dose.Codes = service.ProductCodes(value)
 		}
 		return true
 	})

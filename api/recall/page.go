@@ -101,7 +101,7 @@ func (s *server) describe(ctx context.Context, look people.Shards, q question, p
 		}
 		return nil
 	})
-	one.When, one.Code, one.Lot, one.Organisation = last.When, q.code, last.Lot, last.Organisation
+	one.When, one.Code, one.Lot, one.Organisation = timeOf(last), q.code, last.Lot, last.Organisation
 	if codes := codesOf(last); q.code == "" && len(codes) > 0 {
 		one.Code = codes[0]
 	}
@@ -120,7 +120,7 @@ func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last 
 			}
 			all := source.Giving(rec)
 			for i, g := range all {
-				if q.fits(documentOf(all[i:i+1])) && !isBefore(g.When, last.When) {
+				if q.fits(documentOf(all[i:i+1])) && !isBefore(timeOf(g), timeOf(*last)) {
 					*last = g
 				}
 			}
@@ -128,6 +128,9 @@ func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last 
 	}
 	return nil
 }
+
+// timeOf returns the time that a response shows for a dose. For a period that is the start, if there is one.
+func timeOf(g service.Given) string { return cmp.Or(g.When, g.Period.Start, g.Period.End) }
 
 func isBefore(a, b string) bool {
 	first, _ := fhir.ParseDateTime(a) // what is no date is before all

@@ -1,10 +1,14 @@
 package recall
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/text/unicode/norm"
 
 	"vertebra/api/fhir"
 	"vertebra/api/people"
@@ -14,7 +18,11 @@ import (
 )
 
 const (
-	queryName = "recall/given"
+	// queryName changes with documentFormat. A node that indexes an earlier format does not know the name and declines
+	// the search, so it cannot contribute an incomplete result.
+	queryName = "recall/given/2"
+	// legacyQueryName is the name that nodes of earlier releases send during a rolling upgrade.
+	legacyQueryName = "recall/given"
 	// mostPeople keeps the matches within the 2 MiB of an answer between nodes, at 21 bytes each.
 	mostPeople = 90_000
 	// mostDays is the longest period that the index narrows by. The days of a longer or an open one are checked on the records.
@@ -49,8 +57,13 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 	if system, code, is := strings.Cut(r.code, "|"); is && code != "" && service.NamesProducts(system) {
 		r.code = code
 	}
-	if r.lot == "" && sent["lot"] != "" {
-		return r, invalid("lot", "has nothing but hyphens and blanks")
+	switch {
+	case strings.Contains(norm.NFKC.String(sent["lot"]), ","):
+		return r, invalid("lot", "must be one lot, without a comma: send one request for each lot")
+	case strings.Contains(sent["medicine"], ","):
+		return r, invalid("medicine", "must be one code, without a comma: send one request for each code")
+	case r.lot == "" && sent["lot"] != "":
+		return r, invalid("lot", "has nothing but punctuation and spaces")
 	}
 	if after := sent["after"]; after != "" {
 		last, err := strconv.ParseUint(after[1:], 36, 64)
@@ -88,13 +101,14 @@ func (q question) check() error {
 	return nil
 }
 
-// makeQuery is the index.QueryMaker of queryName.
+// makeQuery builds the query that another node has sent. It folds the lot again, because earlier releases keep some
+// punctuation.
 func makeQuery(args []byte) (*index.Query, error) {
 	parts := strings.Split(string(args), "\x00")
 	if len(parts) != 4 {
 		return nil, errors.New("recall: not the arguments of a query")
 	}
-	q := question{parts[0], parts[1], parts[2], parts[3]}
+	q := question{foldLot(parts[0]), parts[1], parts[2], parts[3]}
 	if err := q.check(); err != nil {
 		return nil, err
 	}
@@ -110,13 +124,8 @@ func (q question) query() *index.Query {
 	}
 	require(fieldLot, q.lot)
 	require(fieldCode, q.code)
-	first, open := time.Parse(time.DateOnly, q.from)
-	if last, err := time.Parse(time.DateOnly, q.to); open == nil && err == nil && last.Before(first.AddDate(0, 0, mostDays)) {
-		days := []string{undated}
-		for day := first; !day.After(last); day = day.AddDate(0, 0, 1) {
-			days = append(days, day.Format(time.DateOnly))
-		}
-		require(fieldDay, days...)
+	if days := daysBetween(q.from, q.to, mostDays); days != nil {
+		require(fieldDay, append(days, anyDay)...)
 	}
 	return &index.Query{
 		Profile: profile(), Any: [][]index.Criterion{all}, Limit: mostPeople,
@@ -127,17 +136,19 @@ func (q question) query() *index.Query {
 	}
 }
 
-// fits reports whether one thing that was given has the lot, the code and the day.
+// fits reports whether a single dose in the document has the lot and the code, and overlaps the period.
 func (q question) fits(d index.Document) bool {
 	hasLot, hasCode := false, false
 	for field, value := range d.All() {
 		switch field {
 		case fieldLot:
-			hasLot = value == q.lot
+			hasLot = hasLot || value == q.lot
 		case fieldCode:
 			hasCode = hasCode || value == q.code
-		case fieldDay:
-			if (hasLot || q.lot == "") && (hasCode || q.code == "") && (value == undated || value >= q.from && (q.to == "" || value <= q.to)) {
+		case fieldSpan:
+			first, last, _ := strings.Cut(value, "/")
+			overlaps := (last == "" || last >= q.from) && (q.to == "" || first <= q.to)
+			if overlaps && (hasLot || q.lot == "") && (hasCode || q.code == "") {
 				return true
 			}
 			hasLot, hasCode = false, false
@@ -153,8 +164,13 @@ const (
 	matchMerged   = "M"
 )
 
-// matchOf tells from the attributes of a Patient whether the person may be listed. A person without a Patient has nothing to conceal.
+// matchOf decides from the attributes of a Patient whether the person may be listed. A person without a Patient has
+// nothing to hide. A vaccination without an NHS number is withheld, under a hash that keeps the match as short as others.
 func matchOf(subject string, attributes []byte) index.Match {
+	if _, ok := fhir.ParseNumber(subject); !ok {
+		sum := sha256.Sum256([]byte(subject))
+		return index.Match{Of: matchWithheld + "-" + base64.RawURLEncoding.EncodeToString(sum[:])[:9], Score: 1}
+	}
 	letter := matchListed
 	if attributes != nil {
 		switch standing, err := people.StandingOf(record.Record{Attributes: attributes}); {

@@ -58,7 +58,7 @@ func (s Sources) Service(since int) service.Service {
 			return fhir.Refused(503, "transient", "Records from before the upgrade are being prepared for recalls")
 		}}},
 		Stored: service.Stored{
-			Queries:  map[string]index.QueryMaker{queryName: makeQuery},
+			Queries:  map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
 			Recalled: service.Recalled{Profile: profile(), Documents: documents},
 		},
 	}
@@ -101,9 +101,10 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		}
 		everybody, caller := len(listed), c.Caller()
 		backOffice := caller.Mode == access.HealthcareWorker && slices.Contains(caller.Roles, access.BackOfficeRole)
-		if !backOffice {
-			listed = slices.DeleteFunc(listed, isWithheld)
-		}
+		listed = slices.DeleteFunc(listed, func(person []hit) bool {
+			_, numbered := fhir.ParseNumber(string(person[0].number))
+			return !numbered || !backOffice && isWithheld(person)
+		})
 		page := struct {
 			AsOf     string      `json:"asOf"`
 			Total    int         `json:"total"`

@@ -3,6 +3,8 @@ package service
 import (
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -13,8 +15,10 @@ type Given struct {
 	Codes []string
 	// Lot is as it was written; empty where the record has none.
 	Lot string
-	// When is a FHIR dateTime, whose first ten characters are the day.
+	// When is the FHIR dateTime at which the product was given. It is empty if the time is unknown or Period is set.
 	When string
+	// Period holds the FHIR dateTimes of a product that was given over a period. An empty bound is open.
+	Period struct{ Start, End string }
 	// Organisation is the ODS code of the giver.
 	Organisation string
 }
@@ -22,9 +26,26 @@ type Given struct {
 // Giving returns what a record says was given. It is pure, and quick: every node calls it for every record.
 type Giving func(record.Record) []Given
 
-// NamesProducts reports whether a code system is SNOMED CT, or dm+d, which is a part of it.
+// NamesProducts reports whether the codes of a system may be those of SNOMED CT or of its subset dm+d. A missing system
+// counts, because a recall lists a person when in doubt.
 func NamesProducts(system string) bool {
-	return strings.Contains(system, "snomed.info/sct") || strings.Contains(system, "dmd.nhs.uk")
+	const snomedOID = "2.16.840.1.113883.6.96"
+	system = strings.ToLower(strings.TrimSpace(system))
+	return system == "" || strings.Contains(system, "snomed") || strings.Contains(system, "dmd.nhs.uk") ||
+		strings.HasSuffix(system, snomedOID)
+}
+
+// ProductCodes returns the SNOMED CT codes of a CodeableConcept, or of a list of them. It also reads a code that was
+// stored as a JSON number.
+func ProductCodes(concepts gjson.Result) (codes []string) {
+	for _, concept := range concepts.Array() {
+		for _, coding := range concept.Get("coding").Array() {
+			if NamesProducts(coding.Get("system").Str) {
+				codes = append(codes, coding.Get("code").String())
+			}
+		}
+	}
+	return codes
 }
 
 // Recalled says how records are found whose documents each node makes by itself.

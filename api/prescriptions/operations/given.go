@@ -10,14 +10,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// Given is the service.Giving of prescriptions: an item is found by the product that was handed over and by the one ordered.
+// Given returns the dispensed items of a prescription, each with the dispensed and the ordered product.
 func Given(rec record.Record) (all []service.Given) {
 	for _, s := range prescriptions.Supplies(rec) {
 		all = append(all, service.Given{
-			Codes: []string{s.Code, s.Ordered}, Lot: s.Lot, When: fhir.BritishTime(s.At).Format(time.RFC3339), Organisation: s.Pharmacy,
+			Codes: []string{s.Code, s.Ordered}, Lot: s.Lot, When: britishDateTime(s.At), Organisation: s.Pharmacy,
 		})
 	}
 	return all
+}
+
+// britishDateTime formats t with the offset that Britain had at that time. It returns "" for the zero time.
+func britishDateTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.In(time.FixedZone("", int(fhir.BritishTime(t).Sub(t).Seconds()))).Format(time.RFC3339)
 }
 
 // PacksBackfill notes the products and lots of what was dispensed before the cluster version since.
