@@ -153,6 +153,7 @@ const (
 	VersionBulk            = shard.VersionBulk
 	VersionUnusual         = shard.VersionUnusual
 	VersionPostcodeSectors = shard.VersionPostcodeSectors
+	VersionUnidentified    = shard.VersionUnidentified
 )
 
 // The errors of shards, which have their meaning there.

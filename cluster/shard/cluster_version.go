@@ -62,6 +62,8 @@ const (
 	VersionUnusual
 	// VersionPostcodeSectors added areas that are stored by postcode sector, and subscriptions without a service type.
 	VersionPostcodeSectors
+	// VersionUnidentified added referrals, bookings and vaccinations without an NHS number.
+	VersionUnidentified
 
-	VersionNewest = VersionPostcodeSectors
+	VersionNewest = VersionUnidentified
 )
