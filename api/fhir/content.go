@@ -3,63 +3,155 @@ package fhir
 import (
 	"bytes"
 	"html"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
-	"golang.org/x/text/unicode/norm"
 )
 
-// partFrom is how many letters a word needs to be found inside a longer one: "penicillin" has to find
-// "Phenoxymethylpenicillin", and "male" must not find "female".
-const partFrom = 5
+const (
+	// minPartialLetters is how many letters a word needs to be found inside a longer one: "penicillin" must find
+	// "Phenoxymethylpenicillin", and "male" must not find "female".
+	minPartialLetters = 5
+	// minJoinedDigits is how many digits a number needs before hyphens in it are ignored: the lot "4120001" must find
+	// "4120-001", and "12" must not find "1-2 tablets".
+	minJoinedDigits = 5
+	// maxJoinedWords bounds how many consecutive words of a query are also tried as one word.
+	maxJoinedWords = 6
+)
 
-// Content is the words of a _content value, in lower case and without accents.
-type Content []string
+// Content is a parsed _content value, with one element for each word. A word is a run of letters and digits.
+//
+// A resource matches if every word is covered by a term that occurs in it. A word's terms are the word itself and its
+// concatenations with the following words, so "co-amoxiclav" finds "coamoxiclav". foldedText handles the other direction.
+type Content []contentWord
 
-// ParseContent returns the words of a text, each once. A word is a run of letters and digits.
+type contentWord struct {
+	// terms[i] covers this word and the i words after it.
+	terms []term
+	// optional is set for the "s" of a possessive, so that "Crohn's" finds "Crohn disease".
+	optional bool
+}
+
+// term is a folded word, or several concatenated.
+type term struct {
+	text []byte
+	// partial allows a match inside a longer word, and longNumber a match across a hyphen between digits.
+	partial, longNumber bool
+}
+
+func newTerm(text []byte, hadSpace bool) term {
+	digits := 0
+	for _, r := range string(text) {
+		if unicode.IsDigit(r) {
+			digits++
+		}
+	}
+	return term{
+		text:       text,
+		partial:    !hadSpace && digits == 0 && utf8.RuneCount(text) >= minPartialLetters,
+		longNumber: digits >= minJoinedDigits,
+	}
+}
+
+// ParseContent parses a _content value. The result is empty if the text has no letter or digit.
 func ParseContent(text string) Content {
-	words := strings.Fields(string(appendWords(nil, text)))
-	slices.Sort(words)
-	return slices.Compact(words)
+	var words [][]byte
+	var separators []separator
+	eachWord(text, func(before separator, word []byte) {
+		words, separators = append(words, bytes.Clone(word)), append(separators, before)
+	})
+	c := make(Content, len(words))
+	for i, joined := range words {
+		c[i] = contentWord{terms: []term{newTerm(joined, false)}, optional: separators[i] == apostrophe && string(joined) == "s"}
+		hadSpace := false
+		for next := i + 1; next < min(i+maxJoinedWords, len(words)); next++ {
+			left, right, between := joined[len(joined)-1], words[next][0], separators[next]
+			numbers := isASCIIDigit(left) && isASCIIDigit(right)
+			// Unlike a record's text, a query may also have a space for a hyphen: "co amoxiclav".
+			if !between.joins(left, right) && (between != space || numbers) {
+				break
+			}
+			joined, hadSpace = slices.Concat(joined, words[next]), hadSpace || between == space
+			t := newTerm(joined, hadSpace)
+			if numbers && !t.longNumber {
+				break
+			}
+			c[i].terms = append(c[i].terms, t)
+		}
+	}
+	return c
 }
 
 // HasContent reports whether a resource in JSON holds every word of a _content value. See [Content.In].
 func HasContent(resource []byte, text string) bool { return ParseContent(text).In(resource) }
 
-// In reports whether each word stands in some text of a resource in JSON. A word of five letters or more, without a digit, may be
-// part of a longer one. Letter case, accents and order do not matter. Nothing holds a Content without words.
+// In reports whether each word occurs in some text of a resource in JSON. It ignores letter case, accents, word order,
+// hyphens, apostrophes, inline markup and the space between letters and digits. A word of five letters or more, without
+// a digit, may be part of a longer one. An empty Content matches nothing.
 func (c Content) In(resource []byte) bool {
-	missing := slices.Clone(c)
-	eachText(resource, func(_ string, words []byte) bool {
-		missing = slices.DeleteFunc(missing, func(word string) bool { return hasWord(words, word) })
-		return len(missing) > 0
+	covered, missing := make([]bool, len(c)), 0
+	for i, w := range c {
+		if covered[i] = w.optional; !w.optional {
+			missing++
+		}
+	}
+	eachText(resource, func(_ string, folded *foldedText) bool {
+		for i, w := range c {
+			for following, t := range w.terms {
+				words := covered[i : i+following+1]
+				if !slices.Contains(words, false) || !folded.has(t) {
+					continue
+				}
+				for k := range words {
+					if !words[k] {
+						words[k], missing = true, missing-1
+					}
+				}
+			}
+		}
+		return missing > 0
 	})
-	return len(c) > 0 && len(missing) == 0
+	return len(c) > 0 && missing == 0
 }
 
-// Passages returns the first texts of a resource that hold one of the words, each once and without markup.
-func (c Content) Passages(resource []byte, most int) (passages []string) {
-	eachText(resource, func(text string, words []byte) bool {
-		if slices.ContainsFunc(c, func(word string) bool { return hasWord(words, word) }) {
-			if text = strings.Join(strings.Fields(text), " "); !slices.Contains(passages, text) {
+// Passages returns up to limit distinct texts of a resource that hold one of the words, without markup.
+func (c Content) Passages(resource []byte, limit int) (passages []string) {
+	eachText(resource, func(text string, folded *foldedText) bool {
+		if slices.ContainsFunc(c, func(w contentWord) bool { return !w.optional && slices.ContainsFunc(w.terms, folded.has) }) {
+			text = strings.Join(strings.Fields(strings.ReplaceAll(text, removedTag, "")), " ")
+			if !slices.Contains(passages, text) {
 				passages = append(passages, text)
 			}
 		}
-		return len(passages) < most
+		return len(passages) < limit
 	})
 	return passages
 }
 
-// eachText yields the strings of a resource, and the pieces between the tags of its narratives, each with its words between
-// blanks. Members that only programs read are passed over: every resource would hold "fhir" and "snomed".
-func eachText(resource []byte, yield func(text string, words []byte) bool) {
-	var name, words []byte
+const (
+	// removedTag, the invisible word joiner, replaces markup that may stand inside a word.
+	removedTag     = "\u2060"
+	inlineElements = `(?:a|abbr|acronym|b|big|cite|code|del|dfn|em|font|i|ins|kbd|mark|q|s|samp|small|span|strike|strong|sub|sup|tt|u|var|wbr)`
+)
+
+var (
+	inlineMarkup = regexp.MustCompile(`(?is)</?` + inlineElements + `(?:\s[^<>]*)?/?>|<!--.*?-->`)
+	// bareTag has no attributes, because in plain text "<a week, but >3 days" is not a tag.
+	bareTag = regexp.MustCompile(`(?i)</?` + inlineElements + `/?>`)
+)
+
+// eachText yields the strings of a resource and the blocks of its narratives, each also in folded form. It skips fields
+// that only programs read, because every resource would otherwise match "fhir" and "snomed".
+func eachText(resource []byte, yield func(text string, folded *foldedText) bool) {
+	var name []byte
+	var folded foldedText
 	give := func(text string) bool {
-		words = append(appendWords(append(words[:0], ' '), text), ' ')
-		return yield(text, words)
+		folded.reset(text)
+		return yield(text, &folded)
 	}
 	for at := 0; ; {
 		quote := bytes.IndexByte(resource[at:], '"')
@@ -75,39 +167,37 @@ func eachText(resource []byte, yield func(text string, words []byte) bool) {
 		switch string(name) {
 		case "resourceType", "system", "url", "fullUrl", "reference", "profile", "data", "hash", "contentType", "versionId":
 		case "div":
-			for rest := gjson.ParseBytes(resource[start:at]).Str; rest != ""; {
-				var text string
-				text, rest, _ = strings.Cut(rest, "<")
-				_, rest, _ = strings.Cut(rest, ">")
-				if !give(html.UnescapeString(text)) {
-					return
-				}
+			if !eachBlock(gjson.ParseBytes(resource[start:at]).Str, give) {
+				return
 			}
 		default:
-			if !give(gjson.ParseBytes(resource[start:at]).Str) {
+			text := gjson.ParseBytes(resource[start:at]).Str
+			if strings.Contains(text, "<") {
+				text = bareTag.ReplaceAllString(text, removedTag)
+			}
+			if !give(text) {
 				return
 			}
 		}
 	}
 }
 
-// appendWords appends a text in lower case and without accents, with a blank for all that is no letter or digit.
-func appendWords(dst []byte, text string) []byte {
-	for _, r := range norm.NFKD.String(text) {
-		switch {
-		case unicode.IsLetter(r) || unicode.IsDigit(r):
-			dst = utf8.AppendRune(dst, unicode.ToLower(r))
-		case !unicode.Is(unicode.Mn, r):
-			dst = append(dst, ' ')
+// eachBlock yields the text between the block-level tags of XHTML. It reports whether yield accepted every block.
+func eachBlock(xhtml string, yield func(text string) bool) bool {
+	for rest := inlineMarkup.ReplaceAllString(xhtml, removedTag); rest != ""; {
+		var text string
+		if literal, ok := strings.CutPrefix(rest, "<![CDATA["); ok {
+			text, rest, _ = strings.Cut(literal, "]]>")
+		} else if rest[0] == '<' {
+			_, rest, _ = strings.Cut(rest, ">")
+			continue
+		} else {
+			text, _, _ = strings.Cut(rest, "<")
+			text, rest = html.UnescapeString(text), rest[len(text):]
+		}
+		if !yield(text) {
+			return false
 		}
 	}
-	return dst
-}
-
-// hasWord looks for a word among words that begin and end with a blank.
-func hasWord(words []byte, word string) bool {
-	if !bytes.Contains(words, []byte(word)) {
-		return false
-	}
-	return utf8.RuneCountInString(word) >= partFrom && !strings.ContainsFunc(word, unicode.IsDigit) || bytes.Contains(words, []byte(" "+word+" "))
+	return true
 }
