@@ -126,7 +126,7 @@ func (x *extraction) visitToCall(ctx context.Context, p *person) error {
 	case err != nil:
 	case called != nil:
 		var line []byte
-		if line, err = x.letter(called, p.own); err == nil {
+		if line, err = x.letter(withSurvivingNumber(called, p.numbers), p.own); err == nil {
 			x.files.add(outputList, "Communication", line)
 		}
 	case p.member && !barred:

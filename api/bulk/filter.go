@@ -35,10 +35,23 @@ var parameters = map[string]map[string]parameter{
 	"ServiceRequest":     {"status": oneOf("status"), "authored": date("authoredOn")},
 	"Appointment":        {"status": oneOf("status"), "date": date("start")},
 	"Communication":      {"category": token("category"), "sent": date("sent")},
-	"Encounter":          {"code": token("type", "class", "reasonCode"), "date": date("period")},
-	"Condition":          {"code": token("code"), "date": date("onsetDateTime", "onsetPeriod", "recordedDate")},
-	"Procedure":          {"code": token("code"), "date": date("performedDateTime", "performedPeriod")},
-	"Observation":        {"code": token("code"), "date": date("effectiveDateTime", "effectivePeriod", "effectiveInstant", "issued")},
+	"Encounter": {
+		"code": token("type"), "class": token("class"), "reason-code": token("reasonCode"), "date": date("period"),
+		"status": oneOf("status", statusCodes.encounter...),
+	},
+	"Condition": {
+		"code": token("code"), "date": date("onsetDateTime", "onsetPeriod", "recordedDate"),
+		"verification-status": oneOf("verificationStatus", statusCodes.verification...),
+		"clinical-status":     oneOf("clinicalStatus", statusCodes.clinical...),
+	},
+	"Procedure": {
+		"code": token("code"), "date": date("performedDateTime", "performedPeriod"),
+		"status": oneOf("status", statusCodes.procedure...),
+	},
+	"Observation": {
+		"code": token("code"), "date": date("effectiveDateTime", "effectivePeriod", "effectiveInstant", "issued"),
+		"status": oneOf("status", statusCodes.observation...),
+	},
 }
 
 // The bounds of a filter.
@@ -51,6 +64,10 @@ type filter struct {
 	all [][]test
 	// fine names a parameter that asks for more than a release without names tells; "" for none.
 	fine string
+	// statuses are the codes that status and verification-status name.
+	statuses []string
+	// byAge and byContent are set if the filter has the parameter age or _content.
+	byAge, byContent bool
 }
 
 func (f filter) fits(r service.Resource, now time.Time) bool {
@@ -99,7 +116,7 @@ func parseFilter(text string) (f filter, err error) {
 		case name == "" && values == "":
 			continue
 		case name == "_content":
-			made, f.fine = content, name
+			made, f.fine, f.byContent = content, name, true
 		case slices.Contains([]string{"_sort", "_count", "_include", "_revinclude", "_summary", "_elements", "_total", "_contained"}, name):
 			return f, invalid("A filter takes no result parameter such as %s", name)
 		case made == nil:
@@ -116,24 +133,19 @@ func parseFilter(text string) (f filter, err error) {
 			if value == "" || t == nil {
 				return f, invalid("A value of the filter %s of %s is empty or malformed", name, f.resourceType)
 			}
-			if code := compact(value); name == "address-postalcode" && code != outward(value) {
+			switch {
+			case name == "address-postalcode" && isFinerThanDistrict(value):
 				f.fine = name
+			case name == "status" || name == "verification-status":
+				f.statuses = append(f.statuses, codeOf(value))
+			case name == "age":
+				f.byAge = true
 			}
 			any = append(any, t)
 		}
 		f.all = append(f.all, any)
 	}
 	return f, nil
-}
-
-// oneOf compares a code. Where known codes are given, another is malformed.
-func oneOf(path string, known ...string) parameter {
-	return func(value string) test {
-		if value = strings.ToLower(value[strings.LastIndexByte(value, '|')+1:]); known != nil && !slices.Contains(known, value) {
-			return nil
-		}
-		return func(r service.Resource, _ time.Time) bool { return gjson.GetBytes(r.Body, path).Str == value }
-	}
 }
 
 // anyItem reports whether a value fits, or any in lists of them.
@@ -151,8 +163,11 @@ func token(paths ...string) parameter {
 		if !both {
 			code = value
 		}
+		system, code = strings.TrimSpace(system), strings.TrimSpace(code)
 		fits := func(coding gjson.Result) bool {
-			return (!both || coding.Get("system").Str == system) && (code == "" || coding.Get("code").Str == code)
+			// String also reads a code that an earlier release stored as a JSON number.
+			return (!both || strings.TrimSpace(coding.Get("system").Str) == system) &&
+				(code == "" || strings.TrimSpace(coding.Get("code").String()) == code)
 		}
 		return func(r service.Resource, _ time.Time) bool {
 			return slices.ContainsFunc(paths, func(path string) bool {
@@ -185,8 +200,8 @@ func comparison(value string) (rest string, low, high bool) {
 	return value, true, true
 }
 
-// date compares the first of some elements that there is: a date, a time or a period. It fits where the two overlap. Days are
-// compared as they are written, and times as instants.
+// date compares the first of the fields that is present: a date, a time or a period. It matches if the field and the
+// value overlap. Two times are compared as instants; otherwise a time stands for its British day.
 func date(paths ...string) parameter {
 	return func(value string) test {
 		value, low, high := comparison(strings.ReplaceAll(value, " ", "+"))
@@ -194,12 +209,18 @@ func date(paths ...string) parameter {
 		if !ok {
 			return nil
 		}
+		askedDay := britishDay(value, asked)
 		compare := func(text string) int {
-			if has, ok := fhir.ParseDateTime(text); ok && has.Precision > fhir.ToDay && asked.Precision > fhir.ToDay {
+			has, _ := fhir.ParseDateTime(text)
+			if has.Precision > fhir.ToDay && asked.Precision > fhir.ToDay {
+				if has.Offset == "" || asked.Offset == "" {
+					return has.British().Compare(asked.British())
+				}
 				return has.Time.Compare(asked.Time)
 			}
-			n := min(len(text), len(value), len(time.DateOnly))
-			return strings.Compare(text[:n], value[:n])
+			day := britishDay(text, has)
+			n := min(len(day), len(askedDay))
+			return strings.Compare(day[:n], askedDay[:n])
 		}
 		return func(r service.Resource, _ time.Time) bool {
 			for _, path := range paths {
@@ -211,6 +232,14 @@ func date(paths ...string) parameter {
 			return false
 		}
 	}
+}
+
+// britishDay returns the British day of a time, and the text of a date or a partial date.
+func britishDay(text string, parsed fhir.Date) string {
+	if parsed.Precision > fhir.ToDay {
+		return parsed.British().Format(time.DateOnly)
+	}
+	return text
 }
 
 // age compares whole years on the British day of the extract. A birth without a day counts from the first of its month or year.
@@ -228,32 +257,6 @@ func age(value string) test {
 			years--
 		}
 		return ok && (!low || years >= asked) && (!high || years <= asked)
-	}
-}
-
-// compact is a postcode in capitals and without blanks. A plus is the blank of a query.
-func compact(code string) string {
-	return strings.ToUpper(strings.NewReplacer(" ", "", "+", "").Replace(code))
-}
-
-// outward is the part of a postcode before the blank, also where that is left out.
-func outward(code string) string {
-	if first, _, cut := strings.Cut(strings.ReplaceAll(strings.TrimSpace(code), "+", " "), " "); cut {
-		return strings.ToUpper(first)
-	}
-	if code = compact(code); len(code) > 4 {
-		return code[:len(code)-3]
-	}
-	return code
-}
-
-// postcode compares the beginning of each address's. The blank counts where both have one: LS1 6 is not in LS16.
-func postcode(value string) test {
-	start, district := compact(value), outward(value)
-	return func(r service.Resource, _ time.Time) bool {
-		return anyItem(gjson.GetBytes(r.Body, "address.#.postalCode"), func(v gjson.Result) bool {
-			return strings.HasPrefix(strings.ToUpper(strings.ReplaceAll(v.Str, " ", "")), start) && (start == district || outward(v.Str) == district)
-		})
 	}
 }
 

@@ -193,7 +193,7 @@ func (o *order) audience(group string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(encoded([]any{group, o.Domain, o.People})))[:16]
 }
 
-// explained is what the audit log says of the job.
+// explained returns the description of the job for the audit log.
 func (o *order) explained(id string) string {
 	parts := []string{"job " + id, "at " + instant(o.Moment.Time)}
 	if o.Domain != "" {
@@ -209,6 +209,9 @@ func (o *order) explained(id string) string {
 	}
 	if parts = append(parts, o.Filters...); o.Cohort != nil {
 		parts = slices.Concat(parts, []string{"group"}, o.Cohort.Include)
+		for _, text := range o.Cohort.Exclude {
+			parts = append(parts, "except "+text)
+		}
 	}
 	return strings.Join(parts, "; ")
 }

@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -24,7 +25,8 @@ const (
 )
 
 const (
-	// maxColumns bounds a table, and maxPathBytes a column's name: submitted resources may have any members. What is beyond is left out.
+	// maxColumns bounds a table, and maxPathBytes a column's name, because submitted resources may nest deeply. The
+	// manifest warns of values that are omitted for either limit.
 	maxColumns, maxPathBytes = 1000, 120
 	// groupBytes of lines make a row group, which is held in memory.
 	groupBytes = 16 << 20
@@ -49,10 +51,10 @@ func leaves(v gjson.Result, path []byte, listed bool, visit func(path []byte, li
 	})
 }
 
-// of returns the columns with those of one more resource.
-func (c columns) of(resource []byte) columns {
-	if c == nil {
-		c = columns{}
+// addColumns adds the columns of one more resource to a segment, and notes the limits that keep any out.
+func (s *segment) addColumns(resource []byte) {
+	if s.Columns == nil {
+		s.Columns = columns{}
 	}
 	leaves(gjson.ParseBytes(resource), make([]byte, 0, maxPathBytes), false, func(path []byte, listed bool, value gjson.Result) {
 		met := holdsTruth
@@ -65,11 +67,50 @@ func (c columns) of(resource []byte) columns {
 		if listed {
 			met |= holdsList
 		}
-		if had := c[string(path)]; had|met != had && (had != 0 || len(c) < maxColumns && len(path) <= maxPathBytes) {
-			c[string(path)] = had | met
+		switch had := s.Columns[string(path)]; {
+		case had|met == had:
+		case len(path) > maxPathBytes:
+			s.PathTooLong = true
+		case had == 0 && len(s.Columns) >= maxColumns:
+			s.TooManyColumns = true
+		default:
+			s.Columns[string(path)] = had | met
 		}
 	})
-	return c
+}
+
+// parquetWarnings returns a warning for each table of a job that omits values, and for each limit that causes it.
+func parquetWarnings(segments []segment) (warnings []string) {
+	files := filesOf(segments)
+	var table columns
+	for i, f := range files {
+		if f.list != outputList {
+			continue
+		}
+		if i == 0 || files[i-1].resourceType != f.resourceType { // files are sorted by type
+			table = columnsOf(files, f.resourceType)
+		}
+		warn := func(format string, limit int) {
+			warning := fmt.Sprintf("The Parquet table of "+f.resourceType+" omits values: "+format+
+				". Export NDJSON to get them, or choose fewer elements with _elements", limit)
+			if !slices.Contains(warnings, warning) {
+				warnings = append(warnings, warning)
+			}
+		}
+		for _, s := range f.segments {
+			omits := s.TooManyColumns
+			for path := range s.Columns {
+				omits = omits || table[path] == 0
+			}
+			if omits {
+				warn("a table has at most %d columns", maxColumns)
+			}
+			if s.PathTooLong {
+				warn("the path of a column has at most %d bytes", maxPathBytes)
+			}
+		}
+	}
+	return warnings
 }
 
 // columnsOf returns the columns of all files of a type, so that these are parts of one table.

@@ -3,6 +3,7 @@ package bulk
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -36,6 +37,9 @@ func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extracti
 	parse := func(texts []string) (all []filter) {
 		for _, text := range texts {
 			f, failed := parseFilter(text)
+			if o.Domain != "" && f.fine != "" { // a node of an earlier release has accepted the request
+				failed = fmt.Errorf("bulk: a pseudonymised export cannot use this %s filter", f.fine)
+			}
 			all, err = append(all, f), errors.Join(err, failed)
 		}
 		return all
@@ -138,7 +142,7 @@ func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
 	for i, f := range slices.Concat(x.include, x.exclude) {
 		fits := false
 		err := x.each(ctx, p, func(t string) bool { return t == f.resourceType }, nil, func(one service.Resource, _ record.Record) {
-			fits = fits || one.Body != nil && f.fits(one, x.Moment.Time)
+			fits = fits || one.Body != nil && f.countsInGroup(one, x.Moment.Time)
 		})
 		if err != nil || fits != (i < len(x.include)) {
 			return false, err
@@ -211,7 +215,7 @@ func (x *extraction) isDue(rec record.Record) bool {
 	return x.Until.IsZero() || time.UnixMicro(rec.Time).Before(x.Until)
 }
 
-// visit puts into the files what the extract has of one number.
+// visit writes one number's resources and deletions to the files.
 func (x *extraction) visit(ctx context.Context, r record.Reader, n fhir.Number) error {
 	p, err := x.judge(ctx, r, n)
 	if err != nil {
@@ -221,40 +225,24 @@ func (x *extraction) visit(ctx context.Context, r record.Reader, n fhir.Number) 
 		return x.visitToCall(ctx, &p)
 	}
 	was, err := x.wasMember(ctx, r, &p)
+	if err == nil && !p.member && !was {
+		was, err = x.wasMergedIntoMember(ctx, r, &p)
+	}
 	switch {
 	case err != nil:
 		return err
-	case !p.member && was:
+	case p.member:
+		return x.exportMember(ctx, r, &p, was)
+	case was:
 		return x.leave(ctx, &p)
-	case !p.member:
-		return nil
 	}
-	// What a merge has brought may be older than _since, and is under another person there.
-	whole := !was || x.isNew(p.merged)
-	there, given := map[[2]string]bool{}, false
-	err = x.each(ctx, &p, x.wants, func(rec record.Record) bool { return x.isDue(rec) && (whole || x.isNew(rec)) }, func(one service.Resource, rec record.Record) {
-		switch {
-		case one.Body == nil && was && x.isNew(rec):
-			x.delete(one)
-		case one.Body != nil && x.isAsked(one):
-			given = true
-			x.files.add(outputList, one.Type, x.shaped(one, n))
-		}
-		if was {
-			there[[2]string{one.Type, one.ID}] = true
-		}
-	})
-	x.members.add(n, given)
-	if err != nil || !was {
-		return err
-	}
-	return x.deleteRemoved(ctx, &p, there)
+	return nil
 }
 
-// isAsked reports whether a resource fits one of the filters of its type, or there is none.
-func (x *extraction) isAsked(one service.Resource) bool {
+// isAsked reports whether a resource matches a _typeFilter of its type at a time, or its type has no filter.
+func (x *extraction) isAsked(one service.Resource, at time.Time) bool {
 	return !slices.ContainsFunc(x.filters, func(f filter) bool { return f.resourceType == one.Type }) ||
-		slices.ContainsFunc(x.filters, func(f filter) bool { return f.fits(one, x.Moment.Time) })
+		slices.ContainsFunc(x.filters, func(f filter) bool { return f.fits(one, at) })
 }
 
 // wasMember reports whether the caller had the person at _since. Without the members of that time it goes by what the person's
@@ -315,10 +303,17 @@ func (x *extraction) leave(ctx context.Context, p *person) error {
 			wanted = func(t string) bool { return t == "Patient" && x.wants(t) }
 		}
 	}
+	if p.standing.Status.State != people.Live {
+		var err error
+		if p.numbers, err = p.numbersUnder(ctx); err != nil {
+			return err
+		}
+	}
 	gone := map[[2]string]bool{}
 	err := x.each(ctx, p, wanted, nil, func(one service.Resource, rec record.Record) {
 		made := x.isNew(rec) && rec.Version == 1 && one.Type != "Patient"
-		if gone[[2]string{one.Type, one.ID}] = true; !made && (one.Body != nil || x.isNew(rec)) {
+		if !made && (one.Body != nil || x.isNew(rec)) {
+			gone[[2]string{one.Type, one.ID}] = true
 			x.delete(one)
 		}
 	})

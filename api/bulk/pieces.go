@@ -35,6 +35,9 @@ type segment struct {
 	Bytes   int64  `json:"bytes"`
 	// Columns are those of its lines, where the files are Parquet.
 	Columns columns `json:"columns,omitempty"`
+	// TooManyColumns and PathTooLong are set if the lines have values that Columns omits for that reason.
+	TooManyColumns bool `json:"tooManyColumns,omitempty"`
+	PathTooLong    bool `json:"pathTooLong,omitempty"`
 }
 
 func (s segment) pieceKey(n int) record.Key {
@@ -91,7 +94,7 @@ func (w *writer) add(list, resourceType string, line []byte) {
 		line = bytes.ReplaceAll(line, []byte("\n"), []byte(" "))
 	}
 	if w.parquet && list == outputList {
-		to.Columns = to.Columns.of(line)
+		to.addColumns(line)
 	}
 	to.lines = append(append(to.lines, line...), '\n')
 	to.Count, to.Bytes, w.bytes = to.Count+1, to.Bytes+int64(len(line))+1, w.bytes+int64(len(line))+1

@@ -56,7 +56,7 @@ func (s *server) passes(err error) bool {
 // errLate: the job has run for as long as it may.
 var errLate = errors.New("bulk: the job has taken too long")
 
-// turn goes on from the job's cursor, and returns what it has stored and how far that is.
+// turn continues the job from its cursor for a few seconds. It returns the segments that it stored and the new cursor.
 func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made []segment, next record.Cursor, err error) {
 	if now.Sub(j.Began) > runTime {
 		return nil, next, errLate
@@ -70,7 +70,7 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 	}
 	for _, warning := range o.Warnings {
 		if j.Turns == 0 {
-			x.files.add(outcomeList, "OperationOutcome", fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "not-supported", Diagnostics: warning}))
+			x.warn("not-supported", warning)
 		}
 	}
 	next = j.Cursor
@@ -82,6 +82,9 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 		worked := time.Since(paged) // what follows waits for the log
 		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.edge, next, false), s.edge.Moments().Rest(ctx, worked))
 	}
+	if err == nil && next.Ended() && o.Parquet {
+		err = x.warnOfOmittedColumns(ctx)
+	}
 	if err == nil {
 		err = errors.Join(x.invite(ctx, true), x.files.store(ctx, true), x.members.store(ctx, s.edge, next, true))
 	}
@@ -91,6 +94,28 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 		}
 	}
 	return made, next, err
+}
+
+// warn adds a warning to the manifest's outcome.
+func (x *extraction) warn(issueType, text string) {
+	issue := &fhir.Issue{Severity: "warning", Type: issueType, Diagnostics: text}
+	x.files.add(outcomeList, "OperationOutcome", fhir.OutcomeJSON(issue))
+}
+
+// warnOfOmittedColumns runs in a job's last turn, because only then are all columns of a Parquet table known.
+func (x *extraction) warnOfOmittedColumns(ctx context.Context) error {
+	var segments []segment
+	err := x.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) (err error) {
+		segments, err = segmentsOf(r, x.job)
+		return err
+	})
+	for _, open := range x.files.segments {
+		segments = append(segments, open.segment)
+	}
+	for _, warning := range parquetWarnings(segments) {
+		x.warn("incomplete", warning)
+	}
+	return err
 }
 
 // page visits the next few people.
