@@ -1,7 +1,6 @@
-// Package xml writes FHIR resources as XML and reads them from it. A resource in the program is what JSON makes of it,
-// an *fhir.Value; so each form is also a check of the other.
+// Package xml converts FHIR resources between XML and the *fhir.Value that represents their JSON form.
 //
-// What XML does not say, the types of FHIR do: whether an element is a list, a number or a text, and in which order
-// elements stand (stu3.go and r4.go, which internal/generate makes from HL7's definitions). What a type does not have
-// is refused in both directions. Nothing here is changed after it is made, so it may be used by several goroutines.
+// XML does not say whether an element is a list, a number or a string, and JSON does not fix the order of elements. The
+// tables of package schema supply both. An element that its type does not define is an error in both directions. All
+// functions are safe for concurrent use.
 package xml

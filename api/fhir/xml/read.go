@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/schema"
 )
 
 // The namespaces that a document of FHIR has.
@@ -57,7 +58,7 @@ type reader struct {
 	body    []byte
 	decoder *xml.Decoder
 	// beside is what a primitive has beside its value.
-	beside definition
+	beside *schema.Type
 	// begin is where the last token begins in body.
 	begin int64
 	// values counts what was made.
@@ -65,7 +66,7 @@ type reader struct {
 }
 
 func newReader(v Version, body []byte) *reader {
-	return &reader{version: v, body: body, decoder: xml.NewDecoder(bytes.NewReader(body)), beside: v.beside()}
+	return &reader{version: v, body: body, decoder: xml.NewDecoder(bytes.NewReader(body)), beside: v.release.PrimitiveExtras()}
 }
 
 func (r *reader) fail(reason string) *fhir.SyntaxError {
@@ -157,13 +158,13 @@ func (r *reader) count() *fhir.SyntaxError {
 
 // resource reads a resource, whose element has begun.
 func (r *reader) resource(start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
-	d, known := r.version.resource(start.Name.Local)
-	if start.Name.Space != fhirSpace || !known {
+	d := r.version.release.Resource(start.Name.Local)
+	if start.Name.Space != fhirSpace || d == nil {
 		return nil, under(fhir.Shortened(start.Name.Local), r.fail("no resource of FHIR"))
 	}
 	found, e := r.object(d, start, depth)
 	if e == nil {
-		found.SetFirst("resourceType", fhir.NewString(d.name))
+		found.SetFirst("resourceType", fhir.NewString(d.Name))
 	}
 	return found, e
 }
@@ -195,7 +196,7 @@ func isDeclaration(a xml.Attr) bool {
 }
 
 // object reads an element that has elements; what it returns may be empty.
-func (r *reader) object(d definition, start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
+func (r *reader) object(d *schema.Type, start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
 	if depth >= fhir.MaxDepth {
 		return nil, r.fail("nested too deep")
 	}
@@ -203,8 +204,8 @@ func (r *reader) object(d definition, start xml.StartElement, depth int) (*fhir.
 	for _, a := range start.Attr {
 		switch name := a.Name.Local; {
 		case isDeclaration(a):
-		case a.Name.Space != "" || !d.attribute(name):
-			return nil, under(fhir.Shortened(name), r.fail("no attribute of "+d.name))
+		case a.Name.Space != "" || !d.IsAttribute(name):
+			return nil, under(fhir.Shortened(name), r.fail("no attribute of "+d.Name))
 		case a.Value == "" || object.Get(name) != nil:
 			return nil, under(name, r.fail("an attribute that is empty or comes twice"))
 		default:
@@ -224,13 +225,13 @@ func (r *reader) object(d definition, start xml.StartElement, depth int) (*fhir.
 			break
 		}
 		name, space := child.Name.Local, fhirSpace
-		if last = d.place(name, last); last >= 0 && d.elements[last].of == xhtml {
+		if last = d.Find(name, last); last >= 0 && d.Elements[last].Kind == schema.XHTML {
 			space = xhtmlSpace
 		}
-		if last < 0 || d.attribute(name) || child.Name.Space != space {
-			return nil, under(fhir.Shortened(name), r.fail("no element of "+d.name))
+		if last < 0 || d.IsAttribute(name) || child.Name.Space != space {
+			return nil, under(fhir.Shortened(name), r.fail("no element of "+d.Name))
 		}
-		if e := r.member(object, d.elements[last], *child, depth+1); e != nil {
+		if e := r.member(object, &d.Elements[last], *child, depth+1); e != nil {
 			return nil, under(name, e)
 		}
 		if len(object.Properties) > fhir.MaxMembers {
@@ -259,10 +260,10 @@ func withoutBlanks(object *fhir.Value) {
 }
 
 // member reads one element of an object.
-func (r *reader) member(object *fhir.Value, e element, start xml.StartElement, depth int) *fhir.SyntaxError {
-	had := object.Get(e.name)
-	if !e.repeats {
-		if had != nil || e.primitive() && object.Get("_"+e.name) != nil {
+func (r *reader) member(object *fhir.Value, e *schema.Element, start xml.StartElement, depth int) *fhir.SyntaxError {
+	had := object.Get(e.Name)
+	if !e.Repeats {
+		if had != nil || e.Kind.IsPrimitive() && object.Get("_"+e.Name) != nil {
 			return r.fail("comes more than once")
 		}
 		value, further, failed := r.read(e, start, depth)
@@ -270,10 +271,10 @@ func (r *reader) member(object *fhir.Value, e element, start xml.StartElement, d
 			return failed
 		}
 		if value != nil {
-			object.Properties = append(object.Properties, fhir.Property{Name: e.name, Value: value})
+			object.Properties = append(object.Properties, fhir.Property{Name: e.Name, Value: value})
 		}
 		if further != nil {
-			object.Properties = append(object.Properties, fhir.Property{Name: "_" + e.name, Value: further})
+			object.Properties = append(object.Properties, fhir.Property{Name: "_" + e.Name, Value: further})
 		}
 		return nil
 	}
@@ -285,7 +286,7 @@ func (r *reader) member(object *fhir.Value, e element, start xml.StartElement, d
 		if had, failed = r.value(fhir.KindArray, ""); failed != nil {
 			return failed
 		}
-		object.Properties = append(object.Properties, fhir.Property{Name: e.name, Value: had})
+		object.Properties = append(object.Properties, fhir.Property{Name: e.Name, Value: had})
 	}
 	value, further, failed := r.read(e, start, depth+1)
 	if failed != nil {
@@ -294,10 +295,10 @@ func (r *reader) member(object *fhir.Value, e element, start xml.StartElement, d
 	if failed := r.fill(had, len(had.Items), value); failed != nil {
 		return failed
 	}
-	beside := object.Get("_" + e.name)
+	beside := object.Get("_" + e.Name)
 	if further != nil && beside == nil {
 		beside = fhir.NewArray()
-		object.Properties = append(object.Properties, fhir.Property{Name: "_" + e.name, Value: beside})
+		object.Properties = append(object.Properties, fhir.Property{Name: "_" + e.Name, Value: beside})
 	}
 	if beside == nil {
 		return nil
@@ -321,15 +322,15 @@ func (r *reader) fill(list *fhir.Value, at int, value *fhir.Value) *fhir.SyntaxE
 }
 
 // read reads an element as its type has it. further is the id and the extensions of a primitive.
-func (r *reader) read(e element, start xml.StartElement, depth int) (value, further *fhir.Value, failed *fhir.SyntaxError) {
+func (r *reader) read(e *schema.Element, start xml.StartElement, depth int) (value, further *fhir.Value, failed *fhir.SyntaxError) {
 	switch {
-	case e.of == resource:
+	case e.Kind == schema.Resource:
 		value, failed = r.contained(start, depth)
 		return value, nil, failed
-	case e.of == xhtml:
+	case e.Kind == schema.XHTML:
 		value, failed = r.narrative(start)
 		return value, nil, failed
-	case e.primitive():
+	case e.Kind.IsPrimitive():
 		if value, failed = r.attributeValue(e, &start); failed != nil {
 			return nil, nil, failed
 		}
@@ -337,7 +338,7 @@ func (r *reader) read(e element, start xml.StartElement, depth int) (value, furt
 			further = nil
 		}
 	default:
-		if value, failed = r.object(r.version.types[e.of], start, depth); value != nil && len(value.Properties) == 0 {
+		if value, failed = r.object(r.version.release.TypeOf(e), start, depth); value != nil && len(value.Properties) == 0 {
 			value = nil
 		}
 	}
@@ -348,17 +349,17 @@ func (r *reader) read(e element, start xml.StartElement, depth int) (value, furt
 }
 
 // attributeValue takes the value of a primitive from its attributes; nil where it has none.
-func (r *reader) attributeValue(e element, start *xml.StartElement) (value *fhir.Value, failed *fhir.SyntaxError) {
+func (r *reader) attributeValue(e *schema.Element, start *xml.StartElement) (value *fhir.Value, failed *fhir.SyntaxError) {
 	var rest []xml.Attr
 	for _, a := range start.Attr {
 		if a.Name != (xml.Name{Local: "value"}) {
 			rest = append(rest, a)
 			continue
 		}
-		if value != nil || !e.can(a.Value) {
+		if value != nil || !canHold(e, a.Value) {
 			return nil, r.fail("a value that its type cannot have, or two")
 		}
-		if value, failed = r.value(e.kind(), a.Value); failed != nil {
+		if value, failed = r.value(jsonKind(e), a.Value); failed != nil {
 			return nil, failed
 		}
 	}

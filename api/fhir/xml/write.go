@@ -8,12 +8,13 @@ import (
 	"unicode/utf8"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/schema"
 )
 
 // Write returns a resource as XML, its elements in the order of FHIR's schema. What is empty is left out: XML has no
 // empty values. The error is a *fhir.SyntaxError, whose Offset says nothing.
 func (v Version) Write(resource *fhir.Value) ([]byte, error) {
-	w := writer{version: v, beside: v.beside()}
+	w := writer{version: v, beside: v.release.PrimitiveExtras()}
 	if e := w.resource(resource, ` xmlns="`+fhirSpace+`"`); e != nil {
 		return nil, e
 	}
@@ -24,7 +25,7 @@ func (v Version) Write(resource *fhir.Value) ([]byte, error) {
 type writer struct {
 	version Version
 	// beside is what a primitive has beside its value.
-	beside definition
+	beside *schema.Type
 	out    []byte
 }
 
@@ -33,8 +34,8 @@ func wrong(reason string) *fhir.SyntaxError { return &fhir.SyntaxError{Reason: r
 // resource writes a resource under its type; declared are attributes that are ready.
 func (w *writer) resource(v *fhir.Value, declared string) *fhir.SyntaxError {
 	name := v.Get("resourceType").Str()
-	d, known := w.version.resource(name)
-	if !known {
+	d := w.version.release.Resource(name)
+	if d == nil {
 		return under("resourceType", wrong("no resource of FHIR"))
 	}
 	w.out = append(append(append(w.out, '<'), name...), declared...)
@@ -48,19 +49,19 @@ type member struct {
 }
 
 // members are the elements of an object in their order. Attributes are among them.
-func (w *writer) members(d definition, v *fhir.Value) (members []member, e *fhir.SyntaxError) {
+func (w *writer) members(d *schema.Type, v *fhir.Value) (members []member, e *fhir.SyntaxError) {
 	if v.Kind != fhir.KindObject {
 		return nil, wrong("must be an object")
 	}
 	last := -1
 	for _, p := range v.Properties {
-		if d.resource && p.Name == "resourceType" {
+		if d.Resource && p.Name == "resourceType" {
 			continue
 		}
 		name, beside := strings.CutPrefix(p.Name, "_")
-		last = d.place(name, last)
-		if last < 0 || beside && (!d.elements[last].primitive() || d.attribute(name)) {
-			return nil, under(fhir.Shortened(p.Name), wrong("no element of "+d.name))
+		last = d.Find(name, last)
+		if last < 0 || beside && (!d.Elements[last].Kind.IsPrimitive() || d.IsAttribute(name)) {
+			return nil, under(fhir.Shortened(p.Name), wrong("no element of "+d.Name))
 		}
 		i := slices.IndexFunc(members, func(m member) bool { return m.place == last })
 		if i < 0 {
@@ -77,24 +78,24 @@ func (w *writer) members(d definition, v *fhir.Value) (members []member, e *fhir
 }
 
 // object writes the rest of an element that has elements: its start tag is open.
-func (w *writer) object(d definition, v *fhir.Value, name string) *fhir.SyntaxError {
+func (w *writer) object(d *schema.Type, v *fhir.Value, name string) *fhir.SyntaxError {
 	members, e := w.members(d, v)
 	if e != nil {
 		return e
 	}
 	for _, m := range members {
-		if attribute := d.elements[m.place]; d.attribute(attribute.name) {
-			if e := w.value(attribute, attribute.name, m.value); e != nil {
-				return under(attribute.name, e)
+		if attribute := &d.Elements[m.place]; d.IsAttribute(attribute.Name) {
+			if e := w.value(attribute, attribute.Name, m.value); e != nil {
+				return under(attribute.Name, e)
 			}
 		}
 	}
 	open := len(w.out)
 	w.out = append(w.out, '>')
 	for _, m := range members {
-		if of := d.elements[m.place]; !d.attribute(of.name) {
+		if of := &d.Elements[m.place]; !d.IsAttribute(of.Name) {
 			if e := w.member(of, m); e != nil {
-				return under(of.name, e)
+				return under(of.Name, e)
 			}
 		}
 	}
@@ -112,12 +113,12 @@ func (w *writer) end(name string, open int) {
 }
 
 // member writes an element as often as it has values.
-func (w *writer) member(of element, m member) *fhir.SyntaxError {
+func (w *writer) member(of *schema.Element, m member) *fhir.SyntaxError {
 	list := isArray(m.value) || isArray(m.beside)
 	switch {
 	case !list: // one value of an element that repeats stands for a list of one
 		return w.element(of, m.value, m.beside)
-	case !of.repeats:
+	case !of.Repeats:
 		return wrong("must not be a list")
 	case !isNull(m.value) && !isArray(m.value) || !isNull(m.beside) && !isArray(m.beside):
 		return wrong("must be a list")
@@ -133,9 +134,9 @@ func (w *writer) member(of element, m member) *fhir.SyntaxError {
 func isArray(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindArray }
 
 // element writes one element, or nothing where there is nothing in it.
-func (w *writer) element(of element, value, beside *fhir.Value) *fhir.SyntaxError {
+func (w *writer) element(of *schema.Element, value, beside *fhir.Value) *fhir.SyntaxError {
 	begin := len(w.out)
-	if of.of == xhtml {
+	if of.Kind == schema.XHTML {
 		if value.Str() == "" {
 			return nil
 		}
@@ -143,26 +144,26 @@ func (w *writer) element(of element, value, beside *fhir.Value) *fhir.SyntaxErro
 		w.out = append(w.out, div...)
 		return e
 	}
-	w.out = append(append(w.out, '<'), of.name...)
+	w.out = append(append(w.out, '<'), of.Name...)
 	bare := len(w.out)
 	var e *fhir.SyntaxError
 	switch {
-	case of.primitive():
+	case of.Kind.IsPrimitive():
 		if e = w.value(of, "value", value); e != nil {
 			return e
 		}
 		if isNull(beside) {
 			beside = fhir.NewObject()
 		}
-		e = w.object(w.beside, beside, of.name)
+		e = w.object(w.beside, beside, of.Name)
 	case isNull(value) || value.Kind == fhir.KindObject && len(value.Properties) == 0:
-	case of.of == resource:
+	case of.Kind == schema.Resource:
 		w.out = append(w.out, '>')
 		if e = w.resource(value, ""); e == nil {
-			w.end(of.name, bare)
+			w.end(of.Name, bare)
 		}
 	default:
-		e = w.object(w.version.types[of.of], value, of.name)
+		e = w.object(w.version.release.TypeOf(of), value, of.Name)
 	}
 	if len(w.out)-bare <= len("/>") {
 		w.out = w.out[:begin]
@@ -173,11 +174,11 @@ func (w *writer) element(of element, value, beside *fhir.Value) *fhir.SyntaxErro
 func isNull(v *fhir.Value) bool { return v == nil || v.Kind == fhir.KindNull }
 
 // value writes a primitive as an attribute.
-func (w *writer) value(of element, attribute string, v *fhir.Value) *fhir.SyntaxError {
+func (w *writer) value(of *schema.Element, attribute string, v *fhir.Value) *fhir.SyntaxError {
 	switch {
 	case isNull(v) || v.Kind == fhir.KindString && v.Text == "":
 		return nil
-	case v.Kind == fhir.KindObject || v.Kind == fhir.KindArray || !of.can(v.Text):
+	case v.Kind == fhir.KindObject || v.Kind == fhir.KindArray || !canHold(of, v.Text):
 		return wrong("a value that its type cannot have")
 	}
 	w.out = append(append(append(w.out, ' '), attribute...), `="`...)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/schema"
 )
 
 // patient wraps the elements of a Patient.
@@ -198,55 +199,56 @@ type maker struct {
 
 func (m *maker) resource(depth int) *fhir.Value {
 	for {
-		if d := m.v.types[m.random.IntN(len(m.v.types))]; d.resource {
+		if d := &m.v.release.Types[m.random.IntN(len(m.v.release.Types))]; d.Resource {
 			r := m.object(d, depth)
-			r.SetFirst("resourceType", fhir.NewString(d.name))
+			r.SetFirst("resourceType", fhir.NewString(d.Name))
 			return r
 		}
 	}
 }
 
 // object has at least one element, or it would not be written.
-func (m *maker) object(d definition, depth int) *fhir.Value {
+func (m *maker) object(d *schema.Type, depth int) *fhir.Value {
 	o := fhir.NewObject()
 	for len(o.Properties) == 0 {
-		for _, e := range d.elements {
-			if m.random.IntN(len(d.elements)) > 3 || m.left < 0 && len(o.Properties) > 0 || depth > 12 && !e.primitive() {
+		for i := range d.Elements {
+			e := &d.Elements[i]
+			if m.random.IntN(len(d.Elements)) > 3 || m.left < 0 && len(o.Properties) > 0 || depth > 12 && !e.Kind.IsPrimitive() {
 				continue
 			}
 			switch {
-			case !e.repeats:
-				o.Set(e.name, m.value(e, depth+1))
+			case !e.Repeats:
+				o.Set(e.Name, m.value(e, depth+1))
 			default:
 				list := fhir.NewArray()
 				for range 1 + m.random.IntN(3) {
 					list.Items = append(list.Items, m.value(e, depth+2))
 				}
-				o.Set(e.name, list)
+				o.Set(e.Name, list)
 			}
-			if e.primitive() && e.of != xhtml && !e.repeats && !d.attribute(e.name) && m.random.IntN(8) == 0 {
-				o.Set("_"+e.name, fhir.NewObject(fhir.Property{Name: "id", Value: m.text()}))
+			if e.Kind.IsPrimitive() && e.Kind != schema.XHTML && !e.Repeats && !d.IsAttribute(e.Name) && m.random.IntN(8) == 0 {
+				o.Set("_"+e.Name, fhir.NewObject(fhir.Property{Name: "id", Value: m.text()}))
 			}
 		}
 	}
 	return o
 }
 
-func (m *maker) value(e element, depth int) *fhir.Value {
+func (m *maker) value(e *schema.Element, depth int) *fhir.Value {
 	m.left--
-	switch e.of {
-	case boolean:
+	switch {
+	case e.Kind == schema.Boolean:
 		return &fhir.Value{Kind: fhir.KindBool, Text: []string{"true", "false"}[m.random.IntN(2)]}
-	case number:
+	case e.Kind.IsNumber():
 		return &fhir.Value{Kind: fhir.KindNumber, Text: []string{"0", "-1.50", "12e3"}[m.random.IntN(3)]}
-	case xhtml:
+	case e.Kind == schema.XHTML:
 		return fhir.NewString(`<div xmlns="http://www.w3.org/1999/xhtml">a</div>`)
-	case text:
+	case e.Kind.IsPrimitive():
 		return m.text()
-	case resource:
+	case e.Kind == schema.Resource:
 		return m.resource(depth)
 	}
-	return m.object(m.v.types[e.of], depth)
+	return m.object(m.v.release.TypeOf(e), depth)
 }
 
 func (m *maker) text() *fhir.Value {

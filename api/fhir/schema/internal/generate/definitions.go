@@ -20,12 +20,12 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// definitions are the descriptors that generated Go files have in them.
+// definitions holds the descriptors that are embedded in generated Go files.
 type definitions struct {
 	files *protoregistry.Files
 }
 
-// readDefinitions reads those of all generated files in some folders below root.
+// readDefinitions reads the descriptors of all generated files in the given folders below root.
 func readDefinitions(root string, folders ...string) (*definitions, error) {
 	set := &descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{
 		protodesc.ToFileDescriptorProto(descriptorpb.File_google_protobuf_descriptor_proto),
@@ -48,7 +48,7 @@ func readDefinitions(root string, folders ...string) (*definitions, error) {
 	return &definitions{files}, err
 }
 
-// descriptorIn reads the descriptor out of a generated Go file: a list of bytes whose name ends in _rawDesc.
+// descriptorIn extracts the descriptor from a generated Go file, where it is a byte slice named *_rawDesc.
 func descriptorIn(name string) (*descriptorpb.FileDescriptorProto, error) {
 	source, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -77,27 +77,34 @@ func descriptorIn(name string) (*descriptorpb.FileDescriptorProto, error) {
 	return file, nil
 }
 
-// says returns a number that an annotation of google.fhir.proto gives a message; 0 where it has none.
-func (d *definitions) says(m protoreflect.MessageDescriptor, annotation protoreflect.FullName) uint64 {
-	found, err := d.files.FindDescriptorByName("google.fhir.proto." + annotation)
+// annotation returns the encoded value of one of the options in google.fhir.proto, or nil if d does not have it.
+func (defs *definitions) annotation(d protoreflect.Descriptor, name protoreflect.FullName) []byte {
+	found, err := defs.files.FindDescriptorByName("google.fhir.proto." + name)
 	if err != nil {
-		return 0
+		return nil
 	}
 	want := found.(protoreflect.ExtensionDescriptor).Number()
-	for rest := m.Options().ProtoReflect().GetUnknown(); len(rest) > 0; {
-		number, kind, n := protowire.ConsumeTag(rest)
+	for rest := d.Options().ProtoReflect().GetUnknown(); len(rest) > 0; {
+		number, _, n := protowire.ConsumeField(rest)
 		if n < 0 {
-			return 0
+			return nil
 		}
-		if number == want && kind == protowire.VarintType {
-			value, _ := protowire.ConsumeVarint(rest[n:])
-			return value
+		if number == want {
+			return rest[protowire.SizeTag(number):n]
 		}
-		skipped := protowire.ConsumeFieldValue(number, kind, rest[n:])
-		if skipped < 0 {
-			return 0
-		}
-		rest = rest[n+skipped:]
+		rest = rest[n:]
 	}
-	return 0
+	return nil
+}
+
+// number returns the value of a numeric, boolean or enumerated annotation, or 0.
+func (defs *definitions) number(d protoreflect.Descriptor, name protoreflect.FullName) uint64 {
+	value, _ := protowire.ConsumeVarint(defs.annotation(d, name))
+	return value
+}
+
+// text returns the value of a string annotation, or "".
+func (defs *definitions) text(d protoreflect.Descriptor, name protoreflect.FullName) string {
+	value, _ := protowire.ConsumeString(defs.annotation(d, name))
+	return value
 }

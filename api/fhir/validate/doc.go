@@ -1,0 +1,23 @@
+// Package validate checks FHIR resources against HL7's definitions, which package schema holds as tables.
+//
+// A service declares its [Rules] once and calls [Rules.Check] on the parsed body of each write, after its own checks of
+// the body and before it looks anything up. Stored records are never checked. Tests call [JSON] to check a response
+// or an exported resource.
+//
+// Check walks the value once and applies these rules:
+//
+//   - Every field is defined by its type, has the right JSON type and cardinality, and is not null, "" or {}. A choice
+//     has one form. An empty list is allowed and counts as missing.
+//   - Every primitive has the format of its type, and no Period ends before it starts.
+//   - Mandatory fields are present, and codes with a required binding are in their value set.
+//   - A local reference ("#id") names a contained resource, and the references that readers depend on resolve within
+//     their Bundle.
+//   - All NHS numbers that identify the subject are the same.
+//   - Amounts are not negative.
+//
+// FHIR's other invariants, profiles and terminologies are not evaluated.
+//
+// The work is linear in the size of the value and stops after [MaxFaults] faults. A path is formatted only for a fault.
+// A fault never quotes a value from the resource, so it cannot disclose an NHS number. All functions are safe for
+// concurrent use, and only [DropUnknown] changes its argument.
+package validate
