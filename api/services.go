@@ -80,7 +80,8 @@ func services(e *Edge) edge.Services {
 			return deidentify.Serve(on, e.config.Domains, preferences.AllOptedOut)
 		}, vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer),
 		edge.Mount(e.Edge, events.Messages(), func(on service.Edge) vertebrav1.EventMessagesServer {
-			return events.ServeMessages(on, mailboxes.Owner, func() []service.Keeper { return e.services.Keepers() })
+			return events.ServeMessages(on, mailboxes.Owner, func() []service.Keeper { return e.services.Keepers() },
+				func() bool { return e.writes(cluster.VersionPostcodeSectors) })
 		}, vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer),
 		edge.Mount(e.Edge, events.Signals(), func(on service.Edge) vertebrav1.EventSignalsServer {
 			return events.ServeSignals(on, events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }})
@@ -184,6 +185,7 @@ type delivering struct {
 
 func newDeliverer(e *Edge) *delivery.Deliverer {
 	return &delivery.Deliverer{Cluster: e.cluster, Random: e.config.Random, Log: e.config.Log, NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{},
+		Writes: e.writes,
 		Send: func(ctx context.Context, m service.Message, body io.Reader) error {
 			return e.mailboxes.Send(ctx, messages.Notification(m), body)
 		}}
@@ -211,6 +213,12 @@ type (
 	EventsAnswer = delivery.Answer
 	// EventStage is where an event type is in its life; the zero one is active.
 	EventStage = systems.Lifecycle
+	// Area holds the codes of the areas in which a postcode or a practice lies.
+	Area = systems.Area
+	// PostcodeSector holds the areas of the postcodes of one sector.
+	PostcodeSector = systems.Sector
+	// PostcodeGroup lists the postcodes of a sector that lie in one area.
+	PostcodeGroup = systems.UnitGroup
 	// Mailbox is a mailbox as an operator registers it.
 	Mailbox = mailboxes.Mailbox
 	// MailboxAddress is a mailbox as it is listed.
@@ -218,6 +226,12 @@ type (
 	// PointerPermission says which pointers an organisation may see through an application.
 	PointerPermission = pointers.Permission
 )
+
+// MaxPostcodeSectors is the number of sectors that one EventsRequest may have.
+const MaxPostcodeSectors = systems.MaxSectors
+
+// SplitPostcode splits a whole postcode into its sector and its last two letters. It reports false for any other text.
+func SplitPostcode(text string) (sector, unit string, ok bool) { return systems.SplitPostcode(text) }
 
 // Numbers returns what allocates the NHS numbers of new people: those that England and Wales issue, or test numbers.
 func Numbers(random io.Reader, test bool) func() (fhir.Number, error) {

@@ -115,25 +115,35 @@ const (
 	figures = "0123456789"
 )
 
-// Areas says where postcodes and practices lie: a follower of the control group's
-// table, which operators fill. It locks itself.
+// Areas maps postcodes and practices to their areas. It mirrors the control group's table, which operators fill, and
+// is safe for concurrent use.
 type Areas struct {
 	mu sync.RWMutex
-	of map[string]Area
+	// of holds the areas that were set one at a time, and sectors those that were loaded from a postcode file.
+	of      map[string]Area
+	sectors map[string]*unitAreas
 }
 
 // NewAreas returns an empty table.
-func NewAreas() *Areas { return &Areas{of: map[string]Area{}} }
+func NewAreas() *Areas { return &Areas{of: map[string]Area{}, sectors: map[string]*unitAreas{}} }
 
 // Reset empties the table.
 func (a *Areas) Reset() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.of = map[string]Area{}
+	clear(a.of)
+	clear(a.sectors)
 }
 
-// Put takes in a record of the table as it is written; no body: as it is deleted.
+// Put applies a write to the table. A nil body deletes the record.
 func (a *Areas) Put(key record.Key, body []byte) {
+	if name, ok := strings.CutPrefix(key.Rest, sectorPrefix); ok {
+		units, _ := decodeSector(body) // nil if the record is deleted or corrupt
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.sectors[name] = units
+		return
+	}
 	var area Area
 	err := json.Unmarshal(body, &area)
 	a.mu.Lock()
@@ -168,13 +178,18 @@ func SetArea(r record.Reader, postcode, practice string, area Area) (record.Muta
 	return record.Mutation{Subject: AreasSubject, Reads: []record.Read{{Key: key, Version: old.Version}}, Writes: []record.Write{write}}, err
 }
 
-// OfPostcode is the smallest area that is known and has the postcode.
+// OfPostcode returns the area of a postcode. The most specific entry wins: the postcode set on its own, the postcode
+// in a loaded file, and then its sector, its district and its letters.
 func (a *Areas) OfPostcode(text string) Area {
 	p := parsePostcode(text)
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	for key := range p.starts {
-		if area, ok := a.of[key]; ok {
+		area, ok := a.of[key]
+		if !ok && len(p.inward) == inwardLength {
+			area, ok = a.sectors[p.sector()].find(p.inward[1:])
+		}
+		if ok {
 			if area.Country == "" {
 				area.Country = countryOf(p)
 			}

@@ -44,6 +44,7 @@ const (
 // Criteria is what a subscription to messages asks for: about one person (explicit) or
 // about those whom a rule chooses (generic).
 type Criteria struct {
+	// Service is the optional serviceType. It does not affect which events match.
 	Service string
 	// Person is set in an explicit subscription only.
 	Person fhir.Number
@@ -94,6 +95,18 @@ func ParseCriteria(s string) (Criteria, error) {
 		}
 	}
 	return p.criteria, p.whole()
+}
+
+// oneServiceType is the error text for a repeated serviceType, and for a missing one during an upgrade.
+const oneServiceType = "serviceType must come exactly once"
+
+// RequireServiceType returns an error if the criteria have no serviceType. A node of an older release cannot parse
+// such criteria and would deliver nothing to the subscription, so they are rejected until every node is upgraded.
+func (c Criteria) RequireServiceType() error {
+	if c.Service == "" {
+		return badCriteria(oneServiceType)
+	}
+	return nil
 }
 
 type criteriaParser struct {
@@ -221,8 +234,8 @@ func notInTag(r rune) bool {
 func (p *criteriaParser) whole() error {
 	explicit, generic := p.people > 0, p.rules > 0 || p.orgs > 0
 	switch {
-	case p.services != 1:
-		return badCriteria("serviceType must come exactly once")
+	case p.services > 1:
+		return badCriteria(oneServiceType)
 	case p.people > 1:
 		return badCriteria("Patient.identifier must come exactly once")
 	case explicit && generic:

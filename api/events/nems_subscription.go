@@ -27,6 +27,8 @@ type Request struct {
 	owner    string
 	// end is Subscription.End.
 	end int64
+	// If set, warning is returned with the successful response.
+	warning *fhir.Issue
 }
 
 // ParseRequest reads the body of POST /Subscription (contract 3.1).
@@ -167,7 +169,8 @@ func subscribed(base, id string, warning []byte) fhir.Answer {
 	return fhir.Answer{Status: 201, Header: map[string]string{"Location": base + "/Subscription/" + id}, Body: warning}
 }
 
-// allowed looks at where the events are in their lives.
+// allowed rejects a subscription to an event that is no longer supported. Otherwise it returns the response body, which
+// is an OperationOutcome if there are warnings and nil if there are none.
 func (q Request) allowed(stages Stages) (warning []byte, err error) {
 	var warnings []*fhir.Issue
 	for _, event := range q.Criteria.Events {
@@ -181,6 +184,9 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 			issue.Severity = "information"
 			warnings = append(warnings, issue)
 		}
+	}
+	if q.warning != nil {
+		warnings = append(warnings, q.warning)
 	}
 	if warnings == nil {
 		return nil, nil

@@ -167,6 +167,8 @@ type Deliverer struct {
 	Send func(ctx context.Context, m service.Message, body io.Reader) error
 	// NoOutbox is what operators are answered where the cluster has none, as one for tests.
 	NoOutbox error
+	// Writes reports whether every node supports a cluster version.
+	Writes func(version int) bool
 
 	client *http.Client
 	book   *hookBook

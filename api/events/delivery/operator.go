@@ -46,6 +46,8 @@ type Request struct {
 	Postcode string `json:"postcode,omitempty"`
 	Practice string `json:"practice,omitempty"`
 	events.Area
+	// Sectors is a part of a postcode file.
+	Sectors []events.Sector `json:"sectors,omitempty"`
 	// ASID of a system, and ODS of whom it belongs to.
 	ASID string `json:"asid,omitempty"`
 	ODS  string `json:"ods,omitempty"`
@@ -93,7 +95,7 @@ type Webhook struct {
 //	POST /admin/v1/events/resend {"id"}
 //	POST /admin/v1/events/replay {"mailbox" or "webhook", "since", "behind" for a part}
 //	POST /admin/v1/events/stage {"event", "stage"}
-//	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}
+//	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}, or {"sectors"}
 //	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
 //	POST /admin/v1/events/webhook {"criteria", "url"}, or {"id"} to end one
 //	POST /admin/v1/events/resume {}
@@ -104,7 +106,11 @@ func (d *Deliverer) Operate() (all []service.OperatorCall) {
 		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
 		"resume": d.resume, "person": d.person,
 	} {
-		all = append(all, service.OperatorCall{Pattern: "POST /admin/v1/events/" + path, Most: 4 << 10, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+		limit := int64(4 << 10)
+		if path == "area" {
+			limit = maxAreaRequestBytes
+		}
+		all = append(all, service.OperatorCall{Pattern: "POST /admin/v1/events/" + path, Most: limit, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var request Request
 			if service.DecodeOperation(body, &request) != nil {
 				return nil, badOperation("the body is not understood")
@@ -231,15 +237,6 @@ func (d *Deliverer) setStage(ctx context.Context, r Request) (Answer, error) {
 	}
 	a, err := d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) { return events.SetStage(v, r.Event, r.Stage) })
 	return a, inOperatorWords(err)
-}
-
-func (d *Deliverer) setArea(ctx context.Context, r Request) (Answer, error) {
-	if (r.Postcode == "") == (r.Practice == "") {
-		return Answer{}, badOperation("a postcode or a practice is needed")
-	}
-	return d.persistControl(ctx, events.AreasSubject, func(v record.Reader) (record.Mutation, error) {
-		return events.SetArea(v, r.Postcode, r.Practice, r.Area)
-	})
 }
 
 func (d *Deliverer) setSystem(ctx context.Context, r Request) (Answer, error) {

@@ -107,9 +107,10 @@ func formAskedFor(sent service.Sent) string {
 // Owner returns the ODS code of a mailbox's owner, as the shards show it; "" of a mailbox that there is not.
 type Owner func(ctx context.Context, in people.Shards, mailbox string) (ods string, err error)
 
-// ServeMessages returns the operations of the service of messages. keepers are given each message that is published.
-func ServeMessages(e service.Edge, owner Owner, keepers func() []service.Keeper) vertebrav1.EventMessagesServer {
-	return &messagesServer{edge: e, owner: owner, keepers: keepers}
+// ServeMessages returns the operations of the event message service. Every published message is passed to the keepers.
+// optionalServiceType reports whether every node can deliver to a subscription that has no serviceType.
+func ServeMessages(e service.Edge, owner Owner, keepers func() []service.Keeper, optionalServiceType func() bool) vertebrav1.EventMessagesServer {
+	return &messagesServer{edge: e, owner: owner, keepers: keepers, optionalServiceType: optionalServiceType}
 }
 
 type messagesServer struct {
@@ -117,6 +118,8 @@ type messagesServer struct {
 	edge    service.Edge
 	owner   Owner
 	keepers func() []service.Keeper
+
+	optionalServiceType func() bool
 }
 
 // serve has a call answered whose headers fit the interaction.
@@ -145,8 +148,16 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 		if err != nil {
 			return fhir.Answer{}, err
 		}
+		if err := q.Criteria.RequireServiceType(); err != nil && !s.optionalServiceType() {
+			return fhir.Answer{}, err
+		}
 		if err := s.checkOwner(ctx, q); err != nil {
 			return fhir.Answer{}, err
+		}
+		if q.Criteria.NeedsAreas() {
+			if err := s.edge.Within(0)(ctx, events.AreasSubject, q.WarnIfAreaUnknown); err != nil {
+				return fhir.Answer{}, err
+			}
 		}
 		var stages events.Stages
 		err = s.edge.Within(followAge)(ctx, events.Register, func(r record.Reader) error {
