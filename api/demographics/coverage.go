@@ -171,6 +171,9 @@ func parseCoverage(body []byte) (*fhir.Value, error) {
 		return nil, issues.InvalidValue("<too large>", "Coverage")
 	}
 	resource, err := fhir.ParseJSON(body)
+	if limit := fhir.ExceededLimit(err); limit != 0 {
+		return nil, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - the body has "+limit.String())
+	}
 	if err != nil {
 		var syntax *fhir.SyntaxError
 		errors.As(err, &syntax)

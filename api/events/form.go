@@ -51,9 +51,14 @@ func InForm(form string, json []byte) (body []byte, in string) {
 	return inForm(form, resource)
 }
 
+// inForm encodes a resource in the requested form. In XML, U+FFFD replaces characters that XML cannot contain.
 func inForm(form string, resource *fhir.Value) (body []byte, in string) {
 	if form == FormXML {
-		if body, err := xml.STU3.Write(resource); err == nil {
+		body, err := xml.STU3.Write(resource)
+		if err != nil {
+			body, err = xml.STU3.Write(xml.Representable(resource))
+		}
+		if err == nil {
 			return body, FormXML
 		}
 	}
@@ -70,6 +75,9 @@ func readForm(body []byte) (*fhir.Value, error) {
 		return v, nil
 	}
 	v, err := fhir.ParseJSON(body)
+	if limit := fhir.ExceededLimit(err); limit != 0 {
+		return nil, invalid("The body has " + limit.String())
+	}
 	if err != nil {
 		return nil, invalid("The body is not valid JSON")
 	}

@@ -71,7 +71,11 @@ func parseJSON(body []byte) (*fhir.Value, error) {
 	v, err := fhir.ParseJSON(body)
 	if err != nil || v.Kind != fhir.KindObject {
 		f := faults{}
-		f.add("body", "Please provide a valid body")
+		message := "Please provide a valid body"
+		if limit := fhir.ExceededLimit(err); limit != 0 {
+			message += ": it has " + limit.String()
+		}
+		f.add("body", message)
 		return nil, f.refusal()
 	}
 	return v, nil

@@ -96,7 +96,7 @@ func FuzzSlotQuery(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		sent, _ := url.ParseQuery(text)
 		q, err := parseSlotQuery(parameters(sent), "1")
-		if accepted(t, err) && (!q.free && !q.busy || q.to.Sub(q.from) > maxSlotRange || slotID(q.from, [10]byte{}) > slotID(q.to, [10]byte{})) {
+		if accepted(t, err) && (!q.free && !q.busy || q.to.Sub(q.from) > maxSlotRange+time.Hour || slotID(q.from, [10]byte{}) > slotID(q.to, [10]byte{})) {
 			t.Fatal(q)
 		}
 		_, err = parameters(sent).person()

@@ -206,7 +206,8 @@ func parseSlotQuery(p parameters, target string) (q slotQuery, err error) {
 		return q, badRequest("value", "The parameter Schedule.actor:HealthcareService must be the number of the target service")
 	case q.to.Before(q.from):
 		return q, badRequest("value", "The range of start ends before it begins")
-	case q.to.Sub(q.from) > maxSlotRange:
+	case min(q.to.Sub(q.from), fhir.BritishTime(q.to).Sub(fhir.BritishTime(q.from))) > maxSlotRange:
+		// The hour that is gained when the clocks go back does not count.
 		return q, unprocessable("too-costly", "The range of start may be 31 days")
 	}
 	return q, nil

@@ -58,7 +58,12 @@ func datesOf(kind string) []string {
 // parse reads the text of a line that an organisation has sent, and returns why it is refused.
 func (l *line) parse(organisation string) reason {
 	v, err := fhir.ParseJSON(l.text)
-	if err != nil || v.Kind != fhir.KindObject {
+	switch limit := fhir.ExceededLimit(err); {
+	case limit == fhir.DepthLimit:
+		return tooDeep
+	case limit == fhir.MemberLimit: // a line is too short to reach the limit on values
+		return tooManyMembers
+	case err != nil || v.Kind != fhir.KindObject:
 		return notJSON
 	}
 	kind, identifier := v.Get("resourceType").Str(), v.Get("identifier").At(0)

@@ -27,6 +27,8 @@ const (
 	tooLittle
 	longFile
 	damagedFile
+	tooDeep
+	tooManyMembers
 )
 
 // words returns the code and the text of the report. A text repeats nothing that was sent.
@@ -49,6 +51,10 @@ func (r reason) words() (code, text string) {
 		return "date", "The Patient's birthDate is not written as 1987-10-21, or does not exist."
 	case longLine:
 		return "too-long", "The line has more than 64 KiB."
+	case tooDeep:
+		return "too-long", "The line has " + fhir.DepthLimit.String() + "."
+	case tooManyMembers:
+		return "too-long", "The line has " + fhir.MemberLimit.String() + "."
 	case noPerson:
 		return string(matching.None), "No person fits the subject." + kept
 	case severalPeople:

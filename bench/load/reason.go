@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc/codes"
 
+	"vertebra/api/fhir"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
@@ -17,17 +18,22 @@ var fieldPattern = regexp.MustCompile(`(?:in field|Missing value -) '([A-Za-z][A
 // wholePattern is the whole of what is said of a line as such; a number that is not in these words may be the line's.
 var wholePattern = regexp.MustCompile(`^Invalid value - (the [a-z]+ is over [0-9]+ bytes|the test number of its id is that of another person)$`)
 
+// limitPattern matches the diagnostics for well-formed JSON that exceeds a limit of the server's parser.
+var limitPattern = regexp.MustCompile(`^[^']*(nested too deep|too many members|too many values) at byte [0-9]`)
+
 // longDigits is what no field name has and an NHS number or a date of birth does.
 var longDigits = regexp.MustCompile(`[0-9]{4}`)
 
-// reasonOf says why the server refused a line: the code of its OperationOutcome and the
-// field at fault. The diagnostics themselves may repeat what the line holds, so they
-// stay out.
+// reasonOf returns why the server rejected a line: the limit that it exceeds, or the error code and the invalid field.
+// It omits the diagnostics, which may quote the line.
 func reasonOf(failure *vertebrav1.Error) string {
 	outcome := failure.GetOutcome()
 	diagnostics := gjson.GetBytes(outcome, "issue.0.diagnostics").String()
 	if whole := wholePattern.FindStringSubmatch(diagnostics); whole != nil {
 		return whole[1]
+	}
+	if found := limitPattern.FindStringSubmatch(diagnostics); found != nil {
+		return "the line has " + fhir.ExceededLimit(&fhir.SyntaxError{Reason: found[1]}).String()
 	}
 	reason := gjson.GetBytes(outcome, "issue.0.details.coding.0.code").String()
 	if reason == "" {

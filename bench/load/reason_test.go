@@ -19,6 +19,9 @@ func TestReasons(t *testing.T) {
 		"Invalid value - '1875-01-01' in field 'deceasedDateTime'":            "INVALID_VALUE in deceasedDateTime: no such day, or before the birth",
 		"Invalid value - 'M' in field 'gender'":                               "INVALID_VALUE in gender: it is male, female, other or unknown",
 
+		"Invalid value - too many members at byte 9 in 'Smith'": "the line has an object with more than 256 members",
+		"Invalid value - nested too deep at byte 70":            "the line has a nesting depth of more than 32 levels",
+
 		"Invalid value - the Smith, 9434765919 is over 262144 bytes":  "INVALID_VALUE",
 		"Invalid value - the person is over 262144 bytes: 9434765919": "INVALID_VALUE",
 	} {

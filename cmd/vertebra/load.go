@@ -224,7 +224,7 @@ type openFile struct {
 // openPeople opens a file in any form that load takes, or standard input for "-".
 func (p *program) openPeople(path string, o peoplefile.Options) (*openFile, error) {
 	f := &openFile{source: source{name: "standard input", size: -1}, close: func() error { return nil }}
-	raw, whole := &countingReader{from: p.stdin}, io.Reader(nil)
+	raw, whole := &countingReader{from: p.stdin}, io.ReaderAt(nil)
 	if path != "-" {
 		file, err := os.Open(path)
 		if err != nil {
@@ -232,12 +232,14 @@ func (p *program) openPeople(path string, o peoplefile.Options) (*openFile, erro
 		}
 		f.name, f.close, raw.from = path, file.Close, file
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
-			f.size, whole = info.Size(), io.NewSectionReader(file, 0, info.Size())
+			f.size, whole = info.Size(), file
 		}
 	}
 	var err error
 	if f.File, err = peoplefile.Open(raw, o); err == nil && whole != nil {
-		err = f.CheckEncoding(whole)
+		if err = f.CheckEncoding(io.NewSectionReader(whole, 0, f.size)); err == nil {
+			err = f.ScanDates(io.NewSectionReader(whole, 0, f.size))
+		}
 	}
 	if err != nil {
 		_ = f.close() // nothing was written

@@ -47,7 +47,21 @@ func clean(cell string) (string, error) {
 	return cell, nil
 }
 
-// isNothing reports whether a text stands for an empty cell, as databases and people write one. A family may be called Null.
+// isGivenName reports whether a cell that looks like a placeholder is one of the given names Na, Nan and Nil. R writes
+// NA, and Python NaN or nan, for a missing value, so these count as names only if the surname is in the same case.
+func isGivenName(text, family string) bool {
+	switch text {
+	case "Na", "Nan", "Nil":
+		return true
+	case "NA", "NAN", "NIL":
+		return family == strings.ToUpper(family)
+	case "na", "nan", "nil":
+		return family == strings.ToLower(family)
+	}
+	return false
+}
+
+// isNothing reports whether text is a placeholder that databases or people write for an empty cell.
 func isNothing(text string) bool {
 	switch strings.ToLower(text) {
 	case "null", "n/a", "na", "nan", "none", "nil", "-", "\\n":

@@ -41,7 +41,7 @@ var (
 // lastYear is up to where the number of a day, which a spreadsheet counts from the end of 1899, may as well be a year.
 const lastYear = 2200
 
-// readDate returns a date as FHIR has it.
+// readDate converts the text of a cell to a FHIR date.
 func readDate(text string, order DateOrder) (string, error) {
 	if m := timePattern.FindStringSubmatch(text); m != nil {
 		if m[3] != "" && !midnightPattern.MatchString(m[2]) {
@@ -74,6 +74,9 @@ func readDate(text string, order DateOrder) (string, error) {
 	}
 	if m := nameDayPattern.FindStringSubmatch(text); m != nil {
 		return readNamed(m[2], m[1], m[3])
+	}
+	if isSixDigitDate(text) {
+		return "", errTwoDigits
 	}
 	if m := serialPattern.FindStringSubmatch(text); m != nil {
 		days, _ := strconv.Atoi(m[1]) // five digits

@@ -9,5 +9,6 @@
 //   - Nothing is guessed. What can be read in two ways is refused with the setting that decides.
 //   - A file is never held in memory, and what is damaged in one row or resource leaves out that
 //     one alone, where its end can be told.
+//   - A table costs a few bytes of memory per row, in order to detect two patients under one NHS number.
 //   - No message repeats what the file holds, but for the names of a table's columns.
 package peoplefile

@@ -45,6 +45,8 @@ type File struct {
 	open bool
 	// passed is what was passed over up to now.
 	passed passed
+	// table is nil unless the file is a table.
+	table *table
 }
 
 // sampleBytes is how much of a file is looked at before anything is read.

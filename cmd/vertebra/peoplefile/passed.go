@@ -34,7 +34,7 @@ func (f *File) nobody() error {
 	return &KindError{"a file of " + strings.Join(slices.Sorted(maps.Keys(f.passed.kinds)), ", "), "load the one with the people"}
 }
 
-// Notes says what was passed over, and what else its user should know. It is complete when the file was read to its end.
+// Notes returns warnings for the user, such as what was skipped. They are complete once the file has been read.
 func (f *File) Notes() (notes []string) {
 	var unknown []string
 	for _, c := range f.Columns {
@@ -60,6 +60,9 @@ func (f *File) Notes() (notes []string) {
 	}
 	if f.passed.numbered > 0 {
 		notes = append(notes, fmt.Sprintf("people without an NHS number, who were given test numbers: %d", f.passed.numbered))
+	}
+	if f.table != nil {
+		notes = append(notes, f.table.dates.warnings(f.table.header)...)
 	}
 	return notes
 }

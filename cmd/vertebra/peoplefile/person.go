@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -78,16 +79,21 @@ func (e *cellError) Error() string {
 	return strings.Join(strings.Fields(e.column), " ") + " " + e.err.Error()
 }
 
-// record makes a Patient of a row.
-func (h header) record(cells []string, order DateOrder) ([]byte, error) {
+// patient converts a row to a Patient.
+func (h header) patient(cells []string, order DateOrder) (*patient, error) {
 	p := patient{ResourceType: "Patient", Name: []name{{Use: "usual"}}}
 	lines := map[field]string{}
+	var family string
+	if i := slices.Index(h.fields, fieldFamily); i >= 0 && i < len(cells) {
+		family = cells[i]
+	}
 	for i, f := range h.fields {
 		if f == "" || i >= len(cells) {
 			continue
 		}
 		text, err := clean(cells[i])
-		if err == nil && text != "" && (f == fieldFamily || !isNothing(text)) {
+		isName := f == fieldFamily || (f == fieldGiven || f == fieldMiddle) && isGivenName(text, family)
+		if err == nil && text != "" && (isName || !isNothing(text)) {
 			err = p.set(f, text, order, lines)
 		}
 		if err != nil {
@@ -117,6 +123,11 @@ func (h header) record(cells []string, order DateOrder) ([]byte, error) {
 	if len(home.Line) > 0 || home.PostalCode != "" {
 		p.Address = []address{home}
 	}
+	return &p, nil
+}
+
+// encode returns the patient as one line of JSON.
+func (p *patient) encode() ([]byte, error) {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)

@@ -26,9 +26,13 @@ type table struct {
 	header header
 	order  DateOrder
 	rows   *rowReader
+	// options are those with which the file was opened.
+	options Options
+	dates   dateNumbers
+	seen    firstRows
 }
 
-// openTable looks at the first rows for the separator, the header, and the order of dates.
+// openTable determines the separator, the header and the format of dates from the first rows.
 func (f *File) openTable(o Options) error {
 	sample, err := f.Text.Peek(sampleBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -42,7 +46,7 @@ func (f *File) openTable(o Options) error {
 	if err := encoded.fault(); err != nil {
 		return err
 	}
-	t := &table{file: f, order: o.Dates}
+	t := &table{file: f, order: o.Dates, options: o, seen: firstRows{}, dates: dateNumbers{map[field]bool{}, map[field]int64{}}}
 	if t.comma = separatorOf(sample); t.comma == 0 {
 		return &KindError{"text, but neither JSON nor a table", "ask for the people as FHIR JSON or CSV"}
 	}
@@ -64,7 +68,10 @@ func (f *File) openTable(o Options) error {
 			return err
 		}
 	}
-	f.Form = t.String()
+	if err := t.dates.observeAll(t.header, newRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)); err != nil {
+		return err
+	}
+	f.table, f.Form = t, t.String()
 	f.Columns, f.Split = nil, t.split
 	for i, name := range t.header.cells {
 		if strings.TrimSpace(name) != "" {
@@ -132,7 +139,7 @@ func (h header) orderOf(rows *rowReader) (DateOrder, error) {
 			return "", err
 		}
 		for i, cell := range row.cells {
-			if i >= len(h.fields) || h.fields[i] != fieldBirth && h.fields[i] != fieldDeath {
+			if i >= len(h.fields) || !isDateField(h.fields[i]) {
 				continue
 			}
 			text, _ := clean(cell) // a fault is the row's
@@ -159,7 +166,7 @@ func (t *table) split(input *bufio.Reader) func() (load.Record, error) {
 	return t.next
 }
 
-// next returns the next person.
+// next returns the record of the next row that describes a patient.
 func (t *table) next() (load.Record, error) {
 	for {
 		row, err := t.rows.next()
@@ -183,12 +190,28 @@ func (t *table) next() (load.Record, error) {
 			record.Fault = t.header.lengthFault(row)
 		}
 		if record.Fault == "" {
-			if record.Text, err = t.header.record(row.cells, t.order); err != nil {
+			if record.Text, err = t.convert(row); err != nil {
 				record.Text, record.Fault = nil, err.Error()
 			}
 		}
 		return record, nil
 	}
+}
+
+// convert returns the Patient of a row as JSON, or the reason why the row is skipped.
+func (t *table) convert(r row) ([]byte, error) {
+	t.dates.observe(t.header, r)
+	if err := t.dates.check(t.header, r); err != nil {
+		return nil, err
+	}
+	p, err := t.header.patient(r.cells, t.order)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.seen.check(p, r.line); err != nil {
+		return nil, err
+	}
+	return p.encode()
 }
 
 // isNobody reports whether a row is about nobody: an empty one, a total below the table, the header again.

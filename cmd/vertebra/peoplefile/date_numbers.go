@@ -1,0 +1,115 @@
+package peoplefile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// A spreadsheet removes the leading zero from a six-digit date, so 010175 (1 January 1975) becomes 10175. That is also
+// the spreadsheet's serial number for 9 November 1927. Only the other rows show which of the two a table means.
+
+var (
+	errLostZero     = errors.New("may be a six-digit date without its leading zero, because the table has such dates: write it as 1975-04-23")
+	sixDigitPattern = regexp.MustCompile(`^(\d{6})(?:\.0+)?$`)
+)
+
+// dateNumbers tracks the dates in a table that are written as plain numbers.
+type dateNumbers struct {
+	// sixDigit contains the date columns in which a six-digit date was found.
+	sixDigit map[field]bool
+	// firstSerial is the first line of each column in which a number was accepted as a serial number.
+	firstSerial map[field]int64
+}
+
+func isDateField(f field) bool { return f == fieldBirth || f == fieldDeath }
+
+// isSixDigitDate reports whether text is a date in the form DDMMYY, MMDDYY or YYMMDD.
+func isSixDigitDate(text string) bool {
+	m := sixDigitPattern.FindStringSubmatch(text)
+	if m == nil {
+		return false
+	}
+	for _, layout := range []string{"020106", "010206", "060102"} {
+		if _, err := time.Parse(layout, m[1]); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// observe records the six-digit dates of a row.
+func (d *dateNumbers) observe(h header, r row) {
+	for i, cell := range r.cells[:min(len(r.cells), len(h.fields))] {
+		if isDateField(h.fields[i]) {
+			if text, _ := clean(cell); isSixDigitDate(code(text)) {
+				d.sixDigit[h.fields[i]] = true
+			}
+		}
+	}
+}
+
+// observeAll records the six-digit dates of all remaining rows.
+func (d *dateNumbers) observeAll(h header, rows *rowReader) error {
+	for {
+		r, err := rows.next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if r.line > h.line {
+			d.observe(h, r)
+		}
+	}
+}
+
+// check returns an error if a date in the row may be a six-digit date that has lost its zeros. That applies to every
+// serial number in a column with six-digit dates, and in the other date column to those that fit such a date.
+func (d *dateNumbers) check(h header, r row) error {
+	for i, cell := range r.cells[:min(len(r.cells), len(h.fields))] {
+		f := h.fields[i]
+		if !isDateField(f) {
+			continue
+		}
+		text, _ := clean(cell)
+		m := serialPattern.FindStringSubmatch(code(text))
+		switch {
+		case m == nil:
+		case d.sixDigit[f], len(d.sixDigit) > 0 && isSixDigitDate(strings.Repeat("0", 6-len(m[1]))+m[1]):
+			return &cellError{h.cells[i], errLostZero}
+		case d.firstSerial[f] == 0:
+			d.firstSerial[f] = r.line
+		}
+	}
+	return nil
+}
+
+// warnings names the columns in which serial numbers were accepted before the first six-digit date appeared. This can
+// happen only if the table could not be scanned in advance.
+func (d *dateNumbers) warnings(h header) (notes []string) {
+	for _, f := range []field{fieldBirth, fieldDeath} {
+		if line := d.firstSerial[f]; line > 0 && d.sixDigit[f] {
+			notes = append(notes, fmt.Sprintf("check column %q from line %d: numbers were read as a spreadsheet's day numbers, but later rows "+
+				"have six-digit dates; write the dates as 1975-04-23 and load the table again", h.nameOf(f), line))
+		}
+	}
+	return notes
+}
+
+// ScanDates reads a table a second time, from its beginning, to find six-digit dates beyond the part that Open has
+// seen. Call it before reading any rows. It does nothing for other kinds of file.
+func (f *File) ScanDates(r io.Reader) error {
+	if f.table == nil {
+		return nil
+	}
+	again, err := Open(r, f.table.options)
+	if err != nil {
+		return err
+	}
+	return f.table.dates.observeAll(f.table.header, newRowReader(again.Text, f.table.comma))
+}
