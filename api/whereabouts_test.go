@@ -96,7 +96,8 @@ func TestWhereabouts(t *testing.T) {
 				for _, how := range []string{"", "&_fuzzy-match=true", "&_exact-match=true", "&_history=true", "&_max-results=1"} {
 					name, value, _ := strings.Cut(where, "=")
 					status, answer := ask("GET", "/Patient?"+person+how+"&"+name+"="+url.QueryEscape(value), "")
-					if status == 200 && (gjson.Get(answer, "total").Int() != 0 || gjson.Get(answer, "issue").Exists()) {
+					// A very restricted patient is found by family name and birth date, whether the place is right or not.
+					if status == 200 && ((gjson.Get(answer, "total").Int() != 0) != (code == "V") || gjson.Get(answer, "issue").Exists()) {
 						t.Errorf("%s of %s%s as %s: %s", where, code, how, mode, answer)
 					}
 				}

@@ -92,10 +92,16 @@ func newMatcher(s Search) *matcher {
 	return m
 }
 
+// check matches a document by the criteria that may be compared at its patient's confidentiality.
 func (m *matcher) check(d index.Document) (index.Match, bool) {
-	// Whatever else matches, a restricted person is no match where that would tell something of them (1.6.3).
-	if d.First(fieldOf) == "" || m.wouldTell(documentSecurity(d)) {
+	security := documentSecurity(d)
+	switch {
+	case d.First(fieldOf) == "" || !m.discloses(security):
 		return index.Match{}, false
+	case security == people.VeryRestricted:
+		return m.matchVeryRestricted(d)
+	case security == people.Restricted && m.namesContact():
+		return newMatcher(m.withoutContact()).scored(d)
 	}
 	return m.scored(d)
 }

@@ -23,14 +23,29 @@ func (s Search) Query() index.Query {
 	return s.query()
 }
 
+// query builds the query with the search's own limit.
 func (s Search) query() index.Query {
 	m := newMatcher(s)
-	candidates, narrow := s.exactCandidates, s.exactNarrow
-	if s.fuzzy {
-		candidates, narrow = m.fuzzyCandidates, m.fuzzyNarrow
+	q := index.Query{Profile: Profile(), Check: m.check, Limit: s.limit, Name: QueryName, Args: s.args(asksSearch)}
+	if s.limit == MaxResults {
+		q.Limit += spareMatches
 	}
-	return index.Query{Profile: Profile(), Any: candidates(), Narrow: narrow(), Check: m.check, Limit: s.limit,
-		Name: QueryName, Args: s.args(asksSearch)}
+	switch {
+	case s.fuzzy:
+		if q.Any, q.Narrow = m.fuzzyCandidates(), m.fuzzyNarrow(); s.namesFamilyAndDay() {
+			// A very restricted patient is a candidate whatever the given name and the postcode are.
+			byName := []index.Criterion{equals(fieldFamily, s.families()...), s.bornIn()}
+			if q.Any = append(q.Any, byName); q.Narrow != nil {
+				q.Narrow = append(q.Narrow, byName)
+			}
+		}
+	case s.namesFamilyAndDay():
+		// Narrowing by further criteria would make them decide whether a restricted patient is found.
+		q.Any = Search{family: s.family, birth: s.birth, history: s.history}.exactCandidates()
+	default:
+		q.Any, q.Narrow = s.exactCandidates(), s.exactNarrow()
+	}
+	return q
 }
 
 // exactCandidates finds by family name and birth date, current or past. What is

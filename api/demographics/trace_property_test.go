@@ -97,7 +97,8 @@ func (r request) matches(v villager) bool {
 		r.gender != "" && !anyOf(known(v.genders), r.gender),
 		r.place != "" && !anyOf(known(v.places), r.place),
 		r.practice != "" && v.practice != r.practice,
-		r.phone != "" && v.phone != r.phone,
+		r.phone != "" && v.state != "R" && v.phone != r.phone,
+		r.phone != "" && v.state == "R" && (r.low != r.high || strings.Contains(r.family, "*")),
 		(r.place != "" || r.practice != "") && v.state == "R":
 		return false
 	}
@@ -332,7 +333,7 @@ func FuzzParseSearch(f *testing.F) {
 			return
 		}
 		q := search.Query()
-		if len(q.Any) == 0 || q.Limit < 1 || q.Limit > demographics.MaxResults {
+		if len(q.Any) == 0 || q.Limit < 1 || q.Limit > 2*demographics.MaxResults {
 			t.Fatalf("a query of %d conjunctions and limit %d", len(q.Any), q.Limit)
 		}
 		sameElsewhere(t, q, documents)

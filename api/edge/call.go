@@ -39,13 +39,6 @@ func (c *call) RequestOn(thing string, body []byte) record.RequestID { return c.
 // About implements service.Call.
 func (c *call) About(subject record.Subject) { c.about(subject) }
 
-// Conceal implements service.Call.
-func (c *call) Conceal(of people.Holder) {
-	if of.Concealed != nil {
-		c.concealed = of.Concealed.From(c.caller)
-	}
-}
-
 // Assigned implements service.Call, by what this node has known for a second at most. Nothing new is taken for an
 // invalidated number: a caller that has the person's right one would never find it.
 func (c *call) Assigned(ctx context.Context, n fhir.Number, refusal error) error {

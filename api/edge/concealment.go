@@ -4,21 +4,39 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/people"
+	"vertebra/api/visibility"
 )
 
-// What services hold of restricted people leaves through here. Whoever reads what is held about a person notes on the
-// call what that person conceals, at the view that is open anyway, and serve takes it from the answer. Where one answer
-// is about several people, or is no call's, each part is cut by itself.
+// A service that reads a patient's resources calls Conceal while it has the patient's shard open, and serve redacts the
+// response. A service whose response is about several patients applies its rule to each part itself.
 
-// disclosed is an answer without what is concealed from the caller.
+// redaction is a visibility rule with what one patient's record hides from the caller.
+type redaction struct {
+	rule   visibility.Rule
+	hidden *people.Concealment
+}
+
+// Conceal implements service.Call.
+func (c *call) Conceal(rule visibility.Rule, of people.Holder) {
+	if of.Concealed != nil || !rule.Allows(visibility.Read, people.Unrestricted) {
+		c.redaction = &redaction{rule, of.Concealed.From(c.caller)}
+	}
+}
+
+// disclosed returns the response as the rule given to Conceal shows it.
 func (c *call) disclosed(a fhir.Answer) (fhir.Answer, error) {
-	if c.concealed == nil {
+	if c.redaction == nil {
 		return a, nil
 	}
+	rule, hidden := c.redaction.rule, c.redaction.hidden
+	if !rule.Allows(visibility.Read, hidden.Security()) {
+		return fhir.Answer{}, fhir.SpineWords.NotFound("There is no such resource")
+	}
 	var err error
-	a.Body, err = c.concealed.JSON(a.Body)
+	a.Body, err = rule.Show(visibility.Read, hidden, a.Body)
 	return a, err
 }
 
-// standingAge is for how long a node may go by what it knows of the person that a number stands for.
+// standingAge is how long a node may cache whether an NHS number is merged or invalidated.
 const standingAge = time.Second

@@ -20,7 +20,6 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/fhir"
-	"vertebra/api/people"
 	"vertebra/api/quota"
 	"vertebra/api/service"
 	"vertebra/cluster"
@@ -211,8 +210,8 @@ type call struct {
 	position cluster.Position
 	// age is of the answer's Age: of the oldest of what was read.
 	age age
-	// concealed is what the answer must not tell of whom it is about; nil for nearly everybody.
-	concealed *people.Concealment
+	// If set, redaction is applied to the response. It is nil for unrestricted patients.
+	redaction *redaction
 	// shared is the view of a batch's line of reads; nil for a call of its own.
 	shared *sharedView
 }

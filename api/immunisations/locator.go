@@ -43,7 +43,8 @@ func (s *server) Held() []service.Held {
 			return ch.put(ctx, d, nil)
 		}}, err
 	}
-	return []service.Held{{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read, Type: "Immunization", Load: load}}
+	return []service.Held{{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read,
+		Rule: immunizationRule, Type: "Immunization", Load: load}}
 }
 
 // Sections implements service.Sectioned.

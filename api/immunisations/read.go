@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/people"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/storage/record"
 )
 
@@ -31,34 +32,21 @@ func visit(ctx context.Context, in people.Shards, caller access.Caller, n fhir.N
 			a.stranger = false
 		}
 		if holder.Into == "" {
-			a.number, a.hidden, a.concealed = holder.Number, holder.Security == people.VeryRestricted, holder.Concealed.From(caller)
+			a.number, a.concealed = holder.Number, holder.Concealed.From(caller)
+			a.hidden = !immunizationRule.Allows(visibility.Read, holder.Security)
 		}
 		return look(r, record.Subject(holder.Number))
 	})
 	return a, err
 }
 
-// show returns a record without what tells where a restricted person is (contract 9).
+// show returns a vaccination, redacted if the patient is restricted.
 func (a audience) show(s stored) (*fhir.Value, error) {
 	resource, err := s.resource()
-	if err != nil || a.concealed == nil {
-		return resource, err
+	if err == nil {
+		immunizationRule.Apply(a.concealed, resource)
 	}
-	a.concealed.Cut(resource)
-	resource.Delete("location")
-	for _, contained := range resource.Get("contained").List() {
-		if contained.Get("resourceType").Str() == "Patient" {
-			contained.Set("address", fhir.Array(fhir.Object("postalCode", "ZZ99 3CZ")))
-		}
-	}
-	performers := fhir.Array(fhir.Object("actor", fhir.Object("type", "Organization", "identifier", fhir.Object("system", odsSystem, "value", "N2N9I"))))
-	for _, performer := range resource.Get("performer").List() {
-		if isPractitioner(performer) { // any other may name a place
-			performers.Items = append(performers.Items, fhir.Object("actor", fhir.Object("reference", performer.Get("actor").Get("reference"))))
-		}
-	}
-	resource.Set("performer", performers)
-	return resource, nil
+	return resource, err
 }
 
 // isPractitioner reports whether a performer is the contained Practitioner: validation lets it refer to nothing else within the resource.

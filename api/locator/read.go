@@ -11,6 +11,7 @@ import (
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/storage/record"
 )
 
@@ -133,8 +134,8 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 	return by, records, err
 }
 
-// answer is what is held of one kind. What the person conceals from the caller is taken from the records of other services here;
-// those of the person's own have it taken out already.
+// answer returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
+// the demographics service redacts its own.
 func (s *server) answer(k *reading, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
 	if k.Read == nil {
 		return k.Held.Answer(r, caller, n)
@@ -145,7 +146,9 @@ func (s *server) answer(k *reading, r record.Reader, caller access.Caller, n fhi
 	}
 	a, err := k.Reading.Answer(r, n)
 	if err == nil && a.Status == 200 {
-		a.Body, err = concealed.JSON(a.Body)
+		if a.Body, err = k.Rule.Show(visibility.Read, concealed, a.Body); err == nil && a.Body == nil {
+			a.Status = service.NothingHeld
+		}
 	}
 	return a, err
 }

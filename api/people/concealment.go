@@ -41,6 +41,21 @@ func (c *Concealment) From(caller access.Caller) *Concealment {
 	return c
 }
 
+// Security returns the confidentiality that the concealment enforces. It is Unrestricted for a nil Concealment.
+func (c *Concealment) Security() Security {
+	if c == nil {
+		return Unrestricted
+	}
+	return c.security
+}
+
+// Masked returns a FHIR element whose only content is the data-absent-reason "masked". It stands in for a mandatory
+// element that was redacted.
+func Masked() *fhir.Value {
+	reason := fhir.Object("url", "http://hl7.org/fhir/StructureDefinition/data-absent-reason", "valueCode", "masked")
+	return fhir.Object("extension", fhir.Array(reason))
+}
+
 // JSON returns a resource without what is concealed: the same bytes where nothing is.
 func (c *Concealment) JSON(resource []byte) ([]byte, error) {
 	if c == nil || len(resource) == 0 {

@@ -10,13 +10,15 @@ import (
 // NumberSystem is the system of identifiers that are NHS numbers.
 const NumberSystem = "https://fhir.nhs.uk/Id/nhs-number"
 
-// Cut takes from a resource what is concealed, whatever contains it:
+// Cut redacts a resource in place, at every depth:
 //
-//  1. a Patient keeps the members that the own record shows, a RelatedPerson its id alone
-//  2. a reference to either keeps what it refers to, and no text
-//  3. what only those referred to, such as the person's practice, goes with them
-//  4. a signature goes: it is over the details, and whoever has it can try addresses until one fits
-//  5. what was cut, and what the own record hides, is struck out of all texts
+//  1. A Patient keeps the elements that the patient's own record shows, and a RelatedPerson keeps only its id.
+//  2. A reference to either keeps its target and loses its text.
+//  3. Resources that only those referred to, such as the patient's practice, are removed.
+//  4. Signatures are removed, because a caller could try addresses until one fits the signature.
+//  5. The removed details, and those that the patient's own record hides, are struck out of all texts.
+//
+// A valid resource stays valid: Cut masks mandatory elements and leaves no empty object or array.
 func (c *Concealment) Cut(resource *fhir.Value) {
 	if c == nil {
 		return
@@ -64,6 +66,7 @@ func (x *cutting) cut(v *fhir.Value) {
 			numbersOnly(o)
 		case "RelatedPerson":
 			o.Properties = slices.DeleteFunc(o.Properties, func(p fhir.Property) bool { return p.Name != "resourceType" && p.Name != "id" })
+			o.Set("patient", Masked())
 		}
 		if x.refersToPerson(o) {
 			bareReference(o)
@@ -73,9 +76,7 @@ func (x *cutting) cut(v *fhir.Value) {
 		}
 		eachObject(o.Get("signature"), func(signature *fhir.Value) {
 			if signature.Delete("data") {
-				signature.Set("_data", fhir.NewObject(fhir.Property{Name: "extension", Value: fhir.NewArray(fhir.NewObject(
-					fhir.Property{Name: "url", Value: fhir.NewString("http://hl7.org/fhir/StructureDefinition/data-absent-reason")},
-					fhir.Property{Name: "valueCode", Value: fhir.NewString("masked")}))}))
+				signature.Set("_data", Masked())
 			}
 		})
 	})
@@ -93,11 +94,14 @@ func (x *cutting) keeps(member string) bool {
 	return false
 }
 
+// bareReference reduces a reference to its target, and masks it if it had only text.
 func bareReference(v *fhir.Value) {
 	v.Properties = slices.DeleteFunc(v.Properties, func(p fhir.Property) bool {
 		return p.Name != "reference" && p.Name != "type" && p.Name != "identifier"
 	})
-	numbersOnly(v)
+	if numbersOnly(v); v.Kind == fhir.KindObject && len(v.Properties) == 0 {
+		*v = *Masked()
+	}
 }
 
 // refersToPerson reports whether an object is a reference to a Patient or a RelatedPerson.
@@ -110,14 +114,14 @@ func (x *cutting) refersToPerson(v *fhir.Value) bool {
 		v.Get("identifier").Get("system").Str() == NumberSystem
 }
 
-// numbersOnly leaves of the identifiers of a person the NHS number: others are of an organisation near them.
+// numbersOnly removes all of a person's identifiers except the NHS number. The others name a local organisation.
 func numbersOnly(v *fhir.Value) {
 	ids := v.Get("identifier")
 	if ids == nil {
 		return
 	}
 	bare := func(id *fhir.Value) *fhir.Value {
-		if id.Get("system").Str() != NumberSystem {
+		if id.Get("system").Str() != NumberSystem || id.Get("value") == nil {
 			return nil
 		}
 		return fhir.NewObject(fhir.Property{Name: "system", Value: id.Get("system")}, fhir.Property{Name: "value", Value: id.Get("value")})
@@ -132,7 +136,7 @@ func numbersOnly(v *fhir.Value) {
 	}
 	kept := fhir.NewArray()
 	for _, id := range ids.Items {
-		if id = bare(id); id != nil && id.Get("value") != nil {
+		if id = bare(id); id != nil {
 			kept.Items = append(kept.Items, id)
 		}
 	}
@@ -167,8 +171,8 @@ func references(v *fhir.Value, found map[string]bool) map[string]bool {
 	return found
 }
 
-// dropUnreferenced takes out what was referred to before and is not now, and reports whether there was any: it may have
-// referred to more.
+// dropUnreferenced removes the entries and contained resources that lost their last reference. It reports whether it
+// removed any, in which case more may have lost theirs.
 func dropUnreferenced(resource *fhir.Value, before, now map[string]bool) (dropped bool) {
 	alone := func(names ...string) bool {
 		lost := false
@@ -181,8 +185,9 @@ func dropUnreferenced(resource *fhir.Value, before, now map[string]bool) (droppe
 		return lost
 	}
 	eachObject(resource, func(o *fhir.Value) {
-		for _, list := range [...]*fhir.Value{o.Get("entry"), o.Get("contained")} {
-			if list == nil {
+		for _, name := range [...]string{"entry", "contained"} {
+			list := o.Get(name)
+			if len(list.List()) == 0 {
 				continue
 			}
 			kept := slices.DeleteFunc(list.Items, func(item *fhir.Value) bool {
@@ -194,7 +199,9 @@ func dropUnreferenced(resource *fhir.Value, before, now map[string]bool) (droppe
 				return kind != "Patient" && kind != "RelatedPerson" && alone(item.Get("fullUrl").Str(), kind+"/"+id, "#"+id)
 			})
 			dropped = dropped || len(kept) < len(list.Items)
-			list.Items = kept
+			if list.Items = kept; len(kept) == 0 {
+				o.Delete(name)
+			}
 		}
 	})
 	return dropped

@@ -133,6 +133,34 @@ func (d *details) strike(v *fhir.Value) {
 	}
 }
 
+// StrikePlaces strikes the names, addresses and phone numbers of the places in source out of the texts of resource.
+func StrikePlaces(resource, source *fhir.Value) {
+	var d details
+	eachObject(source, func(o *fhir.Value) {
+		switch o.Get("resourceType").Str() {
+		case "Location", "Organization", "HealthcareService":
+			for _, name := range append(slices.Clone(o.Get("alias").List()), o.Get("name")) {
+				d.add(name.Str())
+			}
+		}
+		for _, p := range o.Properties {
+			switch p.Name {
+			case "address", "telecom", "valueAddress", "valueContactPoint":
+				d.noteTexts(p.Value)
+			case "location", "serviceProvider", "origin", "destination", "onBehalfOf":
+				d.add(p.Value.Get("display").Str())
+			}
+		}
+	})
+	eachObject(resource, func(o *fhir.Value) {
+		for _, p := range o.Properties {
+			if p.Name == "text" || p.Name == "display" || p.Name == "valueString" {
+				d.strike(p.Value)
+			}
+		}
+	})
+}
+
 // without replaces in a text what is found in another form of it; place says where that is in the text. alone: only
 // where no letter or digit is beside it.
 func without(text, form, detail string, place func(start, end int) (first, last int), alone bool) string {

@@ -97,7 +97,7 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 	}
 	var found Found
 	err = people.Shards(c.Look).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
-		c.Conceal(of)
+		c.Conceal(pointerRule, of)
 		found, err = search.Collect(r, record.Subject(of.Number), found)
 		return err
 	})
@@ -128,7 +128,7 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 		if err == nil {
 			var holder people.Holder
 			holder, err = people.Shards(c.Look).Having(r, fhir.Number(person)).Retained(ctx, fhir.Number(person))
-			c.Conceal(holder)
+			c.Conceal(pointerRule, holder)
 		}
 		return a, err
 	}
@@ -213,7 +213,7 @@ func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerReq
 // application may see on behalf of its organisation.
 func (s *consumer) Held() []service.Held {
 	return []service.Held{{
-		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference",
+		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
 		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
 			q, err := s.requester(ctx, c)
 			if err != nil {

@@ -52,7 +52,7 @@ func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentReque
 		}
 		optedOut := false
 		err = people.Shards(c.Look).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
-			c.Conceal(of)
+			c.Conceal(consentRule, of)
 			gone, err := OptedOut(r, of.Number)
 			if err != nil || optedOut || of.Number != search.person && !gone {
 				return err
@@ -120,7 +120,7 @@ func conceal(ctx context.Context, c service.Call, r record.Reader, subject recor
 		return nil
 	}
 	holder, err := people.Shards(c.Look).Having(r, person).Retained(ctx, person)
-	c.Conceal(holder)
+	c.Conceal(consentRule, holder)
 	return err
 }
 

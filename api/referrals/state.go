@@ -261,7 +261,7 @@ func (c *call) personOf(ctx context.Context, in people.Shards, n fhir.Number, mo
 				return err
 			}
 			p.Holder, p.dead = holder, people.DeathOf(patient.Body).Dead
-			c.Conceal(holder)
+			c.Conceal(careRule, holder)
 		}
 		states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
 		if p.states = append(p.states, states...); err != nil || more == nil {

@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/visibility"
 	"vertebra/storage/record"
 )
 
@@ -23,6 +24,8 @@ type Held struct {
 	Answer func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error)
 	// Read, in place of Answer, begins to read for a call. An *fhir.Issue of it refuses the records to the caller.
 	Read func(context.Context, Call) (Reading, error)
+	// Rule is applied to the records that Read returns. Without a rule, the locator does not return them.
+	Rule visibility.Rule
 	// Type is the resourceType of what is loaded, and Load reads a resource.
 	Type string
 	Load func(resource []byte) (Loading, error)

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/alias"
 	"vertebra/api/fhir"
 	"vertebra/api/people"
+	"vertebra/api/visibility"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -239,8 +240,9 @@ type Call interface {
 	// AboutNamed notes that the call asks about all the people that its body names.
 	AboutNamed()
 
-	// Conceal notes that the answer is about a person: what the person conceals from the caller is taken out of it.
-	Conceal(people.Holder)
+	// Conceal has the response redacted by the visibility rule of its resources, for the patient that it is about. If the
+	// rule does not allow the caller to read them, the response is 404.
+	Conceal(visibility.Rule, people.Holder)
 	// Assigned returns the refusal where a number is nobody's any more.
 	Assigned(ctx context.Context, n fhir.Number, refusal error) error
 

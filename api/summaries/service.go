@@ -76,7 +76,7 @@ func newest(ctx context.Context, c service.Call, in people.Shards, n fhir.Number
 	var answer fhir.Answer
 	var newest Found
 	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
-		c.Conceal(of)
+		c.Conceal(summaryRule, of)
 		found, err := Look(r, of.Number)
 		if err != nil || !found.Newer(newest) {
 			return err
@@ -177,7 +177,7 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 // it must not hide the rest.
 func (s *server) Held() []service.Held {
 	return []service.Held{{
-		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle",
+		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,
 		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
 			return service.Reading{Answer: func(r record.Reader, n fhir.Number) (answer fhir.Answer, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/people"
 	"vertebra/api/prescriptions"
+	"vertebra/api/prescriptions/message"
 	"vertebra/storage/record"
 )
 
@@ -18,7 +19,7 @@ func (p *prescribing) concealing(ctx context.Context, person record.Subject) err
 	if _, err := p.retained(ctx, person); err != nil {
 		return err
 	}
-	p.Conceal(people.Holder{Concealed: p.concealed.of(person)})
+	p.Conceal(message.PrescriptionRule(), people.Holder{Concealed: p.concealed.of(person)})
 	return nil
 }
 

@@ -1,0 +1,55 @@
+package demographics
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/visibility"
+)
+
+// Visibility declares what callers may see of a Patient. viewOf lists the parts that are shown at each confidentiality,
+// and Search.discloses keeps a search from matching on the others.
+func Visibility() []visibility.Rule {
+	return []visibility.Rule{{
+		Type:           "Patient",
+		Unrestricted:   visibility.Read | visibility.Export | visibility.PseudonymisedExport,
+		Restricted:     visibility.Read | visibility.Export,
+		VeryRestricted: visibility.Read,
+		OwnRecord:      true,
+		Pseudonymised: visibility.Projection{Elements: visibility.Elements{
+			"gender":              visibility.OneOf("male", "female", "other", "unknown"),
+			"birthDate":           datePrefix("2006"),
+			"deceasedDateTime":    datePrefix("2006-01"),
+			"address":             homeDistrict,
+			"generalPractitioner": visibility.Organisation,
+		}},
+		// The filter "age" counts whole years. Exports reject a filter "birthdate" that is finer than a year.
+		Filterable: []string{"birthDate"},
+	}}
+}
+
+// datePrefix keeps as much of a date as the layout has.
+func datePrefix(layout string) visibility.Keep {
+	return func(v gjson.Result) *fhir.Value {
+		if v.Str == "" {
+			return nil
+		}
+		return fhir.NewString(v.Str[:min(len(v.Str), len(layout))])
+	}
+}
+
+// districtOfPostcode captures the outward code of a postcode that is whole, or is cut off at or after its space.
+var districtOfPostcode = regexp.MustCompile(`^([A-Z]{1,2}\d[A-Z\d]?)( *\d[A-Z]{2}| +\d[A-Z]?)?$`)
+
+// homeDistrict keeps the postcode district of the home address.
+func homeDistrict(addresses gjson.Result) *fhir.Value {
+	postcode := strings.ToUpper(strings.TrimSpace(addresses.Get(`#(use=="home").postalCode`).Str))
+	match := districtOfPostcode.FindStringSubmatch(postcode)
+	if match == nil {
+		return nil
+	}
+	return fhir.Array(fhir.Object("postalCode", match[1]))
+}
