@@ -8,11 +8,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Copy makes a folder of its own of what the store has now, which Open opens. Its files are links, so that it is made in a
-// moment and takes no room at first: that grows while the store replaces its files. An earlier copy in that place is replaced.
+// Copy durably writes a copy of the store to dir, replacing any earlier copy there. The copy can be passed to Open. Its
+// files are hard links, so it is made quickly and takes disk space only as the store replaces its own files.
 func (s *Store) Copy(dir string) error {
 	draft := dir + ".draft"
-	err := errors.Join(s.fs.RemoveAll(draft), s.fs.MkdirAll(draft, 0o700), s.state.Flush())
+	err := errors.Join(s.fs.RemoveAll(draft), MakeFolder(s.fs, draft), s.state.Flush())
 	if err == nil {
 		err = s.state.Checkpoint(filepath.Join(draft, StateFolder))
 	}
