@@ -175,6 +175,20 @@ func TestRecall(t *testing.T) {
 		s.recall("lot=d1", "people", `[{"nhsNumber":"`+nth(1)+`","when":"2025-03-04","code":"333333","lot":"D1","organisation":"RR8"}]`)
 		s.recall("lot=d1&medicine=444444", "total", "0")
 		s.recall("medicine=444444&from=2024-05-01&to=2024-05-31", "people.#.nhsNumber", `["`+nth(3)+`"]`)
+		s.storeActivity(nth(4), `"performedPeriod":{"start":"2025-02-20","end":"2025-03-10"},`+used)
+		s.recall("lot=d/1&from=2025-03-05&to=2025-03-06", "people.#.nhsNumber", `["`+nth(4)+`"]`, "people.0.when", "2025-02-20")
+	})
+	run("a vaccination counts on its British day", func(t *testing.T) {
+		body := dose(t, nth(1), uuid.NewString(), "lotNumber", `"KX/55.03"`, "occurrenceDateTime", `"2025-06-30T23:30:00+00:00"`)
+		s.expect(s.ask("app:imms", "POST", imms, body), 201)
+		s.recall("lot=kx5503&from=2025-07-01&to=2025-07-01", "total", "1")
+		s.recall("lot=kx5503&to=2025-06-30", "total", "0")
+	})
+	run("a dose without an NHS number is only counted", func(t *testing.T) {
+		s.storeActivity("no-number/1", `"contained":[{"resourceType":"Device","lotNumber":"D1"}]`)
+		for _, as := range []string{"app:recall", "user:backoffice"} {
+			s.expect(s.ask(as, "GET", recallPath+"?lot=D1", ""), 200, "total", "0", "withheld", "1", "people", "[]")
+		}
 	})
 	run("all pages are what a scan finds", func(t *testing.T) {
 		type given struct{ number, lot, code, day, at, body string }

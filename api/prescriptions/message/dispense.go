@@ -233,17 +233,20 @@ func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value
 	return nil
 }
 
-// packOf is the product that a line names, and its lot. A text that is longer than any real one is left out: it was never refused.
+// packOf returns the product that a line names, and its lot. It omits a text that is longer than any real one. It also
+// reads a JSON number, because a recall would otherwise miss the patient.
 func (b *Bundle) packOf(line *fhir.Value) prescriptions.Pack {
 	const longest = 100
-	var pack prescriptions.Pack
-	if code := text(b.medication(line), "coding", "code"); len(code) <= longest {
-		pack.Code = code
+	read := func(v *fhir.Value) string {
+		if v == nil || v.Kind != fhir.KindString && v.Kind != fhir.KindNumber || len(v.Text) > longest {
+			return ""
+		}
+		return v.Text
 	}
-	if lot := text(b.resolve(line.Get("medicationReference"), line), "batch", "lotNumber"); len(lot) <= longest {
-		pack.Lot = lot
+	return prescriptions.Pack{
+		Code: read(at(b.medication(line), "coding", "code")),
+		Lot:  read(at(b.resolve(line.Get("medicationReference"), line), "batch", "lotNumber")),
 	}
-	return pack
 }
 
 // DispensedItems returns the items of a notification that was taken before.
