@@ -23,6 +23,8 @@ type Entry struct {
 	Service, Operation string
 	// Changes: the operation is one that may change something.
 	Changes bool
+	// Kinds are the kinds of record that a Locator read returned. It is empty for all other operations.
+	Kinds Kinds
 	// Subjects are the people whose data the operation looked at or asked for.
 	Subjects []record.Subject
 	// Request is the request's own id, Source the address that it came from, and Reason
@@ -75,11 +77,11 @@ func (e *Entry) texts() [entryTexts]*string {
 		&e.Service, &e.Operation, &e.Request, &e.Source, &e.Reason, &e.Code}
 }
 
-// appendEntry appends an entry without its time, about these people.
+// appendEntry appends the encoding of e, without its time and with the given subjects in place of its own.
 func appendEntry(b []byte, e *Entry, subjects []record.Subject) []byte {
-	flags := byte(0)
+	flags := byte(e.Kinds) &^ 1
 	if e.Changes {
-		flags = 1
+		flags |= 1
 	}
 	b = append(b, entryVersion, flags)
 	for _, s := range e.texts() {
@@ -93,11 +95,11 @@ func appendEntry(b []byte, e *Entry, subjects []record.Subject) []byte {
 	return b
 }
 
-// cutEntry reads what appendEntry wrote.
+// cutEntry decodes an entry that appendEntry encoded.
 func cutEntry(b []byte) (e Entry, err error) {
 	c := record.Cutter{Rest: b}
 	version, flags := c.Byte(), c.Byte()
-	e.Changes = flags&1 != 0
+	e.Changes, e.Kinds = flags&1 != 0, Kinds(flags&^1)
 	for _, s := range e.texts() {
 		*s = string(c.Bytes())
 	}

@@ -109,6 +109,9 @@ func AppendEvent(b []byte, r *Record) ([]byte, error) {
 			Type: &coding{"http://terminology.hl7.org/CodeSystem/audit-entity-type", "1", "Person"},
 		})
 	}
+	if r.Kinds != 0 {
+		e.Entity = append(e.Entity, entity{Name: "records", Detail: r.Kinds.details()})
+	}
 	if r.Request != "" {
 		e.Entity = append(e.Entity, entity{Name: "request", Detail: []detail{{"X-Request-ID", r.Request}}})
 	}

@@ -42,6 +42,8 @@ type account struct {
 	message       proto.Message
 	// batched: whoever runs the batch writes all of it down.
 	batched bool
+	// kinds are the kinds of record that a Locator read returned.
+	kinds audit.Kinds
 
 	mu     sync.Mutex
 	people []record.Subject
@@ -124,13 +126,13 @@ func (x *Exchange) source() string {
 	return x.remote
 }
 
-// entry is the call as it is written down.
+// entry returns the audit entry for a request.
 func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 	from := x.sentWith()
 	entry := audit.Entry{
 		Time: e.cluster.Now().UnixMicro(), Service: op.service, Operation: op.name, Changes: op.effect == writes,
 		Request: from.header(headerRequestID), Source: from.source(), Reason: cmp.Or(x.reason, from.header(headerReason)),
-		Subjects: x.people,
+		Subjects: x.people, Kinds: x.kinds,
 	}
 	entry.Status, entry.Code = answeredWith(x, failed)
 	if len(entry.Subjects) == 0 {
@@ -202,13 +204,14 @@ func (e *Edge) accountedAll(calls []*call) error {
 	return err
 }
 
-// joins adds the one person whom a call of a batch is about to the newest access that is like
-// it. Who is in that already was looked at twice, which is two accesses.
+// joins adds the single subject of a batched call to the newest entry with the same operation, kinds of record and
+// result, and reports whether it did. A patient who is already in that entry was read twice, and gets a second entry.
 func joins(entries []audit.Entry, c *call) bool {
 	status, code := answeredWith(c.Exchange, c.failed)
 	for i := len(entries) - 1; i >= 0; i-- {
 		like := &entries[i]
-		if like.Operation == c.operation.name && like.Changes == (c.operation.effect == writes) && like.Status == status && like.Code == code {
+		if like.Operation == c.operation.name && like.Changes == (c.operation.effect == writes) && like.Kinds == c.kinds &&
+			like.Status == status && like.Code == code {
 			if len(c.people) != 1 || len(like.Subjects) == 0 || slices.Contains(like.Subjects, c.people[0]) {
 				return false
 			}

@@ -243,8 +243,13 @@ func (s *batches) do(ctx context.Context, t *task) (*vertebrav1.Held, *Failure) 
 	return t.call.held(number, records), nil
 }
 
-// held is an answer as a message.
+// held returns the response message for records. For a read, it also notes their kinds for the audit entry.
 func (c *call) held(number string, records []*vertebrav1.Record) *vertebrav1.Held {
+	if c.operation.effect == reads {
+		for _, r := range records {
+			c.kinds = c.kinds.With(r.GetKind())
+		}
+	}
 	message := &vertebrav1.Held{NhsNumber: number, Records: records, Position: positionMessage(c.position)}
 	if age, known := c.age.now(); known {
 		message.Age = durationpb.New(age)
