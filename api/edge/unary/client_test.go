@@ -207,6 +207,8 @@ type client struct {
 	encoder *hpack.Encoder
 	block   bytes.Buffer
 	nextID  uint32
+	// If reusesIDs is set, a response may follow a reset. gRPC accepts an id again after it rejected its HEADERS frame.
+	reusesIDs bool
 	// paused holds the reader back while it is not empty.
 	paused chan chan struct{}
 
@@ -399,6 +401,9 @@ func (c *client) note(frame http2.Frame) {
 	a := c.stream(frame.Header().StreamID)
 	switch f := frame.(type) {
 	case *http2.MetaHeadersFrame:
+		if c.reusesIDs && a.reset != "" {
+			*a = answer{}
+		}
 		if a.ended {
 			c.t.Errorf("headers after the end of stream %d", f.StreamID)
 		}

@@ -62,7 +62,7 @@ func parseRequest(fields []hpack.HeaderField) (r request, ok bool) {
 		case "connection", "host":
 			ok = false
 		default:
-			ok, kept = !reserved(f.Name) && httpguts.ValidHeaderFieldName(f.Name) && strings.ToLower(f.Name) == f.Name, true
+			ok, kept = !reserved(f.Name) && validName(f.Name), true
 			if ok && strings.HasSuffix(f.Name, binarySuffix) {
 				f.Value, ok = decodeBinary(f.Value)
 			}
@@ -81,6 +81,11 @@ func parseRequest(fields []hpack.HeaderField) (r request, ok bool) {
 		}
 	}
 	return r, seen == [pseudoFields]bool{true, true, true, true} && r.contentType != ""
+}
+
+// validName reports whether HTTP/2 allows a regular field to have the name.
+func validName(name string) bool {
+	return httpguts.ValidHeaderFieldName(name) && strings.ToLower(name) == name
 }
 
 // reserved reports whether a name belongs to the protocol, and not to a call's metadata.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 )
@@ -27,6 +28,7 @@ const (
 
 var (
 	errHeaderBlock = errors.New("unary: a header block is too large")
+	errContinued   = errors.New("unary: a header block continues after an invalid field")
 	errUnread      = errors.New("unary: the client sends on and opens no window")
 )
 
@@ -41,6 +43,7 @@ type input struct {
 	decoder    *hpack.Decoder
 	fields     []hpack.HeaderField // of the latest header block, up to the first that is over the limit
 	fieldsRoom int
+	checked    int // how many of fields are known to be valid
 
 	// Header blocks are encoded anew for gRPC, which has not seen those that filled the client's table.
 	encoder *hpack.Encoder
@@ -113,6 +116,10 @@ func (c *conn) readTurn() {
 		in.forward = append(c.forwarded, in.forward...)
 	}
 	c.forwarded, in.forward = in.forward, nil
+	if stream, ok := err.(http2.StreamError); ok {
+		// Read returns c.err for ever, and gRPC reads again after a StreamError, so it would spin.
+		err = http2.ConnectionError(stream.Code)
+	}
 	if err != nil {
 		c.fail(err)
 	}
@@ -131,7 +138,8 @@ func (in *input) arrived() bool {
 	return whole && (h.Type != http2.FrameHeaders || h.Flags.Has(http2.FlagHeadersEndHeaders))
 }
 
-// readFrame reads one frame, or the frames of one header block, or a whole direct call.
+// readFrame reads one frame, the frames of one header block, or a whole direct call. Any error ends the connection.
+// A frame that is an error for its stream only is forwarded, and gRPC resets that stream.
 func (c *conn) readFrame() error {
 	in := &c.in
 	if !in.greeted {
@@ -154,7 +162,10 @@ func (c *conn) readFrame() error {
 	if err != nil {
 		return err
 	}
-	if h.Type == http2.FrameData { // the framer would only copy it
+	if h.Type == http2.FrameData { // the framer would copy it
+		if !validData(h, raw[frameHeadBytes:]) {
+			return http2.ConnectionError(http2.ErrCodeProtocol)
+		}
 		c.mu.Lock()
 		if call := c.calls[h.StreamID]; call != nil {
 			call.reset(http2.ErrCodeStreamClosed)
@@ -167,13 +178,31 @@ func (c *conn) readFrame() error {
 	if headers, ok := frame.(*http2.HeadersFrame); ok && err == nil {
 		return c.readCall(headers)
 	}
-	if _, ofStream := err.(http2.StreamError); err != nil && (!ofStream || h.Type == http2.FrameHeaders) {
+	if _, ofStream := err.(http2.StreamError); err != nil && !ofStream {
 		return err
 	}
-	if err != nil || !c.control(frame) {
+	if err != nil {
+		c.abandon(h.StreamID)
+	}
+	// A CONTINUATION here follows a malformed HEADERS frame that was forwarded, so gRPC's framer expects it.
+	if err != nil || h.Type == http2.FrameContinuation || !c.control(frame) {
 		in.forward = append(in.forward, raw...)
 	}
 	return nil
+}
+
+// abandon ends the direct call on a stream that gRPC is about to reset, if there is one.
+func (c *conn) abandon(id uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if call := c.calls[id]; call != nil {
+		call.end()
+	}
+}
+
+// validData reports whether a DATA frame belongs to a stream and has room for its padding.
+func validData(h http2.FrameHeader, payload []byte) bool {
+	return h.StreamID != 0 && (!h.Flags.Has(http2.FlagDataPadded) || len(payload) > 0 && int(payload[0]) < len(payload))
 }
 
 // pass forwards the next bytes, which have been peeked at.
@@ -247,19 +276,29 @@ func (c *conn) readCall(first *http2.HeadersFrame) error {
 	if err := in.readFields(first, config.HeaderBytes); err != nil {
 		return err
 	}
-	if id%2 == 0 || id <= in.lastID {
-		in.forwardFields(2, ended) // gRPC does not know all ids that were used, but refuses an even one for the same reason
-		return nil
-	}
-	in.lastID = id
 	var direct *call
 	message, frames, whole := wholeMessage(in.buffered(), id)
 	if whole && !ended && in.fieldsRoom >= 0 && len(message) <= config.MessageBytes {
 		direct = c.newCall(id, in.fields, message)
 	}
+	if direct == nil && in.malformed() { // gRPC resets the stream, and does not count its id as used
+		c.abandon(id)
+		in.forwardFields(id, ended)
+		return nil
+	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if id%2 == 0 || id <= in.lastID {
+		// gRPC has not seen the ids of direct calls, but an even id makes it close the connection with the same error.
+		c.draining = true
+		if call := c.calls[id]; call != nil {
+			call.end()
+		}
+		in.forwardFields(2, ended)
+		return nil
+	}
+	in.lastID = id
 	full := len(c.calls)+len(c.streams) >= config.Streams
 	if direct != nil && !full && c.running < mostRunning && c.err == nil && !c.draining && c.client.ordinary() {
 		c.begin(direct)
@@ -281,10 +320,11 @@ func (c *conn) readCall(first *http2.HeadersFrame) error {
 	return nil
 }
 
-// readFields decodes a header block.
+// readFields decodes a header block into in.fields. Like gRPC, it rejects a block that continues in another frame after
+// a field that is invalid or over the limit.
 func (in *input) readFields(first *http2.HeadersFrame, headerBytes int) error {
 	clear(in.fields)
-	in.fields, in.fieldsRoom = in.fields[:0], headerBytes
+	in.fields, in.fieldsRoom, in.checked = in.fields[:0], headerBytes, 0
 	in.decoder.SetEmitEnabled(true)
 	fragment, ended := first.HeaderBlockFragment(), first.HeadersEnded()
 	for left := 2 * headerBytes; ; {
@@ -303,7 +343,48 @@ func (in *input) readFields(first *http2.HeadersFrame, headerBytes int) error {
 		}
 		next := frame.(*http2.ContinuationFrame) // the framer lets nothing else follow
 		fragment, ended = next.HeaderBlockFragment(), next.HeadersEnded()
+		if in.invalidField() || in.fieldsRoom < 0 && len(fragment) > 0 {
+			return errContinued
+		}
 	}
+}
+
+// invalidField reports whether HTTP/2 forbids the name, value or position of a field that has been decoded so far.
+func (in *input) invalidField() bool {
+	for ; in.checked < len(in.fields); in.checked++ {
+		f := in.fields[in.checked]
+		valid := validName(f.Name)
+		if f.IsPseudo() {
+			valid = in.checked == 0 || in.fields[in.checked-1].IsPseudo()
+		}
+		if !valid || !httpguts.ValidHeaderFieldValue(f.Value) {
+			return true
+		}
+	}
+	return false
+}
+
+// malformed reports whether gRPC's framer rejects the latest header block with a stream error.
+func (in *input) malformed() bool {
+	if in.invalidField() {
+		return true
+	}
+	for i, f := range in.fields {
+		if !f.IsPseudo() {
+			break
+		}
+		switch f.Name {
+		case ":method", ":path", ":scheme", ":authority", ":protocol", ":status":
+		default:
+			return true
+		}
+		for _, earlier := range in.fields[:i] {
+			if earlier.Name == f.Name || earlier.Name == ":status" || f.Name == ":status" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // forwardFields forwards the latest header block, valid or not: gRPC judges it.

@@ -490,11 +490,16 @@ func FuzzFrames(f *testing.F) {
 		f.Add(frames, appendWord(appendWord(nil, http2.FrameWindowUpdate, 0, 9), http2.FrameRSTStream, 1, 8))
 		f.Add(frames[:40], append(frames[40:len(frames):len(frames)], "\x00\x00\x08\x06\x00\x00\x00\x00\x00ping....\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00\x04\x00\x10\x00\x00"...))
 	}
+	for _, frames := range unusualFrames(1) {
+		f.Add(frames, []byte(nil))
+		f.Add(frames[:len(frames)/2], frames[len(frames)/2:])
+	}
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
 			defer close(r.release)
 			c := r.dial()
+			c.reusesIDs = true
 			c.window, c.streamWindow = math.MaxInt64/2, math.MaxInt64/2 // the client does not know what it grants
 			for _, frames := range [][]byte{first, second} {
 				c.unsent.Write(frames)
