@@ -5,7 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -40,7 +40,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	if err != nil {
 		return nil, err
 	}
-	ports := &ports{services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
+	ports := &ports{log: with.log, services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
 	defer func() {
 		if err != nil {
 			inTime(&err, nodeStopTimeout, ports.stop) // ctx may have ended
@@ -123,6 +123,7 @@ func (p parts) awaits(what string) (over func()) {
 
 // ports are the ways into a node: its edge over HTTP and gRPC.
 type ports struct {
+	log        *slog.Logger
 	node       *cluster.Node
 	services   *api.Node
 	quotas     *quota.Ledger // nil: nobody is limited
@@ -259,67 +260,6 @@ func (p *ports) failed(ctx context.Context) <-chan error {
 		}
 	}()
 	return failed
-}
-
-// drainTime is how long the calls that are under way may take when a node ends.
-// What is left of nodeStopTimeout belongs to the groups and the stores.
-const drainTime = 2 * time.Second
-
-// stop lets nobody in, waits for who is inside, and closes the node.
-func (p *ports) stop(ctx context.Context) error {
-	draining, cancel := context.WithTimeout(ctx, drainTime)
-	defer cancel()
-	if p.grpcServer != nil {
-		// Streams stay open for as long as their clients like: those are cut off.
-		done := make(chan struct{})
-		go func() { p.grpcServer.GracefulStop(); close(done) }()
-		p.greeting.cut()
-		defer func() {
-			select {
-			case <-done:
-			case <-ctx.Done(): // a call that does not notice that its client was cut off
-			}
-		}()
-		context.AfterFunc(draining, p.grpcServer.Stop)
-	}
-	if p.httpServer != nil && p.httpServer.Shutdown(draining) != nil {
-		_ = p.httpServer.Close() // the calls that are cut off have had their time
-	}
-	if p.grpcServer != nil {
-		p.grpcServer.Stop()
-	}
-	for _, l := range []io.Closer{p.http, p.grpc} {
-		if l != nil {
-			_ = l.Close() // closed with its server already, unless that never came to be
-		}
-	}
-	if p.endTracing != nil {
-		_ = p.endTracing(draining) // a collector that is away must not keep a node from ending
-	}
-	if p.node == nil {
-		return nil // it did not start
-	}
-	return closeInTime(func() error { return errors.Join(p.accesses.close(draining), p.node.Close()) })
-}
-
-// closeTimeout is how long a node may take to make durable what it has in memory: longer than a slow disk
-// needs, and shorter than a supervisor waits.
-const closeTimeout = 10 * time.Second
-
-// errNotClosed: the disk does not take what the node has in memory. The raft log has it, or other nodes.
-var errNotClosed = errors.New("the data folder cannot be written to: is it still there, and its disk sound?")
-
-// closeInTime gives up a node that cannot close: the store tries for ever to write to a disk that failed, and
-// who syncs waits for one that hangs.
-func closeInTime(closed func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- closed() }()
-	select {
-	case err := <-done:
-		return err
-	case <-time.After(closeTimeout):
-		return errNotClosed
-	}
 }
 
 // checkData checks the folder of a node that is not running. It starts the node
