@@ -70,7 +70,7 @@ func TestMatching(t *testing.T) {
 		{"a star is no wildcard", details{"", "Arkwright", "", "female", "1938-04-09", "HX*"}, "none 4", ""},
 		{"namesakes", details{"", "Pickles", "George", "male", "1941-01-20", ""}, "several 4", ""},
 		{"namesakes and a postcode", georgeII.but(func(d *details) { d.number = "" }), "matched 3", georgeII.number},
-		{"namesakes, a postcode and a mistake", details{"", "Pickels", "George", "male", "1941-01-20", "BD9 4RT"}, "several 4", ""},
+		{"namesakes, a postcode and a mistake", details{"", "Pickels", "George", "male", "1941-01-20", "BD9 4RT"}, "matched 4", georgeII.number},
 		{"the dead", harold.but(func(d *details) { d.number = "" }), "matched 3", harold.number},
 		{"restricted, with a wrong postcode", details{"", "Sutcliffe", "Paul", "male", "1968-09-12", "N1 1AA"}, "matched 3", paul.number},
 		{"very restricted, with a mistake", details{"", "Crabtre", "Vera", "female", "1950-10-11", "N1 1AA"}, "matched 4", vera.number},

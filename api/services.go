@@ -99,7 +99,13 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, immunisations.Service(cluster.VersionImmunisations), immunisations.Serve, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
 		edge.Mount(e.Edge, given.Service(cluster.VersionBulk), given.Serve, vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer),
 		edge.Mount(e.Edge, deaths.Service(cluster.VersionMatching), func(on service.Edge) vertebrav1.DeathsServer {
-			return deaths.Serve(on, deaths.People{Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath})
+			return deaths.Serve(on, deaths.People{
+				Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
+				Activities: []deaths.Activity{
+					{Table: record.Immunisations, Began: immunisations.Occurred},
+					{Table: record.Activities, Began: submissions.EncounterStart},
+				},
+			})
 		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
 		edge.MountInbox(e.Edge, batchtrace.Service(cluster.VersionMatching), func(on service.Edge) service.Recipient { return batchtrace.Serve(on, demographics.Index{}) }),
 		edge.MountInbox(e.Edge, submissions.Service(cluster.VersionBulk), func(on service.Edge) service.Recipient { return submissions.Serve(on, demographics.Index{}) }),

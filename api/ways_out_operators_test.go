@@ -22,6 +22,7 @@ func operating(w *waysOut) map[string]string {
 		"POST /admin/v1/accesses":           `{}`,
 		"POST /admin/v1/accesses/log":       `{"log":"n1@ab"}`,
 		"POST /admin/v1/mailboxes":          `{"mailbox_id":"OTHER","ods_code":"RR8","password":"password","shared_key":"key"}`,
+		"GET /admin/v1/deaths/review":       "",
 		"GET /admin/v1/mailboxes":           "",
 		"POST /admin/v1/limits":             `{"of":"each","to":{"quota":"30000/1m"}}`,
 		"GET /admin/v1/limits":              "application=app",

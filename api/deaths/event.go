@@ -145,6 +145,8 @@ func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err e
 			switch kind := part.Get("type").Str(); {
 			case kind == "GivenName" && n.Given == "":
 				n.Given = text
+			case kind == "GivenName":
+				n.Further = strings.TrimSpace(n.Further + " " + text)
 			case kind == "FamilyName": // a name of several words may come in several parts
 				n.Family = strings.TrimSpace(n.Family + " " + text)
 			}

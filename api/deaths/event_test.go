@@ -23,7 +23,7 @@ const sample = `{"iss":"https://gro.example","jti":"j1","events":{"https://vocab
 
 func TestEventIsRead(t *testing.T) {
 	e, err := parseEvent([]byte("\ufeff"+sample), noon)
-	want := matching.Details{Number: "9000000009", Names: []matching.Name{{Family: "ARKWRIGHT", Given: "WINIFRED"}, {Family: "DE <HOLROYD>"}},
+	want := matching.Details{Number: "9000000009", Names: []matching.Name{{Family: "ARKWRIGHT", Given: "WINIFRED", Further: "MAY"}, {Family: "DE <HOLROYD>"}},
 		Gender: "female", Birth: "1938-04-09", Postcode: "HX1 5ER"}
 	if err != nil || e.number != "700100200" || e.deathDate != "2026-11-02" || !reflect.DeepEqual(e.details, want) {
 		t.Errorf("%+v, %v", e, err)

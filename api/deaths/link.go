@@ -11,13 +11,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// People is what the service needs of demographics. The functions are pure rules on a view of the person's shard.
+// People holds what the service needs from other services. The functions are pure, and read the person's shard.
 type People struct {
 	Index matching.Index
 	// RecordDeath makes the person formally dead. date is deceasedDateTime, or empty.
 	RecordDeath func(r record.Reader, patient record.Record, date string, now time.Time) (record.Mutation, error)
 	// WithdrawDeath makes the person live again.
 	WithdrawDeath func(r record.Reader, patient record.Record, now time.Time) (record.Mutation, error)
+	// Activities lists the records that count as signs of life.
+	Activities []Activity
 }
 
 // link is what a person's shard knows of registrations. It is one record, so that "the person has no other registration" is a
@@ -27,8 +29,15 @@ type link struct {
 	Registration string `json:"registration,omitempty"`
 	// Caused is the death as that registration wrote it. It is nil where the person was known to be dead before.
 	Caused *people.Death `json:"caused,omitempty"`
+	// Written is the deceasedDateTime that the registration put in place of another source's.
+	Written string `json:"written,omitempty"`
 	// Results are those of the last step of each registration that has been here.
 	Results []result `json:"results"`
+}
+
+// wrote reports whether the link's registration is the source of a deceasedDateTime.
+func (l link) wrote(date string) bool {
+	return l.Written == date || l.Caused != nil && l.Caused.Date == date
 }
 
 // result is what came of a step.
@@ -79,9 +88,10 @@ func (p People) take(r record.Reader, g registration, now time.Time) (m record.M
 	if err != nil {
 		return m, came, err
 	}
-	caused := s.Inherited
+	caused, written := s.Inherited, ""
 	if l.Registration == g.Number {
-		caused, l.Registration, l.Caused = l.Caused, "", nil
+		caused, written = l.Caused, l.Written
+		l.Registration, l.Caused, l.Written = "", nil, ""
 	}
 	death := people.DeathOf(patient.Body)
 	// A death that a load or a PATCH has written since is not this registration's.
@@ -104,6 +114,8 @@ func (p People) take(r record.Reader, g registration, now time.Time) (m record.M
 		next := formal(death, g.DeathDate)
 		if came.Outcome, l.Registration = recorded, g.Number; ours || !death.Dead {
 			l.Caused = &next
+		} else if next.Date != death.Date || next.Date == written {
+			l.Written = next.Date
 		}
 		if next != death {
 			m, err = p.RecordDeath(r, patient, next.Date, now)

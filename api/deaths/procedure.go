@@ -100,7 +100,7 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 	return g, ErrContended
 }
 
-// apply returns the registration after an event (contract 2.2).
+// apply returns the state of the registration after an event.
 func (p procedure) apply(ctx context.Context, old registration, e event, now time.Time) (*registration, error) {
 	g, way := old, later
 	if old.version == 0 {
@@ -113,8 +113,15 @@ func (p procedure) apply(ctx context.Context, old registration, e event, now tim
 	case e.update == updateCancelled:
 		g.become(cancelled, "", "")
 	case old.Status == matched && old.Way == byHand && bytes.Equal(old.Subject, g.Subject) && (dated || old.DeathDate == g.DeathDate):
-		// The back office has decided on these very details.
-		g.become(matched, "", g.Person)
+		// The back office has decided whom these details describe, but it has not seen a corrected date.
+		var doubts []matching.Doubt
+		if old.DeathDate != g.DeathDate {
+			var err error
+			if doubts, err = p.dateDoubts(ctx, g, g.Person); err != nil {
+				return nil, err
+			}
+		}
+		g.confirm(g.Person, doubts)
 	default:
 		if err := p.match(ctx, &g, e.details, way); err != nil {
 			return nil, err
@@ -126,7 +133,8 @@ func (p procedure) apply(ctx context.Context, old registration, e event, now tim
 	return &g, nil
 }
 
-// match gives a registration the status that its details call for. One that has a person never gets another by itself.
+// match sets the status of a registration from its details. It never moves a recorded death to another person: only the
+// back office does that.
 func (p procedure) match(ctx context.Context, g *registration, d matching.Details, way string) error {
 	found, err := p.matcher.Match(ctx, d)
 	if err != nil {
@@ -149,13 +157,19 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 		g.become(unresolved, string(found.Outcome), "")
 	case !dated:
 		g.become(unresolved, partialDate, "")
-	case same:
-		g.become(matched, "", g.Person)
-	case other:
+	case other && !same:
 		g.become(unresolved, alreadyRegistered, "")
 	default:
-		g.Way = way
-		g.become(matched, "", person)
+		doubts, err := p.doubts(ctx, *g, d, found.Person)
+		if err != nil {
+			return err
+		}
+		if same {
+			person = g.Person
+		} else {
+			g.Way = way
+		}
+		g.confirm(person, doubts)
 	}
 	return nil
 }

@@ -28,6 +28,7 @@ const (
 	partialDate       = "partial-date"
 	alreadyRegistered = "already-registered"
 	noLongerFits      = "no-longer-fits"
+	doubtful          = "doubtful"
 
 	atOnce = "at-once"
 	later  = "later"
@@ -50,6 +51,8 @@ type registration struct {
 	// Status and Reason are what holds once Plan is done. Until then they are not shown.
 	Status string `json:"status"`
 	Reason string `json:"reason,omitempty"`
+	// Doubts says why a doubtful registration was not recorded for the person in Meant.
+	Doubts []matching.Doubt `json:"doubts,omitempty"`
 	// Received is when the first event came, Changed when the last event or verdict did.
 	Received time.Time `json:"received"`
 	Changed  time.Time `json:"changed"`
@@ -139,13 +142,24 @@ func remember[T any](list []T, item T) []T {
 
 // become sets the status. Unless that is unresolved, the plan withdraws the death from any person but the one that it is for now.
 func (g *registration) become(status, reason string, person fhir.Number) {
-	g.Status, g.Reason, g.Plan = status, reason, nil
+	g.Status, g.Reason, g.Doubts, g.Plan = status, reason, nil, nil
 	if status != unresolved && g.Person != "" && g.Person != person {
 		g.Plan = append(g.Plan, step{Person: g.Person, Withdraw: true})
 	}
 	if status == matched {
 		g.Plan, g.Meant = append(g.Plan, step{Person: person}), person
 	}
+}
+
+// confirm matches the registration to the person if there are no doubts. Otherwise it leaves the registration to the
+// back office, and no record changes.
+func (g *registration) confirm(person fhir.Number, doubts []matching.Doubt) {
+	if len(doubts) == 0 {
+		g.become(matched, "", person)
+		return
+	}
+	g.become(unresolved, doubtful, "")
+	g.Meant, g.Doubts = person, doubts
 }
 
 // advance takes the first step off the plan, given what came of it in the person's shard.

@@ -27,12 +27,15 @@ const (
 
 // entry is a registration as the back office sees it.
 type entry struct {
-	Registration string          `json:"registration"`
-	Status       string          `json:"status"`
-	Reason       string          `json:"reason,omitempty"`
-	Received     time.Time       `json:"received"`
-	DeathDate    *string         `json:"deathDate"`
-	Subject      json.RawMessage `json:"subject"`
+	Registration string `json:"registration"`
+	Status       string `json:"status"`
+	Reason       string `json:"reason,omitempty"`
+	// Doubts says why a doubtful registration was not recorded for the candidate whose number is in Doubted.
+	Doubts    []explanation   `json:"doubts,omitempty"`
+	Doubted   fhir.Number     `json:"doubtedNhsNumber,omitempty"`
+	Received  time.Time       `json:"received"`
+	DeathDate *string         `json:"deathDate"`
+	Subject   json.RawMessage `json:"subject"`
 	// Person is the retained number of the person whose record has the death.
 	Person      fhir.Number `json:"nhsNumber,omitempty"`
 	Candidates  []candidate `json:"candidates"`
@@ -48,8 +51,8 @@ type candidate struct {
 	Deceased  *bool       `json:"deceased,omitempty"`
 }
 
-// entryOf shows of people what their own records show: no place of a restricted person, and the number alone of a very
-// restricted one. That holds for the subject too, once the registration is known to be about such a person.
+// entryOf returns a registration as the back office may see it. It redacts the address of a restricted person, and all
+// but the NHS number of a very restricted one. The subject is redacted too, once it is known to describe such a person.
 func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (entry, error) {
 	e := entry{Registration: g.Number, Status: g.Status, Reason: g.Reason, Received: g.Received.UTC(), Subject: g.Subject,
 		Candidates: []candidate{}, Resolutions: g.Verdicts}
@@ -63,6 +66,17 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 	found, err := s.matcher.Candidates(ctx, details, shownCandidates)
 	if err != nil {
 		return e, err
+	}
+	if g.Reason == doubtful {
+		doubted, err := s.matcher.Score(ctx, g.Meant, details)
+		if err != nil {
+			return e, err
+		}
+		e.Doubts, e.Doubted = explain(g.Doubts, doubted.Security), doubted.Number
+		// A search does not find a person who was matched by NHS number despite a different birth date or name.
+		if doubted.Number != "" && !slices.ContainsFunc(found, func(c matching.Candidate) bool { return c.Number == doubted.Number }) {
+			found = append(found[:min(len(found), shownCandidates-1)], doubted)
+		}
 	}
 	for _, one := range found {
 		c.About(record.Subject(one.Number))
@@ -115,7 +129,7 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 		if all := []string{unresolved, matched, cancelled, dismissed}; !slices.Contains(all, asked.status) {
 			return fhir.Answer{}, service.BadField("status", "must be one of "+strings.Join(all, ", "))
 		}
-		reasons := []string{string(matching.None), string(matching.Several), string(matching.TooLittle), partialDate, alreadyRegistered, noLongerFits}
+		reasons := []string{string(matching.None), string(matching.Several), string(matching.TooLittle), doubtful, partialDate, alreadyRegistered, noLongerFits}
 		if asked.reason != "" && !slices.Contains(reasons, asked.reason) {
 			return fhir.Answer{}, service.BadField("reason", "must be one of "+strings.Join(reasons, ", "))
 		}

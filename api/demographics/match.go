@@ -105,17 +105,33 @@ func (Index) Compare(r record.Reader, patient record.Record, p matching.Probe) (
 		fit.Family, fit.Given, _ = m.bestNames(d)
 		fit.Postcode = m.postcodeFit(d)
 	}
-	alike := func(asked *sounded, name string) bool {
-		return asked.fold != "" && (sameFamily(asked.plain, name) || asked.soundsLike(name, index.Fold(name)))
+	return fit, nil
+}
+
+// AddIdentity implements matching.Index.
+func (Index) AddIdentity(r record.Reader, patient record.Record, to *matching.Identity) error {
+	d, err := StoredDocument(r, patient, time.UnixMicro(patient.Time))
+	if err != nil {
+		return err
 	}
+	restricted := documentSecurity(d) != people.Unrestricted
 	for f, v := range d.All() {
 		switch f {
 		case fieldFamily, fieldPastFamily:
-			fit.SoundsAlike = fit.SoundsAlike || alike(&m.fuzzyFamily, v)
+			to.Families = append(to.Families, v)
 		case fieldGiven, fieldPastGiven:
-			first, _, _ := strings.Cut(v, givenSeparator)
-			fit.SoundsAlike = fit.SoundsAlike || alike(&m.fuzzyFirst, first)
+			to.Givens = append(to.Givens, strings.ReplaceAll(v, givenSeparator, " "))
+		case fieldPostcode, fieldPastPostcode:
+			if !restricted {
+				to.Postcodes = append(to.Postcodes, v)
+			}
 		}
 	}
-	return fit, nil
+	return nil
+}
+
+// SoundsAlike implements matching.Index.
+func (Index) SoundsAlike(a, b string) bool {
+	asked := newSounded(plain(a))
+	return asked.fold != "" && asked.soundsLike(b, index.Fold(b))
 }

@@ -24,8 +24,13 @@ type Details struct {
 	Postcode string
 }
 
-// Name is a family name and the first given name.
-type Name struct{ Family, Given string }
+// Name is one name of a person.
+type Name struct {
+	// Given is the first given name.
+	Family, Given string
+	// Further holds the other given names, separated by spaces. Searches ignore it.
+	Further string
+}
 
 // Probe is the details with one of their names: what one search asks for.
 type Probe struct {
@@ -42,6 +47,10 @@ type Index interface {
 	Fuzzy(p Probe, limit int) *index.Query
 	// Compare holds a probe against one stored Patient, on a view of its shard.
 	Compare(r record.Reader, patient record.Record, p Probe) (Fit, error)
+	// AddIdentity adds the names and postcodes of one stored Patient to an identity.
+	AddIdentity(r record.Reader, patient record.Record, to *Identity) error
+	// SoundsAlike reports whether a fuzzy search takes two names for homophones.
+	SoundsAlike(a, b string) bool
 }
 
 // Fit says how well a probe fits a person. The numbers are from 0 to 1.
@@ -49,38 +58,51 @@ type Fit struct {
 	// Score is that of a fuzzy trace; 0 where it would not find the person.
 	Score                                  float64
 	Family, Given, Birth, Gender, Postcode float64
-	// SoundsAlike: the family name or the first given name is equal or sounds alike.
-	SoundsAlike bool
 }
 
-// probes returns a probe for each different name. A text without a letter or digit, such as "-", counts as absent.
-func (d Details) probes() []Probe {
-	meant := func(text string) string {
-		if index.Fold(text) == "" {
-			return ""
-		}
-		return strings.ReplaceAll(text, "*", " ") // no wildcard
+// searchable returns the text without wildcards. A text without a letter or digit, such as "-", counts as absent.
+func searchable(text string) string {
+	if index.Fold(text) == "" {
+		return ""
 	}
-	var all []Probe
+	return strings.ReplaceAll(text, "*", " ")
+}
+
+// names returns the names that are not empty. A later name takes a missing part from the first, because a maiden name
+// alone would fit the person's twin sister in full.
+func (d Details) names() (all []Name) {
 	for _, name := range d.Names[:min(len(d.Names), MaxNames)] {
-		p := Probe{Name: Name{meant(name.Family), meant(name.Given)}, Birth: d.Birth, Postcode: meant(d.Postcode)}
-		if d.Gender == "male" || d.Gender == "female" {
-			p.Gender = d.Gender
-		}
+		name.Family, name.Given = searchable(name.Family), searchable(name.Given)
 		switch {
-		case p.Name == Name{}:
+		case name.Family == "" && name.Given == "":
 			continue
-		// A maiden name alone would fit the person's twin sister in full.
-		case len(all) > 0 && p.Given == "":
-			p.Given = all[0].Given
-		case len(all) > 0 && p.Family == "":
-			p.Family = all[0].Family
+		case len(all) > 0 && name.Given == "":
+			name.Given, name.Further = all[0].Given, all[0].Further
+		case len(all) > 0 && name.Family == "":
+			name.Family = all[0].Family
+		}
+		all = append(all, name)
+	}
+	return all
+}
+
+// probes returns a probe for each distinct name.
+func (d Details) probes() (all []Probe) {
+	for _, name := range d.names() {
+		p := Probe{Name: Name{Family: name.Family, Given: name.Given}, Birth: d.Birth, Postcode: searchable(d.Postcode)}
+		if isBinary(d.Gender) {
+			p.Gender = d.Gender
 		}
 		if !slices.Contains(all, p) {
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// details returns the probe as details with a single name.
+func (p Probe) details() Details {
+	return Details{Names: []Name{p.Name}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
 }
 
 // fuzzyProbes returns the probes of the algorithmic step; none where it cannot be tried.

@@ -1,15 +1,19 @@
-// Package matching finds the person that a set of details means: an NHS number, names, gender, birth date and postcode, any of
-// them absent or slightly wrong (contract deaths-and-data-quality.md, section 1). Registered deaths, the batch trace and the
-// search for duplicates all use it.
+// Package matching finds the person that a set of details describes: an NHS number, names, gender, birth date and
+// postcode, any of which may be absent or slightly wrong. Death registrations, batch traces, submissions and the search
+// for duplicates all use it.
 //
-// [Matcher.Match] tries three steps, and the first that finds a person ends it:
+// [Matcher.Match] tries three steps, and stops at the first that finds a person:
 //
-//  1. cross-check: the NHS number, confirmed by the birth date
+//  1. cross-check: the NHS number, confirmed by the birth date and not contradicted by the given name or gender
 //  2. alphanumeric: the only person with exactly these details
-//  3. algorithmic: the best of a fuzzy search, if it is good enough and clearly ahead of the second
+//  3. algorithmic: the best result of a fuzzy search, if it is good enough and clearly ahead of the second
 //
-// A wrong match is far worse than none, so every doubt ends in an outcome other than [Matched].
+// A wrong match is far worse than none. Relatives share family names, addresses and parts of birth dates, and their
+// numbers are easily swapped, so details that contradict an NHS number outweigh it.
 //
-// The package decides; it compares no names. That is left to the [Index], which is the search of demographics, so a name
-// that a trace finds is found here. Everything is safe for concurrent use.
+// These steps are good enough to link records, but they still find namesakes and twins. [Matcher.Confirm] applies the
+// stricter conditions that a match must meet before a death is recorded.
+//
+// The [Index] does the searching and decides which names sound alike, so matching agrees with the demographics search.
+// Everything is safe for concurrent use.
 package matching

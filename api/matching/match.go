@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
 	"vertebra/api/people"
@@ -77,9 +80,9 @@ type Matcher struct {
 	Age time.Duration
 }
 
-// Match returns the person that the details mean, or why there is none.
+// Match returns the person that the details describe, or the reason why there is none.
 func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
-	result, err := m.crossCheck(ctx, d)
+	result, owner, err := m.crossCheck(ctx, d)
 	if err != nil || result.Outcome == Matched {
 		return result, err
 	}
@@ -89,13 +92,13 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 	}
 	whole := slices.DeleteFunc(slices.Clone(probes), func(p Probe) bool { return p.Family == "" || p.Given == "" || p.Gender == "" })
 	if len(whole) > 0 {
-		found, tooMany, err := m.best(ctx, Alphanumeric, whole, 2)
+		found, tooMany, err := m.best(ctx, Alphanumeric, whole, 2, nil)
 		if len(found) == 1 && found[0].Security != people.Unrestricted && whole[0].Postcode != "" {
 			// The postcode has ruled out namesakes and said nothing of this person, who must be the only one without it.
 			for i := range whole {
 				whole[i].Postcode = ""
 			}
-			found, tooMany, err = m.best(ctx, Alphanumeric, whole, 2)
+			found, tooMany, err = m.best(ctx, Alphanumeric, whole, 2, nil)
 		}
 		if err != nil {
 			return Result{}, err
@@ -104,7 +107,9 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 			return Result{Matched, Alphanumeric, found[0], result.Number}, nil
 		}
 	}
-	found, tooMany, err := m.best(ctx, Algorithmic, probes, 2)
+	found, tooMany, err := m.best(ctx, Algorithmic, probes, 2, func(look people.Shards, c Candidate, p Probe) (bool, error) {
+		return m.livesElsewhere(ctx, look, c, p, d.Number != "" && c.Number != owner)
+	})
 	var first, second float64
 	if len(found) > 0 {
 		first = math.Round(found[0].Score * 10000)
@@ -126,10 +131,39 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 	return result, nil
 }
 
+// livesElsewhere reports whether the algorithmic step must leave out a candidate: the probe has a postcode that is not
+// the candidate's, and a name or the NHS number differs too. The alphanumeric step needs no such rule, because it
+// requires the postcode.
+func (m Matcher) livesElsewhere(ctx context.Context, look people.Shards, c Candidate, p Probe, otherNumber bool) (bool, error) {
+	if p.Postcode == "" || c.Security != people.Unrestricted || c.Postcode == 1 {
+		return false, nil
+	}
+	identity, err := m.identity(ctx, look, c)
+	compared := m.compare(p.details(), identity)
+	return !compared.postcode && (otherNumber || compared.nameDiffers()), err
+}
+
+// MatchNumber matches details that have an NHS number but no birth date. It finds the number's owner, unless the given
+// name or the gender contradicts that person's record.
+func (m Matcher) MatchNumber(ctx context.Context, d Details) (Result, error) {
+	look := m.Cluster.Within(m.Age)
+	person, state, err := m.read(ctx, look, d.Number, nil)
+	result := Result{Outcome: None, Step: CrossCheck, Number: state}
+	if err != nil || person.Number == "" {
+		return result, err
+	}
+	identity, err := m.identity(ctx, look, person)
+	if c := m.compare(d, identity); err == nil && !c.givenConflict() && !c.genderConflict {
+		person.Fit = Fit{Score: 1}
+		result.Outcome, result.Person = Matched, person
+	}
+	return result, err
+}
+
 // Candidates returns the best people of the algorithmic step, best first and however poor. It ignores the NHS number. There
 // are none where the step cannot be tried, or finds too many.
 func (m Matcher) Candidates(ctx context.Context, d Details, most int) ([]Candidate, error) {
-	found, _, err := m.best(ctx, Algorithmic, d.fuzzyProbes(), most)
+	found, _, err := m.best(ctx, Algorithmic, d.fuzzyProbes(), most, nil)
 	return found, err
 }
 
@@ -140,35 +174,78 @@ func (m Matcher) Score(ctx context.Context, n fhir.Number, d Details) (Candidate
 	return c, err
 }
 
-// crossCheck is the first step. Its result is also that of a match which can try no other.
-func (m Matcher) crossCheck(ctx context.Context, d Details) (Result, error) {
+// crossCheck is the first step. Its result stands if no other step can be tried. owner is the surviving number of the
+// person who has the NHS number in the details, whether or not that person matches.
+func (m Matcher) crossCheck(ctx context.Context, d Details) (result Result, owner fhir.Number, err error) {
 	if d.Number == "" {
-		return Result{Outcome: TooLittle}, nil
+		return Result{Outcome: TooLittle}, "", nil
 	}
-	person, state, err := m.read(ctx, m.Cluster.Within(m.Age), d.Number, nil)
+	look := m.Cluster.Within(m.Age)
+	person, state, err := m.read(ctx, look, d.Number, nil)
 	if err != nil || person.Number == "" || d.Birth == "" {
-		return Result{Outcome: TooLittle, Number: state}, err
+		return Result{Outcome: TooLittle, Number: state}, person.Number, err
 	}
 	born := fhir.MemberText(person.Patient, "birthDate")
-	if born != d.Birth && nearly(born, d.Birth) {
-		// Read again, since comparing names costs more than the read and few need it.
-		if person, state, err = m.read(ctx, m.Cluster.Within(m.Age), d.Number, d.probes()); err != nil {
-			return Result{}, err
+	agrees := born == d.Birth && hasUsualGivenName(d, person.Patient)
+	if !agrees && (born == d.Birth || nearly(born, d.Birth)) {
+		identity, err := m.identity(ctx, look, person)
+		if err != nil {
+			return Result{}, "", err
 		}
-		born = fhir.MemberText(person.Patient, "birthDate")
+		c := m.compare(d, identity)
+		agrees = !c.givenConflict() && (born == d.Birth || !c.genderConflict && max(c.family, c.firstGiven) >= soundsAlike)
 	}
-	if born == d.Birth || nearly(born, d.Birth) && person.SoundsAlike {
-		person.Fit = Fit{Score: 1}
-		return Result{Matched, CrossCheck, person, state}, nil
+	if !agrees {
+		return Result{Outcome: None, Step: CrossCheck, Number: state}, person.Number, nil
 	}
-	return Result{Outcome: None, Step: CrossCheck, Number: state}, nil
+	person.Fit = Fit{Score: 1}
+	return Result{Matched, CrossCheck, person, state}, person.Number, nil
 }
 
-// best searches for each probe and returns the best people, each once and best first.
-func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int) (best []Candidate, tooMany bool, err error) {
+// hasUsualGivenName reports whether the details have no given name, or the first given name of the Patient's usual
+// name. That is true of nearly all details, and is much cheaper to check than the person's whole identity.
+func hasUsualGivenName(d Details, patient []byte) bool {
+	names := d.names()
+	if !slices.ContainsFunc(names, func(n Name) bool { return n.Given != "" }) {
+		return true
+	}
+	usual := compact(gjson.GetBytes(patient, `name.#(use=="usual").given.0`).Str)
+	return usual != "" && usual == compact(names[0].Given)
+}
+
+// identity returns a candidate's current and former details, including those under superseded NHS numbers.
+func (m Matcher) identity(ctx context.Context, look people.Shards, c Candidate) (Identity, error) {
+	identity := Identity{Gender: fhir.MemberText(c.Patient, "gender"), Birth: fhir.MemberText(c.Patient, "birthDate")}
+	err := look.Each(ctx, c.Number, func(r record.Reader, of people.Holder) error {
+		patient, found, err := r.Get(people.Key(of.Number))
+		if err != nil || !found {
+			return err
+		}
+		return m.Index.AddIdentity(r, patient, &identity)
+	})
+	if c.Security != people.Unrestricted {
+		identity.Postcodes = nil
+	}
+	if errors.Is(err, people.ErrCircle) { // too many merged numbers; the candidate's own record was read first
+		err = nil
+	}
+	return identity, err
+}
+
+func (m Matcher) compare(d Details, person Identity) comparison {
+	return comparer(m.Index.SoundsAlike).compare(d, person)
+}
+
+// exclusion reports whether a candidate that a probe has found is to be left out.
+type exclusion func(look people.Shards, c Candidate, p Probe) (bool, error)
+
+// best searches for each probe and returns the best people, each once and best first. If exclude is set, the people
+// that it rejects are left out before the best are chosen.
+func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, exclude exclusion) (best []Candidate, tooMany bool, err error) {
 	type hit struct {
 		index.Match
-		look people.Shards
+		look  people.Shards
+		probe Probe
 	}
 	query, compared := m.Index.Fuzzy, probes
 	if step == Alphanumeric {
@@ -181,7 +258,7 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int) 
 			return nil, found.TooMany, err
 		}
 		for _, match := range found.Matches {
-			hits = append(hits, hit{match, found.Look})
+			hits = append(hits, hit{match, found.Look, p})
 		}
 	}
 	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Of, b.Of)) })
@@ -204,7 +281,13 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int) 
 		if step == Alphanumeric || c.Security == people.Unrestricted {
 			c.Score = h.Score
 		}
-		if c.Number != "" && c.Score > 0 && !known(c.Number) {
+		skip := c.Number == "" || c.Score == 0 || known(c.Number)
+		if !skip && exclude != nil {
+			if skip, err = exclude(h.look, c, h.probe); err != nil {
+				return nil, false, err
+			}
+		}
+		if !skip {
 			best = append(best, c)
 			slices.SortStableFunc(best, func(a, b Candidate) int { return cmp.Compare(b.Score, a.Score) })
 		}
@@ -233,17 +316,15 @@ func (m Matcher) read(ctx context.Context, look people.Shards, n fhir.Number, pr
 				return nil
 			}
 			c.Number, c.Patient = n, bytes.Clone(rec.Body)
-			alike := false
 			for _, p := range probes {
 				fit, err := m.Index.Compare(r, rec, p)
 				if err != nil {
 					return err
 				}
-				if alike = alike || fit.SoundsAlike; fit.Score > c.Score {
+				if fit.Score > c.Score {
 					c.Fit = fit
 				}
 			}
-			c.SoundsAlike = alike
 			return nil
 		})
 		if err != nil || !moved {

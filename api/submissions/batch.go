@@ -94,13 +94,16 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 	return 0, s.settle(ctx, claims, from)
 }
 
-// match finds the person of a line, or makes it an unmatched one.
+// match finds the patient of a line, or marks the line as unmatched.
 func (s *server) match(ctx context.Context, l *line, age time.Duration) (err error) {
 	var result matching.Result
-	if l.byNumber {
+	switch matcher := (matching.Matcher{Cluster: s.edge, Index: s.index, Age: age}); {
+	case !l.byNumber:
+		result, err = matcher.Match(ctx, l.details)
+	case len(l.details.Names) > 0 || l.details.Gender != "":
+		result, err = matcher.MatchNumber(ctx, l.details)
+	default:
 		result, err = holder(ctx, s.edge.Within(age), l.details.Number)
-	} else {
-		result, err = matching.Matcher{Cluster: s.edge, Index: s.index, Age: age}.Match(ctx, l.details)
 	}
 	switch result.Outcome {
 	case matching.Matched:

@@ -25,7 +25,7 @@ schemas:
     properties:
       registration: {type: string}
       status: {type: string, enum: [matched, unresolved, cancelled, dismissed]}
-      reason: {type: string, enum: [none, several, too-little, partial-date, already-registered, no-longer-fits]}
+      reason: {type: string, enum: [none, several, too-little, doubtful, partial-date, already-registered, no-longer-fits]}
       applied: {type: boolean}
   DeathResolution: {type: object, properties: {nhsNumber: {type: string}, dismiss: {type: boolean}, note: {type: string}}}
   DeathRegistration:
@@ -34,6 +34,11 @@ schemas:
       registration: {type: string}
       status: {type: string}
       reason: {type: string}
+      doubts:
+        type: array
+        description: Why a doubtful registration was not recorded.
+        items: {type: object, properties: {code: {type: string}, text: {type: string}}}
+      doubtedNhsNumber: {type: string, description: The candidate that the doubts are about.}
       received: {type: string}
       deathDate: {type: string, description: Null where it is not known or not shown.}
       subject: {type: object, additionalProperties: true}
