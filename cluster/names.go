@@ -152,6 +152,7 @@ const (
 	VersionQuality         = shard.VersionQuality
 	VersionBulk            = shard.VersionBulk
 	VersionUnusual         = shard.VersionUnusual
+	VersionNumericLots     = shard.VersionNumericLots
 	VersionPostcodeSectors = shard.VersionPostcodeSectors
 	VersionUnidentified    = shard.VersionUnidentified
 )

@@ -64,6 +64,8 @@ const (
 	VersionPostcodeSectors
 	// VersionUnidentified added referrals, bookings and vaccinations without an NHS number.
 	VersionUnidentified
+	// VersionNumericLots: from here on every node keeps a dispensed lot or code that is sent as a JSON number.
+	VersionNumericLots
 
-	VersionNewest = VersionUnidentified
+	VersionNewest = VersionNumericLots
 )
