@@ -86,7 +86,7 @@ func slotsQuery(status string) string {
 }
 
 func appointmentBody(number, slot string, edits ...string) string {
-	return withJSON(`{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/`+slot+`"}],`+slotTimes+`,"participant":[{"actor":{"reference":"Patient/`+number+`"}}]}`, edits...)
+	return withJSON(`{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/`+slot+`"}],`+slotTimes+`,"participant":[{"actor":{"reference":"Patient/`+number+`"},"status":"accepted"}]}`, edits...)
 }
 
 func serviceBody(organisation, number, endpoint string, edits ...string) string {

@@ -67,7 +67,7 @@ func encounter(id, number, status string) string {
 }
 
 func tracedEncounter(id string, d details) string {
-	return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],"subject":{"reference":"#p"},"contained":[{"resourceType":"Patient","id":"p",`+
+	return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],"status":"finished","subject":{"reference":"#p"},"contained":[{"resourceType":"Patient","id":"p",`+
 		`"name":[{"family":%q,"given":[%q]}],"gender":%q,"birthDate":%q,"address":[{"postalCode":%q}]}]}`+"\n", id, d.family, d.given, d.gender, d.birth, d.postcode)
 }
 

@@ -15,7 +15,7 @@ import (
 
 // What the services are sent about the person of a waysOut: copies of all that the own record hides, and relatives.
 const (
-	relative = `{"resourceType":"RelatedPerson","id":"r","name":[{"family":"Quillon","given":["Thomas"]}],"telecom":[{"system":"phone","value":"01632960111"}],"address":[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]}`
+	relative = `{"resourceType":"RelatedPerson","id":"r","patient":{"reference":"Patient/me"},"name":[{"family":"Quillon","given":["Thomas"]}],"telecom":[{"system":"phone","value":"01632960111"}],"address":[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]}`
 	practice = `{"resourceType":"Organization","id":"gp","identifier":[{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"Y12345"}],"name":"Hidden Town Surgery"}`
 	story    = `<div>Lives at 1 secret street, ls16ae. Ring 01632 960587 or Thomas Quillon on 01632 960111.</div>`
 )
@@ -51,7 +51,7 @@ func (w *waysOut) undatedDeath() string {
 func (w *waysOut) summary() string {
 	return fmt.Sprintf(`{"resourceType":"Bundle","id":"b","identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"type":"document","timestamp":"2026-11-20T11:00:00+00:00","entry":[
 		{"fullUrl":"urn:uuid:me","resource":%s},{"fullUrl":"urn:uuid:gp","resource":%s},{"fullUrl":"urn:uuid:r","resource":%s},
-		{"fullUrl":"urn:uuid:c","resource":{"resourceType":"Composition","id":"c","meta":{"lastUpdated":"2026-11-20"},"identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"status":"final",
+		{"fullUrl":"urn:uuid:c","resource":{"resourceType":"Composition","id":"c","meta":{"lastUpdated":"2026-11-20T11:00:00+00:00"},"identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"status":"final",
 		"type":{"coding":[{"system":"http://snomed.info/sct","code":"196981000000101","display":"General Practice Summary"}]},"category":[{"coding":[{"system":"http://snomed.info/sct","code":"163171000000105","display":"Care Professional Documentation"}]}],
 		"subject":{"reference":"Patient/me","display":"of Hidden Town"},"date":"2026-11-20","author":[{"reference":"PractitionerRole/r1"}],"section":[{"title":"Allergies","text":{"status":"generated","div":%q}}]}}]}`,
 		uuid.NewString(), w.copied("me"), practice, relative, uuid.NewString(), story)
@@ -346,6 +346,7 @@ const (
 		`"valueIdentifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"NUMBER"}},{"url":"name","valueHumanName":{"family":"QUILLBY"}},{"url":"birthDateTime","valueDateTime":"1980-02-03"}]},` +
 		`{"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-MessageEventType-1","valueCodeableConcept":{"coding":[{"system":"https://fhir.nhs.uk/STU3/CodeSystem/MessageEventType-1","code":"new"}]}}],` +
 		`"event":{"system":"https://fhir.nhs.uk/STU3/CodeSystem/EventType-1","code":"vaccinations-1"},"timestamp":"2017-02-14T15:00:00+00:00","source":{"contact":{"system":"phone","value":"1"},` +
-		`"endpoint":"urn:nhs:addressing:asid:200000000115"},"responsible":{"reference":"urn:uuid:a"},"focus":[{"reference":"urn:uuid:b"}]}},{"resource":{"resourceType":"Immunization"}},` +
+		`"endpoint":"urn:nhs:addressing:asid:200000000115"},"responsible":{"reference":"urn:uuid:a"},"focus":[{"reference":"urn:uuid:b"}]}},` +
+		`{"fullUrl":"urn:uuid:b","resource":{"resourceType":"Immunization","status":"completed","notGiven":false,"primarySource":true,"vaccineCode":{"text":"MMR"},"patient":{"reference":"Patient/me"}}},` +
 		`{"resource":{"resourceType":"Patient"}}]}`
 )

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	fhirvalidate "vertebra/api/fhir/validate"
 	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/storage/record"
@@ -22,7 +23,9 @@ func (s *server) Keep(ctx context.Context, c service.Call, message service.Publi
 	if message.Event != "vaccinations-1" || !s.edge.Enabled() {
 		return nil
 	}
-	resource := fromMessage(message.Bundle, message.Person)
+	bundle := message.Bundle.Clone()
+	fhirvalidate.DropEmptyStrings(bundle) // they are allowed in a message, but not in a record
+	resource := fromMessage(bundle, message.Person)
 	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
 	replaces := func(old stored) error {
 		if !old.current() && message.Withdraws || old.supplier != c.Caller().Application {

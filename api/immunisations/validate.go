@@ -118,6 +118,9 @@ func validate(resource *fhir.Value, types vaccineTypes, now time.Time) (draft, e
 	if faults != nil {
 		return draft{}, invariant(faults...)
 	}
+	if err := checkContent(resource); err != nil {
+		return draft{}, err
+	}
 	return draft{resource, fhir.Number(number.value.Get("value").Str()), vaccine}, nil
 }
 

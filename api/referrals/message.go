@@ -69,6 +69,7 @@ func parseMessage(body []byte, target string) (*transition, error) {
 	case header.Get("source").Get("endpoint").Str() == "":
 		return nil, badContent("required", "MessageHeader.source.endpoint is missing")
 	}
+	t.faults = contentRules.Check(bundle)
 	return t, nil
 }
 
@@ -124,7 +125,7 @@ func (s *server) SendReferralMessage(ctx context.Context, r *vertebrav1.Referral
 			return fhir.Answer{}, forbidden("MessageHeader.source.endpoint is a service of another organisation")
 		}
 		if err := t.readFocus(); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Answer{}, t.faults.Reject(err, invalidContent)
 		}
 		return s.carryOut(ctx, c, t)
 	})
@@ -137,6 +138,7 @@ func parseAppointment(body []byte, reason string) (*transition, error) {
 		return nil, err
 	}
 	t := &transition{kind: appointment, event: bookingRequest, reason: reason, status: resource.Get("status").Str(), focus: resource, content: resource}
+	t.faults = contentRules.Check(resource)
 	for _, actor := range patientReferences(resource) {
 		number, isPatient := strings.CutPrefix(actor.Get("reference").Str(), "Patient/")
 		if number = cmp.Or(identifierIn(actor.Get("identifier"), people.NumberSystem), number); !isPatient && identifierIn(actor.Get("identifier"), people.NumberSystem) == "" {

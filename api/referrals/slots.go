@@ -93,6 +93,9 @@ func parseSlots(body []byte, of party, request record.RequestID, now time.Time) 
 		}
 		slots = append(slots, slot{record: record.Record{Key: slotKey(of, id), Body: stored}, Start: start, End: end})
 	}
+	if faults := contentRules.Check(bundle); faults != nil {
+		return nil, nil, faults.Reject(late, invalidContent)
+	}
 	return slots, late, nil
 }
 

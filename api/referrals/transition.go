@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/alias"
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/storage/record"
@@ -49,6 +50,8 @@ type transition struct {
 	number                      fhir.Number
 	source                      provider
 	person                      person
+	// faults are those of the body as it was sent. They are reported after the checks of the workflow.
+	faults validate.Faults
 
 	step step
 	by   side
@@ -130,7 +133,7 @@ func (s *server) decide(ctx context.Context, c *call, t *transition, person reco
 	})
 }
 
-// attempt is steps 2 to 6.
+// attempt performs steps 2 to 6 of a transition.
 func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
 	if t.creates() {
 		err = t.person.living()
@@ -141,7 +144,7 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 	if err == nil && len(t.content.JSON()) > maxContentBytes {
 		err = tooLong("The " + t.kind + " itself may have 900 KiB of the message")
 	}
-	if err != nil {
+	if err := t.faults.Reject(err, invalidContent); err != nil {
 		return answer, err
 	}
 	books := t.creates() && t.kind == appointment

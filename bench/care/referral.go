@@ -112,7 +112,7 @@ func (s Slot) Search(status string) call.Request {
 // Book is answered with the Appointment, or 409.
 func (s Slot) Book(number string) call.Request {
 	return by(booker, s.Service.request(http.MethodPost, "/Appointment",
-		`{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/%s"}],%s,"participant":[{"actor":{"reference":"Patient/%s"}}]}`, s.ID, s.times(), number))
+		`{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/%s"}],%s,"participant":[{"actor":{"reference":"Patient/%s"},"status":"accepted"}]}`, s.ID, s.times(), number))
 }
 
 // Cancel cancels a booking that has not been changed.

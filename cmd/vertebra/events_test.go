@@ -45,8 +45,8 @@ messages.# = `
 | {"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-RoutingDemographics-1","extension":[{"url":"nhsNumber","valueIdentifier":{"value":"9995000008"}},
 | {"url":"name","valueHumanName":{"family":"A"}},{"url":"birthDateTime","valueDateTime":"2000-01-01"}]},
 | {"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-MessageEventType-1","valueCodeableConcept":{"coding":[{"code":"new"}]}}],
-| "event":{"code":"vaccinations-1"},"source":{"endpoint":"urn:nhs:addressing:asid:200000000115","contact":{"value":"1"}},"responsible":{"reference":"x"},"focus":[{"reference":"x"}]}},
-| {"resource":{"resourceType":"Patient","text":{"div":"` + text + `"}}}]}
+| "event":{"code":"vaccinations-1"},"timestamp":"2026-12-22T10:00:00+00:00","source":{"endpoint":"urn:nhs:addressing:asid:200000000115","contact":{"value":"1"}},"responsible":{"reference":"x"},"focus":[{"reference":"x"}]}},
+| {"resource":{"resourceType":"Patient","text":{"status":"generated","div":"` + text + `"}}}]}
 < 202`
 	}
 	startMailboxes(t).play(t, `

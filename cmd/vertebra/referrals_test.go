@@ -130,7 +130,7 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 			for i := range won {
 				clients.Go(func() {
 					status, _, answer := c.ask(i, "POST", bars+"/Appointment", `{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/`+slot+`"}],`+times+
-						`,"participant":[{"actor":{"reference":"Patient/`+people[i%3]+`"}}]}`, booker)
+						`,"participant":[{"actor":{"reference":"Patient/`+people[i%3]+`"},"status":"accepted"}]}`, booker)
 					if won[i] = gjson.Get(answer, "id").Str; status != http.StatusOK && status != http.StatusConflict {
 						t.Errorf("round %d: %d %s", round, status, answer)
 					}

@@ -42,3 +42,16 @@ func dropFromObject(release *schema.Release, t *schema.Type, v *fhir.Value) (emp
 	})
 	return had > 0 && len(v.Properties) == 0
 }
+
+// DropEmptyStrings removes the fields and items that [Rules.EmptyStrings] treats as absent.
+func DropEmptyStrings(v *fhir.Value) {
+	drop := func(child *fhir.Value) bool {
+		blank := isBlank(child, 0)
+		if !blank {
+			DropEmptyStrings(child)
+		}
+		return blank
+	}
+	v.Items = slices.DeleteFunc(v.Items, drop)
+	v.Properties = slices.DeleteFunc(v.Properties, func(p fhir.Property) bool { return drop(p.Value) })
+}

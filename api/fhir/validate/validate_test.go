@@ -271,6 +271,15 @@ func TestDropUnknown(t *testing.T) {
 	}
 }
 
+func TestDropEmptyStrings(t *testing.T) {
+	t.Parallel()
+	v := parse(t, patient(`"gender":"","name":[{"text":""},{"given":["","a"]}],"address":[{"line":[""]}]`))
+	DropEmptyStrings(v)
+	if got, want := string(v.JSON()), patient(`"name":[{"given":["a"]}]`); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	if faults := Resource(schema.R4, parse(t, patient(`"name":[`+strings.Repeat("1,", 1000)+`1]`))); len(faults) != MaxFaults {

@@ -42,7 +42,7 @@ examples:
         "resourceType": "Bundle", "type": "message",
         "entry": [
           {
-            "fullUrl": "urn:uuid:h",
+            "fullUrl": "urn:uuid:3cfdf880-13e9-4f6b-8299-53e96ef5ec02",
             "resource": {
               "resourceType": "MessageHeader", "id": "3cfdf880-13e9-4f6b-8299-53e96ef5ec02",
               "meta": {"versionId": "1", "lastUpdated": "2017-11-01T15:00:33+00:00"},
@@ -62,11 +62,25 @@ examples:
               ],
               "event": {"system": "https://fhir.nhs.uk/STU3/CodeSystem/EventType-1", "code": "vaccinations-1"}, "timestamp": "2017-02-14T15:00:00+00:00",
               "source": {"contact": {"system": "phone", "value": "01274000000"}, "endpoint": "urn:nhs:addressing:asid:200000000115"},
-              "responsible": {"reference": "urn:uuid:a"}, "focus": [{"reference": "urn:uuid:b"}]
+              "responsible": {"reference": "https://directory.spineservices.nhs.uk/STU3/Organization/A83008"},
+              "focus": [{"reference": "urn:uuid:6e825372-9b0a-4c1e-8a55-3f0d6b1c7a02"}]
             }
           },
-          {"resource": {"resourceType": "Immunization"}},
-          {"resource": {"resourceType": "Patient"}}
+          {
+            "fullUrl": "urn:uuid:6e825372-9b0a-4c1e-8a55-3f0d6b1c7a02",
+            "resource": {
+              "resourceType": "Immunization", "status": "completed", "notGiven": false, "primarySource": true,
+              "vaccineCode": {"coding": [{"system": "http://snomed.info/sct", "code": "34925111000001104"}]},
+              "patient": {"reference": "urn:uuid:5d5845f3-398f-474b-af59-14882fc7b0ca"}, "date": "2017-02-14T14:30:00+00:00"
+            }
+          },
+          {
+            "fullUrl": "urn:uuid:5d5845f3-398f-474b-af59-14882fc7b0ca",
+            "resource": {
+              "resourceType": "Patient", "identifier": [{"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}],
+              "name": [{"family": "KENWORTH", "given": ["Megan"]}], "gender": "female", "birthDate": "1987-10-21"
+            }
+          }
         ]
       }
   - name: delete-subscription
