@@ -1,6 +1,7 @@
 package submissions
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
@@ -25,7 +26,7 @@ type line struct {
 	// resource has no subject, no id and no contained Patient, and content is its type and hash.
 	resource *fhir.Value
 	content  content
-	// details are the subject's. byNumber: they are an NHS number alone. local is how the resource referred to its Patient.
+	// details are the subject's. byNumber: they have an NHS number but no birth date. local is how the resource referred to its Patient.
 	details  matching.Details
 	byNumber bool
 	local    string
@@ -159,8 +160,11 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 	var patient *fhir.Value
 	if i := slices.IndexFunc(patients, func(p *fhir.Value) bool { return "#"+p.Get("id").Str() == reference }); i >= 0 {
 		patient = patients[i]
-	} else if len(patients) == 1 && reference == "" && written == "" {
-		patient = patients[0]
+	} else if len(patients) == 1 && reference == "" {
+		// Beside an NHS number, a Patient that another field refers to may be someone else, such as the mother.
+		if written == "" || !bytes.Contains(l.text, []byte(`"#`+patients[0].Get("id").Str()+`"`)) {
+			patient = patients[0]
+		}
 	}
 	v.Delete("subject")
 	if v.Delete("contained"); len(others) > 0 {
@@ -181,7 +185,9 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 		}
 	}
 	if valid {
-		l.details.Number, l.byNumber = number, l.details.Birth == ""
+		// Only a birth date can decide between two different numbers.
+		l.byNumber = l.details.Birth == "" && (l.details.Number == "" || l.details.Number == number)
+		l.details.Number = number
 	}
 	return 0
 }
