@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -19,6 +20,7 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/fhir"
 	"vertebra/api/preferences"
+	"vertebra/api/textlines"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -376,7 +378,22 @@ func TestUphold(t *testing.T) {
 	if err := preferences.Uphold(t.Context(), strings.NewReader(bob+",\n"+ann+","), &out, ask(&largest)); err != nil || out.String() != ann+"," {
 		t.Errorf("without the last line feed: %q %v", out.String(), err)
 	}
-	for _, file := range []string{ann, ann + "\n", ann + ",\r\n", "9990000010,\n", ann + ",\n\n", ann + ",x\n", " " + ann + ",\n", ann + ",\n" + bob, "\n", ann + ";\n", ann + ",\n9990000010,\n", "999000001,\n"} {
+	spaced, wide := ann[:3]+" "+ann[3:6]+" "+ann[6:], "\xff\xfe"+strings.Join(strings.Split(ann+",\r\n", ""), "\x00")+"\x00"
+	for _, file := range []string{
+		ann + "\n", ann + ",\r\n", ann + ",\r", "\ufeff" + ann + ",\n", "\n" + ann + ",\n\n,\n ", " " + ann + " ,,\n", ann + ";\n", ann + "\t\n",
+		`"` + ann + `",""` + "\n", `"` + ann + `,"` + "\n", spaced + ",\n", wide, ann + ",\n" + bob,
+	} {
+		out.Reset()
+		if err := preferences.Uphold(t.Context(), strings.NewReader(file), &out, ask(&largest)); err != nil || out.String() != ann+",\n" {
+			t.Errorf("%q: %q, %v", file, out.String(), err)
+		}
+	}
+	for rows, want := range map[int]error{500_000: nil, 500_001: textlines.ErrTooLarge} {
+		if err := preferences.Uphold(t.Context(), strings.NewReader(strings.Repeat(ann+",\r\n", rows)), io.Discard, ask(&largest)); err != want {
+			t.Errorf("%d rows: %v", rows, err)
+		}
+	}
+	for _, file := range []string{"9990000010,\n", ann + ",x\n", ann + "," + bob, ann[:5] + "," + ann[5:], ann + ",\n9990000010,\n", "999000001,\n", `"` + ann} {
 		if err := preferences.Uphold(t.Context(), strings.NewReader(file), io.Discard, ask(&largest)); !errors.Is(err, preferences.ErrInvalidRows) {
 			t.Errorf("%q: %v", file, err)
 		}
@@ -408,7 +425,7 @@ func FuzzConsent(f *testing.F) {
 	})
 }
 
-// FuzzUphold: what comes out is rows of the file in their order, or nothing.
+// FuzzUphold checks that the reply has only numbers from the file, in their order.
 func FuzzUphold(f *testing.F) {
 	f.Add([]byte(ann+",\n"+bob+",\n"), byte(3))
 	f.Add([]byte(ann+",\r\n"), byte(0))
@@ -427,9 +444,14 @@ func FuzzUphold(f *testing.F) {
 			}
 			return
 		}
-		rest := file
+		var rest []byte
+		for rows := textlines.NewRows(bytes.NewReader(file), 1<<20); err == nil; {
+			var row []string
+			row, err = rows.Next()
+			rest = append(rest, regexp.MustCompile(`\D`).ReplaceAllString(strings.Join(row, ""), "")+","...)
+		}
 		for row := range bytes.Lines(out.Bytes()) {
-			_, behind, ok := bytes.Cut(rest, row)
+			_, behind, ok := bytes.Cut(rest, bytes.TrimSpace(row))
 			if !ok {
 				t.Fatalf("%q is not a row of what is left of the file", row)
 			}

@@ -1,63 +1,70 @@
 package preferences
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/textlines"
 )
 
-// What the bulk check goes by (contract 4.1): the mailbox that answers it, the workflow
-// of the question and of the reply, and the reply to a file with a number that is none.
+// The mailbox of the bulk opt-out check, the workflow of its request and reply, and the reply to a file with an
+// invalid NHS number.
 const (
 	UpholdMailbox  = "X26HC036"
 	UpholdWorkflow = "SPINE_NTT_UPHOLDING"
 	InvalidReply   = "The file contains one or more invalid NHS Numbers."
 )
 
-// ErrInvalidRows is returned by Uphold for a file with a row that is not a valid NHS
-// number, a comma and a line feed. The reply is then InvalidReply and nothing else.
+// ErrInvalidRows is returned by Uphold for a file with a row that holds anything but one valid NHS number. The reply is
+// then InvalidReply and nothing else.
 var ErrInvalidRows = errors.New("preferences: a row of the file is no NHS number")
 
-// rowBytes is the length of every row: ten digits, the comma, the line feed.
-const rowBytes = 12
+const (
+	// maxUpholdRows bounds a file, because every number must be looked up within one task of half a minute.
+	maxUpholdRows = 500_000
+	// maxUpholdBytes leaves room for that many rows in UTF-16, with quotes, spaces and empty columns.
+	maxUpholdBytes = 32 << 20
+	// upholdBatch is how many people are looked up at a time: enough to hide the cost of a read.
+	upholdBatch = 512
+)
 
-// upholdBatch is how many people are asked for at a time: enough to hide what a read
-// costs, and few enough that a file of any length takes the memory of a few rows.
-const upholdBatch = 512
-
-// Uphold copies the rows of in to out in their order, without those of people who opted
-// out. optedOut says of each of some numbers whether its person did; it is called with
-// at most 512, and may look for them beside each other.
+// Uphold copies the NHS numbers of in to out in their order, leaving out people who have opted out. optedOut reports
+// for up to 512 numbers at a time whether each person has.
 //
-// A row that is wrong ends it with ErrInvalidRows, with some rows written already: what
-// was written is to be thrown away. The last row may lack its line feed. A file is read
-// once and never held.
+// The file may be in any form that package textlines reads, and a number may have spaces or hyphens. Each row of the
+// output is ten digits, a comma and a line feed. If the file's last row has no line ending, its copy has none either.
+//
+// Uphold returns ErrInvalidRows for a bad row, and textlines.ErrTooLarge for a file over the limits. The caller must
+// then discard the output.
 func Uphold(ctx context.Context, in io.Reader, out io.Writer, optedOut func(context.Context, []fhir.Number) ([]bool, error)) error {
-	rows := bufio.NewReaderSize(in, upholdBatch*rowBytes)
-	for {
-		batch, numbers, err := readRows(rows)
-		if err != nil {
+	rows := textlines.NewRows(in, maxUpholdBytes)
+	var kept []byte
+	for count := 0; ; {
+		numbers, terminated, err := readNumbers(rows)
+		if err != nil || len(numbers) == 0 {
 			return err
 		}
-		if len(numbers) == 0 {
-			return nil
+		if count += len(numbers); count > maxUpholdRows {
+			return textlines.ErrTooLarge
 		}
 		gone, err := optedOut(ctx, numbers)
 		if err != nil {
 			return err
 		}
 		if len(gone) != len(numbers) {
-			return fmt.Errorf("preferences: %d answers for %d numbers", len(gone), len(numbers))
+			return fmt.Errorf("preferences: %d results for %d numbers", len(gone), len(numbers))
 		}
-		kept := batch[:0]
-		for i, opted := range gone { // every row but the last is rowBytes long, or it was refused
-			if !opted {
-				kept = append(kept, batch[i*rowBytes:min((i+1)*rowBytes, len(batch))]...)
+		kept = kept[:0]
+		for i, n := range numbers {
+			if gone[i] {
+				continue
+			}
+			if kept = append(append(kept, n...), ','); terminated || i < len(numbers)-1 {
+				kept = append(kept, '\n')
 			}
 		}
 		if _, err := out.Write(kept); err != nil {
@@ -66,20 +73,25 @@ func Uphold(ctx context.Context, in io.Reader, out io.Writer, optedOut func(cont
 	}
 }
 
-// readRows reads the next rows, none at the end of the file.
-func readRows(in io.Reader) (rows []byte, numbers []fhir.Number, err error) {
-	// Not io.ReadFull: its error for a short batch is that of a compressed file which was cut off.
-	rows, err = io.ReadAll(io.LimitReader(in, upholdBatch*rowBytes))
-	if err != nil {
-		return nil, nil, err
-	}
-	for row := range bytes.Lines(rows) {
-		digits, whole := bytes.CutSuffix(bytes.TrimSuffix(row, []byte("\n")), []byte(","))
-		number, ok := fhir.ParseNumber(string(digits))
-		if !whole || !ok {
-			return nil, nil, ErrInvalidRows
+// readNumbers reads the next batch of numbers, and reports whether the last of its rows had a line ending. It returns
+// no numbers at the end of the file.
+func readNumbers(rows *textlines.Rows) (numbers []fhir.Number, terminated bool, err error) {
+	for len(numbers) < upholdBatch {
+		row, err := rows.Next()
+		switch {
+		case err == io.EOF:
+			return numbers, terminated, nil
+		case errors.Is(err, textlines.ErrNotCSV):
+			return nil, false, ErrInvalidRows
+		case err != nil:
+			return nil, false, err
 		}
-		numbers = append(numbers, number)
+		// Empty columns are ignored. So is a comma inside the quotes, which a spreadsheet writes for the cell "9000000009,".
+		number, ok := fhir.ReadNumber(strings.Trim(strings.Join(row, ","), ",; \t"))
+		if !ok {
+			return nil, false, ErrInvalidRows
+		}
+		numbers, terminated = append(numbers, number), rows.Terminated()
 	}
-	return rows, numbers, nil
+	return numbers, terminated, nil
 }

@@ -14,6 +14,8 @@ import (
 	"testing/iotest"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"vertebra/api/textlines"
 )
 
 // zipped is gzip with a member for every so many bytes.
@@ -77,9 +79,9 @@ func TestATurnGoesOnWhereTheLastEnded(t *testing.T) {
 			text = append(text, " \r\n"...)
 			continue
 		case 9, 20_000:
-			text, line = append(text, strings.Repeat("x", n*20+maxLineBytes)+"\n"...), "too long"
+			text, line = append(text, strings.Repeat("x", n*20+textlines.MaxLineBytes)+"\n"...), "too long"
 		case 11:
-			line = strings.Repeat("x", maxLineBytes)
+			line = strings.Repeat("x", textlines.MaxLineBytes)
 			fallthrough
 		default:
 			text = append(text, line+"\r\n"...)
@@ -93,9 +95,10 @@ func TestATurnGoesOnWhereTheLastEnded(t *testing.T) {
 	}
 	for name, sent := range map[string][]byte{
 		"plain":               text,
-		"with a mark":         append([]byte(byteOrderMark), text...),
+		"with a mark":         append([]byte("\ufeff"), text...),
 		"gzip":                zipped(text, gzip.BestSpeed, len(text)),
 		"gzip, uncompressed":  zipped(text, gzip.NoCompression, len(text)),
+		"CR alone":            bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\n"), []byte("\r")),
 		"many members":        zipped(text, gzip.HuffmanOnly, 50_000),
 		"gzip in gzip chunks": zipped(zipped(text, gzip.HuffmanOnly, len(text)), gzip.HuffmanOnly, 1<<20),
 		"UTF-16":              wide(unicode.LittleEndian, unicode.UseBOM),
@@ -171,7 +174,7 @@ func TestAFileIsRefusedAsAWhole(t *testing.T) {
 		"wrong checksum":  {stored: of(flipped), why: damagedFile},
 		"the last line":   {from: progress{Surveyed: maxLines - 1000}, stored: of(good)},
 		"a line too many": {from: progress{Surveyed: maxLines - 999}, stored: of(good), why: longFile},
-		"too many bytes": {from: progress{At: place{Offset: maxFileBytes - 1<<20}}, why: longFile,
+		"too many bytes": {from: progress{At: place{Position: textlines.Position{Offset: maxFileBytes - 1<<20}}}, why: longFile,
 			stored: func(at int64) io.Reader { return &endless{strings.Repeat("x", 4096), at} }},
 		"a node is lost": {stored: func(int64) io.Reader { return io.MultiReader(bytes.NewReader(good[:40]), iotest.ErrReader(lost)) }, err: lost},
 	} {

@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/matching"
 	"vertebra/api/service"
+	"vertebra/api/textlines"
 	"vertebra/storage/record"
 )
 
@@ -216,7 +217,8 @@ func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) 
 	case err == nil:
 		p.At = f.place()
 	case err == io.EOF:
-		p.Phase, p.At, err = storing, place{Encoding: p.At.Encoding, Checkpoints: make([]checkpoint, len(p.At.Checkpoints))}, nil
+		start := place{make([]checkpoint, len(p.At.Checkpoints)), textlines.Position{Encoding: p.At.Encoding}}
+		p.Phase, p.At, err = storing, start, nil
 	case errors.Is(err, errDamaged):
 		return damagedFile, nil
 	}

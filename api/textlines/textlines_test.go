@@ -1,0 +1,159 @@
+package textlines
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+// savedForms returns a text with LF line endings as various programs save it.
+func savedForms(text string) map[string]string {
+	wide := func(text string, order unicode.Endianness, mark unicode.BOMPolicy) string {
+		encoded, _ := unicode.UTF16(order, mark).NewEncoder().String(text)
+		return encoded
+	}
+	windows := strings.ReplaceAll(text, "\n", "\r\n")
+	return map[string]string{
+		"plain":                text,
+		"CR LF":                windows,
+		"CR":                   strings.ReplaceAll(text, "\n", "\r"),
+		"CR CR LF":             strings.ReplaceAll(text, "\n", "\r\r\n"),
+		"no final line ending": strings.TrimSuffix(text, "\n"),
+		"blank last lines":     windows + "\r\n \r\n",
+		"Ctrl-Z":               windows + "\x1a",
+		"byte order mark":      byteOrderMark + windows,
+		"joined files":         byteOrderMark + strings.Replace(text, "\n", "\n"+byteOrderMark, 1),
+		"UTF-16LE":             wide(windows, unicode.LittleEndian, unicode.UseBOM),
+		"UTF-16BE":             wide(text, unicode.BigEndian, unicode.UseBOM),
+		"UTF-16LE, no mark":    wide(text, unicode.LittleEndian, unicode.IgnoreBOM),
+		"UTF-16BE, no mark":    wide(windows, unicode.BigEndian, unicode.IgnoreBOM),
+	}
+}
+
+// readLines returns the numbered lines that are not blank. If resume is set, it starts a new Reader for each line.
+func readLines(r *Reader, file string, resume bool) (lines []string, err error) {
+	for {
+		line, err := r.Next()
+		switch at := r.Position(); {
+		case err != nil:
+			return lines, err
+		case line.TooLong:
+			lines = append(lines, fmt.Sprint(at.Line, " too long"))
+		case len(bytes.TrimSpace(line.Text)) > 0:
+			lines = append(lines, fmt.Sprintf("%d %s", at.Line, line.Text))
+		}
+		if at := r.Position(); resume {
+			r = Resume(strings.NewReader(file[at.Offset:]), at)
+		}
+	}
+}
+
+func readRows(r *Rows) (rows [][]string, err error) {
+	for {
+		row, err := r.Next()
+		if err != nil {
+			return rows, err
+		}
+		rows = append(rows, row)
+	}
+}
+
+func TestLinesOfEverySavedForm(t *testing.T) {
+	t.Parallel()
+	longest := strings.Repeat("x", MaxLineBytes)
+	// In UTF-16, U+0A0A and U+0D00 contain the bytes of LF and CR.
+	text := "Zoë \u0a0a\u0d00 😀\n\n" + longest + "\n" + longest + "x\n" + strings.Repeat(longest, 5) + "\n last\n"
+	want := []string{"1 Zoë \u0a0a\u0d00 😀", "3 " + longest, "4 too long", "5 too long", "6  last"}
+	for name, file := range savedForms(text) {
+		for how, in := range map[string]io.Reader{
+			"whole": strings.NewReader(file), "resumed": strings.NewReader(file),
+			"byte by byte": iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(file))),
+		} {
+			if got, err := readLines(Open(in), file, how == "resumed"); err != io.EOF || !slices.Equal(got, want) {
+				t.Errorf("%s, %s: %.30q, %v", name, how, got, err)
+			}
+		}
+	}
+}
+
+func TestRowsOfEverySavedForm(t *testing.T) {
+	t.Parallel()
+	const text = "\n,,\n\"a; b; c; d\",Zoë,\n  \n\"\",\"\"\n\"two\n\nlines\",\"say \"\"x\"\"\"\n, ,\n,last\n,,\n"
+	want := [][]string{{"a; b; c; d", "Zoë", ""}, {"two\n\nlines", `say "x"`}, {"", "last"}}
+	for _, separator := range separators {
+		for _, prefix := range []string{"", "sep=,\n"} {
+			for name, file := range savedForms(strings.ReplaceAll(prefix+text, ",", string(separator))) {
+				if got, err := readRows(NewRows(strings.NewReader(file), 1<<20)); err != io.EOF || !reflect.DeepEqual(got, want) {
+					t.Errorf("%s with %q after %q: %q, %v", name, separator, prefix, got, err)
+				}
+			}
+		}
+	}
+}
+
+func TestRowErrors(t *testing.T) {
+	t.Parallel()
+	lost := errors.New("no leader")
+	failing := func(text string) io.Reader { return io.MultiReader(strings.NewReader(text), iotest.ErrReader(lost)) }
+	const limit = 8 << 20
+	for name, c := range map[string]struct {
+		file io.Reader
+		rows int
+		want error
+	}{
+		"empty":                  {strings.NewReader(""), 0, io.EOF},
+		"only empty rows":        {strings.NewReader(strings.Repeat(",,,\n", MaxLineBytes)), 0, io.EOF},
+		"a workbook":             {strings.NewReader("PK\x03\x04\x00"), 0, ErrNotCSV},
+		"Windows-1252":           {strings.NewReader("a\nM\xfcller\n"), 1, ErrNotCSV},
+		"a stray quote":          {strings.NewReader("a\nb\"c\n"), 1, ErrNotCSV},
+		"an unclosed quote":      {strings.NewReader("a\n\"b\nc\n"), 1, ErrNotCSV},
+		"an endless quoted row":  {failing("\"" + strings.Repeat("\n", 2*MaxLineBytes)), 0, ErrNotCSV},
+		"a long line":            {strings.NewReader(strings.Repeat("a", MaxLineBytes+1)), 0, ErrNotCSV},
+		"too many bytes":         {strings.NewReader(strings.Repeat(strings.Repeat("a", 1023)+"\n", limit>>10+1)), limit >> 10, ErrTooLarge},
+		"too many lines":         {strings.NewReader(strings.Repeat("\n", maxLines+1)), 0, ErrTooLarge},
+		"a failure at once":      {failing(""), 0, lost},
+		"a failure in a line":    {failing("a\nb"), 1, lost},
+		"a failure after a CR":   {failing("a\nb\r"), 1, lost},
+		"a failure in the quote": {failing("a\n\"b\n"), 1, lost},
+	} {
+		if got, err := readRows(NewRows(c.file, limit)); err != c.want || len(got) != c.rows {
+			t.Errorf("%s: %d rows, %v", name, len(got), err)
+		}
+	}
+}
+
+// FuzzMailboxFile checks that a file has the same lines and rows however it arrives and wherever reading resumes.
+func FuzzMailboxFile(f *testing.F) {
+	for _, file := range savedForms("sep=;\na;\"b\nc\"\n;;\n\nd\n") {
+		f.Add(file)
+	}
+	f.Fuzz(func(t *testing.T, file string) {
+		lines, _ := readLines(Open(strings.NewReader(file)), file, false)
+		resumed, err := readLines(Open(iotest.OneByteReader(strings.NewReader(file))), file, len(file) < 500)
+		if err != io.EOF || !slices.Equal(lines, resumed) || strings.ContainsAny(strings.Join(lines, ""), "\r\n") {
+			t.Fatalf("%q, then %q, %v", lines, resumed, err)
+		}
+		whole := NewRows(strings.NewReader(file), 1<<20)
+		for range 20 {
+			later := NewRows(strings.NewReader(file), 1<<20)
+			if err := later.Skip(whole.Offset()); err != nil {
+				t.Fatal(err)
+			}
+			want, wantErr := whole.Next()
+			if got, err := later.Next(); err != wantErr || !slices.Equal(got, want) {
+				t.Fatalf("%q, %v; want %q, %v", got, err, want, wantErr)
+			}
+			if wantErr != nil {
+				return
+			}
+		}
+	})
+}
