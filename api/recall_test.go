@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -15,8 +16,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/pointers"
+	"vertebra/api/prescriptions"
+	"vertebra/api/prescriptions/message"
 	"vertebra/api/prescriptions/operations"
-	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -163,9 +165,27 @@ func TestRecall(t *testing.T) {
 		})
 		s.recall("lot=b2", "total", "0")
 		s.recall("medicine="+amoxicillin, "total", "1")
-		_, rule := operations.PacksBackfill(cluster.VersionBulk).Owed(stored)
-		s.change(prescribed, rule)
+		// A later release stores the packs, but without a lot that it cannot read.
+		s.change(prescribed, prescriptions.OwedPacks(stored, func(body []byte) []prescriptions.NotifiedItem {
+			b, _ := message.ReadBundle(bytes.ReplaceAll(body, []byte(`"B2"`), []byte("true")))
+			return message.DispensedItems(b)
+		}))
+		s.recall("lot=b2", "total", "0")
+		s.recall("medicine=222222", "total", "1")
+		backfill := func() (version uint64) {
+			s.change(prescribed, func(r record.Reader) (record.Mutation, error) {
+				rec, _, _ := r.Get(stored.Key)
+				version = rec.Version
+				_, rule := operations.PacksBackfill("", 0).Owed(rec)
+				return rule(r)
+			})
+			return version
+		}
+		backfill()
 		s.recall("lot=b2", "total", "1")
+		if first, second := backfill(), backfill(); first != second {
+			t.Error("the backfill rewrites a prescription that it does not change")
+		}
 	})
 	run("what was submitted", func(t *testing.T) {
 		used := `"contained":[{"resourceType":"Device","lotNumber":"D1","type":` + snomedConcept("333333", "Hip") + `},{"resourceType":"Medication","batch":{"lotNumber":"M1"},"code":` + snomedConcept("444444", "Cement") + `}]`

@@ -55,9 +55,9 @@ func services(e *Edge) edge.Services {
 	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
 	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople, cluster.VersionUnusual)
 	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}}
-	packs := operations.PacksBackfill(cluster.VersionBulk)
+	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Service()
-	prescribing.Backfills = []service.Backfill{packs}
+	prescribing.Backfills = []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}
 	given := recall.Sources{{Table: record.Immunisations, Giving: immunisations.Given}, {Table: record.Prescriptions, Giving: operations.Given, Backfill: packs.Name}}
 	extracts := bulk.Others{
 		Exported: []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()},

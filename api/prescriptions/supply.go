@@ -102,11 +102,14 @@ func Supplies(rec record.Record) (all []Supply) {
 	return all
 }
 
-// OwedPacks returns the rule that gives a prescription the packs of the notifications that an earlier build has taken; nil where
-// it has them. read returns the items of a notification as it was sent.
+// OwedPacks returns a transaction function that reads the packs of a prescription's notifications again, and stores those
+// that an earlier release omitted. It returns nil if every pack has its code and lot. read parses a stored notification.
 func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) func(record.Reader) (record.Mutation, error) {
 	lacking := func(p *Prescription) []*Notified {
-		return slices.DeleteFunc(slices.Collect(p.notifications()), func(n *Notified) bool { return n.packs != nil })
+		return slices.DeleteFunc(slices.Collect(p.notifications()), func(n *Notified) bool {
+			incomplete := func(pack Pack) bool { return pack.Code == "" || pack.Lot == "" }
+			return n.packs != nil && !slices.ContainsFunc(slices.Concat(n.packs...), incomplete)
+		})
 	}
 	if p, err := parse(rec); err != nil || len(lacking(p)) == 0 {
 		return nil
@@ -117,12 +120,20 @@ func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) func(re
 		if !found || len(lacking(p)) == 0 {
 			return record.Mutation{}, err
 		}
+		changed := false
 		for _, n := range lacking(p) {
 			body, err := p.NotificationBody(r, n.Message)
 			if err != nil {
 				return record.Mutation{}, err
 			}
-			n.packs = p.packsOf(read(body))
+			items := read(body)
+			packs := p.packsOf(items)
+			if n.packs == nil || items != nil && !slices.EqualFunc(packs, n.packs, slices.Equal) {
+				n.packs, changed = packs, true
+			}
+		}
+		if !changed {
+			return record.Mutation{}, nil
 		}
 		unchanged := record.Read{Key: key, Version: p.version}
 		write, err := p.write(p.version + 1)

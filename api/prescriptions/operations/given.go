@@ -28,8 +28,9 @@ func britishDateTime(t time.Time) string {
 	return t.In(time.FixedZone("", int(fhir.BritishTime(t).Sub(t).Seconds()))).Format(time.RFC3339)
 }
 
-// PacksBackfill notes the products and lots of what was dispensed before the cluster version since.
-func PacksBackfill(since int) service.Backfill {
+// PacksBackfill returns a backfill that stores the products and lots that releases before the cluster version since
+// omitted from dispensed prescriptions. The name is stored on disk, and a backfill of one name runs only once.
+func PacksBackfill(name string, since int) service.Backfill {
 	read := func(body []byte) []prescriptions.NotifiedItem {
 		b, err := message.ReadBundle(body)
 		if err != nil {
@@ -37,7 +38,7 @@ func PacksBackfill(since int) service.Backfill {
 		}
 		return message.DispensedItems(b)
 	}
-	return service.Backfill{Name: "packs", Since: since, Table: record.Prescriptions,
+	return service.Backfill{Name: name, Since: since, Table: record.Prescriptions,
 		Owed: func(rec record.Record) (record.Subject, func(record.Reader) (record.Mutation, error)) {
 			return rec.Key.Subject, prescriptions.OwedPacks(rec, read)
 		}}
