@@ -108,8 +108,8 @@ func TestBatchesAgainstAModel(t *testing.T) {
 			var want []outcome
 			for range 1 + u.dice.IntN(4) {
 				id, n := fmt.Sprint(u.dice.IntN(2)), numbers[u.dice.IntN(3)]
-				kind, status := []string{"Encounter", "Procedure"}[u.dice.IntN(5)/4], []string{"planned", "finished", "entered-in-error"}[u.dice.IntN(3)]
-				text += strings.Replace(visit(id, n, `,"status":"`+status+`"`), "Encounter", kind, 1) + "\n"
+				kind, status := []string{"Encounter", "Procedure"}[u.dice.IntN(5)/4], []string{"in-progress", "unknown", "entered-in-error"}[u.dice.IntN(3)]
+				text += strings.Replace(visit(id, `"`+n+`"`, `,"status":"`+status+`"`), "Encounter", kind, 1) + "\n"
 				o, before, waited := stored, model[id], waits[id]
 				delete(waits, id)
 				switch {

@@ -33,6 +33,10 @@ type line struct {
 
 	person  fhir.Number
 	verdict verdict
+	// notes name the invalid fields of a rejected line.
+	notes []string
+	// retried is true for an unmatched line that was accepted earlier, perhaps by a release with other content rules.
+	retried bool
 }
 
 // content tells resources apart.
@@ -56,7 +60,7 @@ func datesOf(kind string) []string {
 	return nil
 }
 
-// parse reads the text of a line that an organisation has sent, and returns why it is refused.
+// parse parses and validates a line that an organisation has sent. It returns the reason for rejecting it, or 0.
 func (l *line) parse(organisation string) reason {
 	v, err := fhir.ParseJSON(l.text)
 	switch limit := fhir.ExceededLimit(err); {
@@ -76,13 +80,19 @@ func (l *line) parse(organisation string) reason {
 		return noIdentifier
 	}
 	if l.deletes = isEnteredInError(v); !l.deletes {
+		faults := contentRules.Check(v) // before takeSubject removes the Patient; reported after the other checks
 		if why := l.takeSubject(v); why != 0 {
 			return why
 		}
 		for _, name := range dates {
 			if why := checkDate(name, v.Get(name)); why != 0 {
+				l.notes = dateNote(kind, name, faults)
 				return why
 			}
+		}
+		if faults != nil && !l.retried {
+			l.notes = notesOf(faults)
+			return badContent
 		}
 		v.Delete("id")
 		if meta := v.Get("meta"); meta != nil && meta.Kind == fhir.KindObject {

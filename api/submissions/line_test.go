@@ -12,13 +12,16 @@ import (
 
 var noon = time.Date(2026, 11, 4, 12, 0, 0, 0, time.UTC)
 
-// visit is an Encounter. number is JSON, and members begin with a comma.
+// visit returns an Encounter. number is JSON, and members begin with a comma. The status defaults to finished.
 func visit(id, number, members string) string {
+	if !strings.Contains(members, `"status"`) {
+		members += `,"status":"finished"`
+	}
 	return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"system":"urn:visits","value":%q}],"subject":{"identifier":{"value":%s}}%s}`, id, number, members)
 }
 
-const traced = `{"resourceType":"Observation","id":"own","meta":{"versionId":"3","source":"lab"},"identifier":[{"value":"o-1"}],"contained":[` +
-	`{"resourceType":"Patient","id":"p","name":[{"use":"maiden","family":"Holt"},{"family":"Kenworth","given":["Megan","Ann"]}],"gender":"Female","birthDate":"1987-10-21",` +
+const traced = `{"resourceType":"Observation","id":"own","meta":{"versionId":"3","source":"lab"},"identifier":[{"value":"o-1"}],"status":"final","code":{"text":"Weight"},"contained":[` +
+	`{"resourceType":"Patient","id":"p","name":[{"use":"maiden","family":"Holt"},{"family":"Kenworth","given":["Megan","Ann"]}],"gender":"female","birthDate":"1987-10-21",` +
 	`"identifier":[{"system":"urn:hospital","value":"9995939339"}],"address":[{"use":"work","postalCode":"N1 1AA"},{"use":"home","postalCode":"LS1 4AP"}]},` +
 	`{"resourceType":"Device","id":"d"}],"subject":{"reference":"#p","display":"Megan Kenworth"},"performer":[{"reference":"#p","display":"Megan Kenworth"}]}`
 
@@ -27,7 +30,7 @@ func TestWhyALineIsRefused(t *testing.T) {
 	for text, want := range map[string]reason{
 		visit("1", n, ""):                0,
 		visit("1", `"999 593 9339"`, ""): 0,
-		visit("1", `9995939339`, ""):     0,
+		visit("1", `9995939339`, ""):     badContent,
 		visit("1", n, `,"period":{"start":"2026-10-01T09:00:00Z","end":"2026-10-01"}`):                                            0,
 		visit("1", `"1"`, `,"status":"entered-in-error"`):                                                                         0,
 		`{"resourceType":"Condition","identifier":[{"value":"1"}],"verificationStatus":{"coding":[{"code":"entered-in-error"}]}}`: 0,
@@ -66,7 +69,7 @@ func TestWhatIsStoredOfALine(t *testing.T) {
 		t.Errorf("the owner is %s, %q", string(l.owner.Subject), l.owner.Rest)
 	}
 	// The id is on disk: another way to make it would store each resource a second time.
-	want := `{"resourceType":"Observation","id":"07baa4e60f26ee5b532c6253ee55fe5a","meta":{"lastUpdated":"2026-11-04T12:00:00.000Z","source":"lab"},"identifier":[{"value":"o-1"}],` +
+	want := `{"resourceType":"Observation","id":"07baa4e60f26ee5b532c6253ee55fe5a","meta":{"lastUpdated":"2026-11-04T12:00:00.000Z","source":"lab"},"identifier":[{"value":"o-1"}],"status":"final","code":{"text":"Weight"},` +
 		`"performer":[{"reference":"Patient/9993997404"}],"contained":[{"resourceType":"Device","id":"d"}],` +
 		`"subject":{"reference":"Patient/9993997404","identifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9993997404"}}}`
 	if got := string(l.body("9993997404", noon)); got != want {

@@ -29,6 +29,7 @@ const (
 	damagedFile
 	tooDeep
 	tooManyMembers
+	badContent
 )
 
 // words returns the code and the text of the report. A text repeats nothing that was sent.
@@ -49,6 +50,8 @@ func (r reason) words() (code, text string) {
 		return "date", "A period ends before it starts."
 	case badBirthDate:
 		return "date", "The Patient's birthDate is not written as 1987-10-21, or does not exist."
+	case badContent:
+		return "content", "The line is not valid FHIR R4."
 	case longLine:
 		return "too-long", "The line has more than 64 KiB."
 	case tooDeep:
@@ -105,18 +108,21 @@ type report struct {
 	// Faults has a line's number and its reason, as varints, for each of the Listed.
 	Listed int    `json:"listed,omitempty"`
 	Faults []byte `json:"faults,omitempty"`
+	Notes  notes  `json:"notes,omitzero"`
 }
 
-func (r *report) add(line int64, v verdict) {
+// add counts a line. If the line was not stored and the report has room, it also lists the line with its notes.
+func (r *report) add(line int64, v verdict, notes ...string) {
 	r.Counts[v.outcome]++
 	r.ByStep[v.step]++
 	if v.reason != 0 && r.Listed < maxListed {
 		r.Listed++
 		r.Faults = binary.AppendUvarint(binary.AppendUvarint(r.Faults, uint64(line)), uint64(v.reason))
+		r.Notes.add(line, notes)
 	}
 }
 
-// ndjson is the report as it is sent.
+// ndjson returns the report as it is sent to the provider.
 func (r *report) ndjson() []byte {
 	var lines int64
 	for _, n := range r.Counts {
@@ -127,11 +133,11 @@ func (r *report) ndjson() []byte {
 		b = fmt.Appendf(b, `,"%s":%d`, outcome(o), n)
 	}
 	b = fmt.Appendf(b, `,"byStep":{"1":%d,"3":%d,"4":%d}}`+"\n", r.ByStep[matching.CrossCheck], r.ByStep[matching.Alphanumeric], r.ByStep[matching.Algorithmic])
-	faults := record.Cutter{Rest: r.Faults}
+	faults, notes := record.Cutter{Rest: r.Faults}, r.Notes.byLine()
 	for range r.Listed {
 		line := faults.Uvarint()
 		code, text := reason(faults.Uvarint()).words()
-		b = append(fhir.AppendString(fmt.Appendf(b, `{"line":%d,"code":"%s","text":`, line, code), text), "}\n"...)
+		b = append(fhir.AppendString(fmt.Appendf(b, `{"line":%d,"code":"%s","text":`, line, code), text+notes[line]), "}\n"...)
 	}
 	return b
 }

@@ -254,7 +254,7 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 	}
 	before := p.Report.Counts
 	for _, l := range lines {
-		p.Report.add(l.number, l.verdict)
+		p.Report.add(l.number, l.verdict, l.notes...)
 	}
 	if p.At, p.Stamp = f.place(), p.Stamp+1; ended {
 		p.Phase, p.At = reporting, place{}

@@ -104,7 +104,7 @@ func (s *server) Tasks() map[record.Table]service.Task {
 // retry matches a kept line, stores it if it has a person now, and reports whether it is done with. The line stays until then: if
 // its owner does not wait any more, an earlier try has matched it and may not have stored it.
 func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
-	l := &line{text: k.text}
+	l := &line{text: k.text, retried: true}
 	if l.parse(k.from.organisation) != 0 {
 		return false, nil // a later build may refuse what an earlier one kept
 	}
