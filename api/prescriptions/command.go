@@ -135,6 +135,8 @@ type NotifiedItem struct {
 	Reason string
 	// Packs are the products that its lines name, each once.
 	Packs []Pack
+	// Zero is true if one of its lines has a quantity of zero.
+	Zero bool
 }
 
 // Return gives a released prescription back.

@@ -111,8 +111,7 @@ func (p *Prescription) issueOf(number int, fits ...func(*Issue) bool) (int, erro
 	return p.Current, nil
 }
 
-// dispense takes the step of a notification, from the issue as it was before the one
-// that it replaces.
+// dispense applies a notification to an issue. An amendment starts from the state before the notification it replaces.
 func (d *draft) dispense(place int, event Event, n *Notification, sent []NotifiedItem) {
 	issue := &d.Issues[place]
 	base := issue.snapshot()
@@ -140,6 +139,9 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 		item.Dispensed, item.Reason = base.items[k].dispensed, sent[k].Reason
 		if handed := item.Status == ItemDispensed || item.Status == ItemPartial; handed && item.Status != base.items[k].status {
 			item.Dispensed = at
+			if sent[k].Zero { // only an item that is repeated from an earlier notification may have no quantity
+				d.refuse(NothingHandedOver)
+			}
 		}
 	}
 	if event == EventAmend {

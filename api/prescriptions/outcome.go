@@ -108,6 +108,8 @@ const (
 	// ReleaseEnded: the release has come before, and the pharmacy does not have any more what it
 	// gave out. PRESCRIPTION_INVALID_STATE_TRANSITION.
 	ReleaseEnded
+	// NothingHandedOver means that a notification newly reports an item as dispensed, with a quantity of zero.
+	NothingHandedOver
 	endOfRefusals
 )
 
@@ -117,7 +119,7 @@ var refusals = [endOfRefusals]string{
 	InvalidItemTransition: "invalid transition of an item", ItemsDiffer: "other items", RepeatsDiffer: "other number of issues",
 	AnotherDispenser: "with a dispenser", IsCancelled: "cancelled", IsExpired: "expired", IsDispensed: "dispensed", NoMore: "no more",
 	Duplicate: "duplicate", Deceased: "patient deceased", NotClaimable: "not claimable", NotTheLast: "not the last", AmendTooLate: "too late to amend",
-	InvalidCancellation: "invalid cancellation", ReleaseEnded: "release ended",
+	InvalidCancellation: "invalid cancellation", ReleaseEnded: "release ended", NothingHandedOver: "nothing handed over",
 }
 
 // Error implements error. It names nobody.

@@ -17,8 +17,14 @@ var cancelReasons = map[string]string{
 
 const cancelReasonSystem = codeSystems + "medicationrequest-status-reason"
 
-// ParseCancel reads a prescription-order-update.
+// ParseCancel parses and validates a prescription-order-update.
 func ParseCancel(b *Bundle) (prescriptions.Cancel, error) {
+	cancel, err := readCancel(b)
+	return cancel, checkContent(b, err, (*contentCheck).cancellation)
+}
+
+// readCancel extracts a cancellation from its message, and checks the fields that it reads.
+func readCancel(b *Bundle) (prescriptions.Cancel, error) {
 	requests := b.resources("MedicationRequest")
 	if err := checkIntent(requests); err != nil {
 		return prescriptions.Cancel{}, err

@@ -10,13 +10,19 @@ import (
 
 const endorsementSystem = codeSystems + "medicationdispense-endorsement"
 
-// ParseClaim reads a POST /Claim.
-func ParseClaim(body []byte) (c prescriptions.Claim, err error) {
-	claim, err := parse(body)
-	if err == nil {
-		err = checkClaim(claim)
-	}
+// ParseClaim parses and validates the body of a POST /Claim.
+func ParseClaim(body []byte) (prescriptions.Claim, error) {
+	root, err := parse(body)
 	if err != nil {
+		return prescriptions.Claim{}, err
+	}
+	claim, err := readClaim(root)
+	return claim, checkContent(&Bundle{root: root}, err, (*contentCheck).claim)
+}
+
+// readClaim extracts a claim from its resource, and checks the fields that it reads.
+func readClaim(claim *fhir.Value) (c prescriptions.Claim, err error) {
+	if err := checkClaim(claim); err != nil {
 		return c, err
 	}
 	id := text(claim, "identifier", "value")
@@ -39,7 +45,7 @@ func ParseClaim(body []byte) (c prescriptions.Claim, err error) {
 		return c, err
 	}
 	if c.Person, err = personOf(identifier(b.resolve(claim.Get("patient"), claim), nhsNumberSystem)); err != nil {
-		return c, err
+		return c, locate(err, "Claim.patient.identifier")
 	}
 	group := extension(claim.Get("prescription"), extGroupIdentifier)
 	if c.ID, err = shortForm("Claim", "prescription", extension(group, "shortForm").Get("valueIdentifier")); err != nil {
@@ -119,7 +125,7 @@ func checkClaim(claim *fhir.Value) error {
 				endorsed = endorsed || codingOf(code, endorsementSystem).Get("code").Str() != ""
 			}
 			if !endorsed {
-				return badValue("The claim is missing the required endorsement code.")
+				return locate(badValue("The claim is missing the required endorsement code."), "Claim.item.detail.programCode")
 			}
 		}
 	}

@@ -34,8 +34,14 @@ var commonOfDispenses = [...]path{
 	extended("", extBusinessStatus, itself), extended("", extRepeat, itself),
 }
 
-// ParseDispense reads a dispense-notification.
+// ParseDispense parses and validates a dispense-notification.
 func ParseDispense(b *Bundle) (prescriptions.Notification, error) {
+	notification, err := readNotification(b)
+	return notification, checkContent(b, err, (*contentCheck).dispense)
+}
+
+// readNotification extracts a dispense notification from its message, and checks the fields that it reads.
+func readNotification(b *Bundle) (prescriptions.Notification, error) {
 	lines := b.resources("MedicationDispense")
 	var n prescriptions.Notification
 	if err := checkDispenses(b, lines); err != nil {
@@ -145,7 +151,8 @@ func (b *Bundle) dispenser(lines []*fhir.Value) (performer, organisation *fhir.V
 		organisation = b.resource("Organization")
 	}
 	if extension(extension(organisation, extRelationships), "reimbursementAuthority") == nil {
-		return nil, nil, badValue("The dispense notification is missing the reimbursement authority and it should be provided.")
+		return nil, nil, locate(badValue("The dispense notification is missing the reimbursement authority and it should be provided."),
+			"Organization.extension('"+extRelationships+"')")
 	}
 	return performer, organisation, nil
 }
@@ -211,7 +218,7 @@ func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value
 		if item.Reason = reason.Get("code").Str(); item.Reason != "" && nonDispensingReasons[item.Reason] == "" {
 			return badValue("MedicationDispense.statusReasonCodeableConcept must have a system of '" + dispenseReasonSystem + "' and a value from that system.")
 		}
-		item.Packs = []prescriptions.Pack{b.packOf(line)}
+		item.Packs, item.Zero = []prescriptions.Pack{b.packOf(line)}, isZero(line.Get("quantity"))
 		place, another := places[item.ID]
 		if !another {
 			places[item.ID] = len(n.Items)
@@ -222,7 +229,7 @@ func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value
 		if first.Status != item.Status {
 			return badValue("Expected all packs of an item to have the same value for MedicationDispense.type.")
 		}
-		first.Reason = cmp.Or(first.Reason, item.Reason)
+		first.Reason, first.Zero = cmp.Or(first.Reason, item.Reason), first.Zero || item.Zero
 		if !slices.Contains(first.Packs, item.Packs[0]) {
 			first.Packs = append(first.Packs, item.Packs[0])
 		}

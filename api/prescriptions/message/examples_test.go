@@ -15,6 +15,8 @@ import (
 var refusedExamples = map[string]string{
 	"errors/1-Process-Request-Send-400_INVALID_CHECKSUM.json":  "prescriptionID has invalid checksum",
 	"errors/3-Process-Request-Dispense-400_Invalid_Value.json": "Expected all MedicationDispenses to have the same value for MedicationDispense.extension:prescriptionNonDispensingReason",
+
+	"spec/errors/example-b-spine-error-patient-deceased/SendRequest-FhirMessageSigned.json": "MedicationRequest.substitution is missing",
 }
 
 // TestTheExamplesAreRead: every request among the public examples is read as what it is.

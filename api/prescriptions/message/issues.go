@@ -5,6 +5,7 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/prescriptions"
 )
 
@@ -69,10 +70,10 @@ func parse(body []byte) (*fhir.Value, error) {
 	return root, unparsed(err)
 }
 
-// unparsed is the refusal of a body that is no JSON; nil for nil.
+// unparsed converts a syntax error to the service's error for a body that is not JSON. It returns other errors unchanged.
 func unparsed(err error) error {
 	if syntax, ok := errors.AsType[*fhir.SyntaxError](err); ok {
-		return inWords("fatal", "invalid", "Failed to parse JSON encoded FHIR content: "+syntax.Error())
+		return inWords("error", "invalid", "Failed to parse JSON encoded FHIR content: "+syntax.Error())
 	}
 	return err
 }
@@ -105,6 +106,9 @@ var refusals = map[prescriptions.Refusal]*fhir.Issue{
 	prescriptions.NotTheLast:            coded("business-rule", epsSystem, "DISPENSE_AMEND_IDENTIFIER_MISMATCH", "The message to be replaced is not the last one"),
 	prescriptions.AmendTooLate:          coded("business-rule", spineSystem, "CLAIM_AMEND_PERIOD_ISSUE", "The claim can no longer be amended"),
 	prescriptions.InvalidCancellation:   coded("invalid", statusCodes, "R-5888", "Invalid message"),
+	prescriptions.NothingHandedOver: invalidContent(validate.Faults{
+		{Path: "MedicationDispense.quantity.value", Reason: "must be above zero for an item that is newly dispensed"},
+	}),
 }
 
 // Refused is the answer to a message that was refused; false for an error that is no

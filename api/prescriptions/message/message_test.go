@@ -328,9 +328,9 @@ func TestWhatLacksThePrescriptionIsNamed(t *testing.T) {
 	}
 }
 
-// TestADispenseNotificationSaysWhose: by the pharmacy's code or by the release that it follows.
+// TestADispenseNotificationSaysWhose checks that a notification names a release, which can stand in for the pharmacy.
 func TestADispenseNotificationSaysWhose(t *testing.T) {
-	for _, c := range []struct{ code, release, refused bool }{{true, true, false}, {true, false, false}, {false, true, false}, {false, false, true}} {
+	for _, c := range []struct{ code, release, refused bool }{{true, true, false}, {true, false, true}, {false, true, false}, {false, false, true}} {
 		b, err := ReadBundle(fixture(t, "dispense.json"))
 		if err != nil {
 			t.Fatal(err)
@@ -389,7 +389,7 @@ func TestANotificationMadeAnewIsTheSame(t *testing.T) {
 		root := tree(t, fixture(t, "dispense.json"))
 		medication := fhir.NewObject()
 		medication.Set("resourceType", fhir.NewString("Medication"))
-		medication.Set("code", fhir.NewString("amoxicillin"))
+		medication.Set("code", object(list("coding", coding("", "1", "amoxicillin"))))
 		entries := root.Get("entry")
 		payer := object(str("resourceType", "Organization"), str("name", "NHS BUSINESS SERVICES AUTHORITY"))
 		entries.Items = append(entries.Items, object(str("fullUrl", reference), field("resource", medication)), object(field("resource", payer)))

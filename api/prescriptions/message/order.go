@@ -22,9 +22,15 @@ const (
 	mostWindowMonths = 12
 )
 
-// ParseOrder reads a prescription-order. now stands in for an authoredOn that is not
-// said; signatures is what is asked of the signature.
+// ParseOrder parses and validates a prescription-order. now is the default for authoredOn, and signatures says how the
+// signature is checked.
 func ParseOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.Order, error) {
+	order, err := readOrder(b, signatures, now)
+	return order, checkContent(b, err, (*contentCheck).order)
+}
+
+// readOrder extracts an order from its message, and checks the fields that it reads.
+func readOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.Order, error) {
 	requests := b.resources("MedicationRequest")
 	if err := checkOrder(b, requests); err != nil {
 		return prescriptions.Order{}, err
@@ -243,13 +249,18 @@ func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err e
 // noNomination is the site type of a prescription that is nobody's in particular.
 const noNomination = "0004"
 
-// person reads whom a message is about: by reference to the Patient or by identifier.
-func (b *Bundle) person(reference, within *fhir.Value) (record.Subject, error) {
-	n := identifier(b.resolve(reference, within), nhsNumberSystem)
-	if n == "" {
-		return "", missingField("Patient", "identifier")
+// person returns the NHS number of a resource's subject, which is a reference to the Patient or an identifier.
+func (b *Bundle) person(reference, resource *fhir.Value) (record.Subject, error) {
+	subject, path := b.resolve(reference, resource), "Patient.identifier"
+	if kind(subject) != "Patient" {
+		path = kind(resource) + ".subject"
 	}
-	return personOf(n)
+	n := identifier(subject, nhsNumberSystem)
+	if n == "" {
+		return "", locate(missingField("Patient", "identifier"), path)
+	}
+	person, err := personOf(n)
+	return person, locate(err, path)
 }
 
 func personOf(n string) (record.Subject, error) {
@@ -260,7 +271,7 @@ func personOf(n string) (record.Subject, error) {
 	return record.Subject(parsed), nil
 }
 
-// shortForm reads the prescription's id of an Identifier, which is a field of a resource.
+// shortForm parses the prescription's id from an Identifier. resource and field name it in errors.
 func shortForm(resource, field string, id *fhir.Value) (prescriptions.ID, error) {
 	value := id.Get("value").Str()
 	switch {
@@ -269,7 +280,11 @@ func shortForm(resource, field string, id *fhir.Value) (prescriptions.ID, error)
 	case id.Get("system").Str() != orderNumberSystem && id.Get("system").Str() != oldOrderNumberSystem:
 		return "", invalidValue(resource + "." + field + ".system")
 	}
-	return parseID(value)
+	parsed, err := parseID(value)
+	if err != nil {
+		return "", locate(err, resource+"."+field)
+	}
+	return parsed, nil
 }
 
 func parseID(value string) (prescriptions.ID, error) {
@@ -287,8 +302,9 @@ func unprocessable(why string) error {
 	return coded("processing", spineSystem, codeUnprocessable, "Unable to process message. Information missing or invalid - "+why)
 }
 
-// readCourse reads the course of therapy, and of repeat dispensing what belongs to it.
+// readCourse reads the course of therapy and, for repeat dispensing, the number of issues.
 func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err error) {
+	const repeatsPath = "MedicationRequest.dispenseRequest.numberOfRepeatsAllowed"
 	// All items are of one course, or of acute and continuous, which counts as acute.
 	var course prescriptions.Course
 	for _, r := range requests {
@@ -300,7 +316,7 @@ func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err 
 			course = c
 		case course == prescriptions.RepeatDispensing || c == prescriptions.RepeatDispensing:
 			issue := coded("invalid", spineSystem, "INVALID_VALUE", "Course of therapy type fields do not match.")
-			issue.Severity = "fatal"
+			issue.Severity, issue.Expression = "fatal", []string{"MedicationRequest.courseOfTherapyType"}
 			return issue
 		default:
 			course = prescriptions.Acute
@@ -324,14 +340,14 @@ func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err 
 		}
 		allowed, ok := number(at(r, "dispenseRequest", "numberOfRepeatsAllowed"))
 		if !ok || allowed < 1 || allowed > mostRepeats {
-			return coded("value", epsSystem, codeRepeatCount, "The number of repeats must be between 1 and 99")
+			return locate(coded("value", epsSystem, codeRepeatCount, "The number of repeats must be between 1 and 99"), repeatsPath)
 		}
 		o.Issues = spineCount(allowed)
 		return nil
 	}
 	for _, r := range requests { // repeat prescribing has one issue a message, however many there may be
 		if n, ok := number(at(r, "dispenseRequest", "numberOfRepeatsAllowed")); itemCourse(r) == prescriptions.Acute && ok && n != 0 {
-			return coded("value", epsSystem, codeRepeatCount, "Acute prescriptions have no repeats")
+			return locate(coded("value", epsSystem, codeRepeatCount, "Acute prescriptions have no repeats"), repeatsPath)
 		}
 	}
 	return nil

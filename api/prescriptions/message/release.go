@@ -33,9 +33,15 @@ func (p Parameters) parameter(name string) *fhir.Value {
 	return nil
 }
 
-// ParseRelease reads a release. Its Response is the caller's to choose. A user gives an agent; an
-// application that collects unattended has nobody to name.
-func ParseRelease(p Parameters, user bool) (r prescriptions.Release, err error) {
+// ParseRelease parses and validates a release. The caller sets its Response. The parameter agent is required only of a
+// user, because an application releases prescriptions unattended.
+func ParseRelease(p Parameters, user bool) (prescriptions.Release, error) {
+	release, err := readRelease(p, user)
+	return release, checkContent(&Bundle{root: p.root}, err, nil)
+}
+
+// readRelease extracts a release from its parameters, and checks the fields that it reads.
+func readRelease(p Parameters, user bool) (r prescriptions.Release, err error) {
 	owner, agent := p.parameter("owner").Get("resource"), p.parameter("agent").Get("resource")
 	switch {
 	case owner == nil:

@@ -34,15 +34,14 @@ type Authorities interface {
 	Revoked(*x509.Certificate) time.Time
 }
 
-// check reports whether the signature of an order that comes now fails; one without any is
-// refused.
+// check reports whether the signature of a new order fails verification. It returns an error if there is no signature.
 func (s Signatures) check(b *Bundle, now time.Time) (fails bool, err error) {
 	if s.Unsigned {
 		return false, nil
 	}
 	data := text(b.resource("Provenance"), "signature", "data")
 	if data == "" {
-		return false, coded("value", epsSystem, codeNoSignature, "The prescription must have a digital signature")
+		return false, locate(coded("value", epsSystem, codeNoSignature, "The prescription must have a digital signature"), "Provenance.signature.data")
 	}
 	return s.Verified && s.verify(b, data, now) != "", nil
 }
@@ -82,17 +81,13 @@ func (a algorithm) signedInfo(digest string) string {
 		`<DigestValue>` + digest + `</DigestValue></Reference></SignedInfo>`
 }
 
-// Prepare is the answer to $prepare: what is to be signed of an order, which is right but
-// has no signature yet.
+// Prepare returns the response to $prepare, which has the digest that the prescriber signs. It applies all checks of an
+// order except that of the signature, so that a prescriber does not sign an order that will be rejected.
 func Prepare(b *Bundle, now time.Time) ([]byte, error) {
 	if b.Event != OrderEvent {
-		return nil, badValue("MessageHeader.eventCoding.code must be one of: prescription-order.")
+		return nil, checkContent(b, badValue("MessageHeader.eventCoding.code must be one of: prescription-order."), nil)
 	}
-	requests := b.resources("MedicationRequest")
-	if err := checkOrder(b, requests); err != nil {
-		return nil, err
-	}
-	if _, err := shortForm("MedicationRequest", "groupIdentifier", requests[0].Get("groupIdentifier")); err != nil {
+	if _, err := ParseOrder(b, Signatures{Unsigned: true}, now); err != nil {
 		return nil, err
 	}
 	a := algorithms[0]

@@ -19,19 +19,18 @@ const (
 	withdrawReasonSystem = codeSystems + "EPS-task-dispense-withdraw-reason"
 )
 
-// ParseTask reads a POST /Task: a return, or else a withdrawal, of which the other is
-// nil.
+// ParseTask parses and validates the body of a POST /Task. It returns either a return or a withdrawal.
 func ParseTask(body []byte) (*prescriptions.Return, *prescriptions.Withdraw, error) {
 	task, err := parse(body)
 	if err != nil {
 		return nil, nil, err
 	}
+	var t prescriptions.Return
 	reason, err := checkTask(task)
-	if err != nil {
-		return nil, nil, err
+	if err == nil {
+		t, err = readTask(task)
 	}
-	t, err := readTask(task)
-	if err != nil {
+	if err := checkContent(&Bundle{root: task}, err, nil); err != nil {
 		return nil, nil, err
 	}
 	t.Reason = reason
@@ -63,11 +62,11 @@ func checkTask(task *fhir.Value) (reason string, err error) {
 	return "", badValue("Task.status must be one of: 'in-progress', 'rejected'.")
 }
 
-// checkReason looks at statusReason; the words say reasonCode, as the public service's do.
+// checkReason returns the code of statusReason. The error text says reasonCode, as the national service's does.
 func checkReason(task *fhir.Value, system string, reasons []string) (string, error) {
 	reason := codingOf(task.Get("statusReason"), system).Get("code").Str()
 	if !slices.Contains(reasons, reason) {
-		return "", badValue("Task.reasonCode must have a system of '" + system + "' and a value from that system.")
+		return "", locate(badValue("Task.reasonCode must have a system of '"+system+"' and a value from that system."), "Task.statusReason")
 	}
 	return reason, nil
 }
@@ -101,7 +100,7 @@ func readTask(task *fhir.Value) (t prescriptions.Return, err error) {
 		return t, err
 	}
 	if t.Person, err = personOf(identifier(task.Get("for"), nhsNumberSystem)); err != nil {
-		return t, err
+		return t, locate(err, "Task.for.identifier")
 	}
 	t.ID, err = shortForm("Task", "groupIdentifier", task.Get("groupIdentifier"))
 	return t, err

@@ -30,7 +30,7 @@ type UpdateEntry struct {
 	Done bool
 }
 
-// ParseUpdates reads what a pharmacy's app says: a transaction of Tasks.
+// ParseUpdates parses and validates the status updates of a pharmacy's app, which are a transaction of Tasks.
 func ParseUpdates(body []byte) ([]UpdateEntry, error) {
 	root, err := parse(body)
 	if err != nil {
@@ -56,7 +56,10 @@ func ParseUpdates(body []byte) ([]UpdateEntry, error) {
 			updates[i].Err = prescriptions.Duplicate
 		}
 	}
-	return updates, nil
+	if slices.ContainsFunc(updates, func(e UpdateEntry) bool { return e.Err != nil }) {
+		return updates, nil // the errors of the entries take precedence, and nothing is stored
+	}
+	return updates, checkContent(&Bundle{root: root}, nil, nil)
 }
 
 func parseUpdate(task *fhir.Value) (u prescriptions.Update, err error) {
