@@ -84,8 +84,7 @@ var (
 		"carer informed and agrees", "repeat in three months", "no known interactions", "referred to the community team", "advised to return if it gets worse"}
 )
 
-// appendBundle is a summary of about summaryBytes: a Composition, its statements and
-// medicines, the Patient.
+// appendBundle appends a summary of about summaryBytes, with a Composition, conditions, medicines and the Patient.
 func (r Records) appendBundle(dst []byte, i int, id string, dice *rand.Rand) []byte {
 	number, begun := r.people.Number(i), len(dst)
 	dst = fmt.Appendf(dst, `{"resourceType":"Bundle","id":%q,"identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"type":"document",`+
@@ -96,14 +95,14 @@ func (r Records) appendBundle(dst []byte, i int, id string, dice *rand.Rand) []b
 		`"subject":{"reference":"Patient/P1"},"date":"2024-03-14","author":[{"reference":"PractitionerRole/R1"}],`+
 		`"section":[{"title":"Diagnoses, allergies and medication"}]}}`, id, id, id, uuidOf(dice), uuidOf(dice))
 	for k := 1; len(dst)-begun < summaryBytes; k++ {
-		of, kind := statements, "Condition"
+		of, kind, code, date := statements, `"Condition"`, "code", "recordedDate"
 		if k%2 == 0 {
-			of, kind = medicines, "MedicationStatement"
+			of, kind, code, date = medicines, `"MedicationStatement","status":"active"`, "medicationCodeableConcept", "dateAsserted"
 		}
 		what := of[dice.IntN(len(of))]
-		dst = fmt.Appendf(dst, `,{"fullUrl":"urn:uuid:%s","resource":{"resourceType":%q,"id":"s%d","subject":{"reference":"Patient/P1"},`+
-			`"code":{"coding":[{"system":"http://snomed.info/sct","code":"%d","display":%q}],"text":%q},"recordedDate":"%d-%02d","note":[{"text":"%s; %s; %s."}]}}`,
-			uuidOf(dice), kind, k, 10_000_000+dice.IntN(700_000_000), what, what, 1990+dice.IntN(34), 1+dice.IntN(12),
+		dst = fmt.Appendf(dst, `,{"fullUrl":"urn:uuid:%s","resource":{"resourceType":%s,"id":"s%d","subject":{"reference":"Patient/P1"},`+
+			`%q:{"coding":[{"system":"http://snomed.info/sct","code":"%d","display":%q}],"text":%q},%q:"%d-%02d","note":[{"text":"%s; %s; %s."}]}}`,
+			uuidOf(dice), kind, k, code, 10_000_000+dice.IntN(700_000_000), what, what, date, 1990+dice.IntN(34), 1+dice.IntN(12),
 			notes[dice.IntN(len(notes))], notes[dice.IntN(len(notes))], notes[dice.IntN(len(notes))])
 	}
 	dst = append(dst, `,{"fullUrl":"urn:P1","resource":{"resourceType":"Patient","id":"P1","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":`...)

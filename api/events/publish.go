@@ -69,7 +69,8 @@ type Publication struct {
 	size int
 }
 
-// ParseMessage reads the body of $process-message (contract 3.1).
+// ParseMessage parses the body of $process-message, and checks the fields that routing depends on. The caller must also
+// call CheckInteraction and CheckContent.
 func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 	if len(body) > MaxMessageBytes {
 		return Publication{}, TooLarge("3 MB")
@@ -78,6 +79,15 @@ func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 	if err != nil {
 		return Publication{}, err
 	}
+	p, err := readPublication(v, body)
+	if err != nil {
+		return Publication{}, checkContent(v, err)
+	}
+	return p, nil
+}
+
+// readPublication checks the header and the resource types of the message v, which was parsed from body.
+func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 	if v.Get("resourceType").Str() != "Bundle" || v.Get("type").Str() != "message" {
 		return Publication{}, invalid("The body must be a Bundle of type message")
 	}

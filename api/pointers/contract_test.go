@@ -318,7 +318,7 @@ func (sameBytes) Read(b []byte) (int, error) {
 func TestStored(t *testing.T) {
 	s := newService()
 	body := pointer(t, "Y05868", "Y05868-1", ada, "date", `"2020-01-02T03:04:05Z"`, "meta", `{"versionId":"7","lastUpdated":"2020-01-02T03:04:05Z"}`,
-		"unknown", `{"a":1}`, "description", "null", "content.0.attachment.size", "3654", "content.0.unknown", `1`, "docStatus", `"final"`,
+		"unknown", `{"a":1}`, "authenticator", `{"unknown":1}`, "content.0.attachment.size", "3654", "content.0.unknown", `1`, "docStatus", `"final"`,
 		"masterIdentifier", `{"system":"https://a.example","value":"b","strange":true}`)
 	s.call(t, producing("Y05868", "PUT", "/DocumentReference", body)).succeeded(t, 201, "RESOURCE_CREATED")
 	a := s.call(t, producing("Y05868", "GET", "/DocumentReference/Y05868-1", ""))

@@ -36,12 +36,12 @@ type relation struct{ code, target string }
 
 // ParseCreate reads the body of a create. The id in it, if any, does not count.
 func ParseCreate(body []byte, q Requester) (Draft, error) {
-	document, err := parseDocument(body)
+	document, sent, err := parseDocument(body)
 	if err != nil {
 		return Draft{}, err
 	}
 	document.SetFirst("id", fhir.NewString(q.Organisation()+"-new"))
-	d, err := newDraft(document)
+	d, err := newDraft(document, sent, checkedLater(document))
 	if err != nil {
 		return Draft{}, err
 	}
@@ -51,11 +51,11 @@ func ParseCreate(body []byte, q Requester) (Draft, error) {
 
 // ParseUpsert reads the body of a create with an id of the client's.
 func ParseUpsert(body []byte, q Requester) (Draft, error) {
-	document, err := parseDocument(body)
+	document, sent, err := parseDocument(body)
 	if err != nil {
 		return Draft{}, err
 	}
-	d, err := newDraft(document)
+	d, err := newDraft(document, sent, checkedLater(document))
 	if err != nil {
 		return Draft{}, err
 	}
@@ -65,16 +65,17 @@ func ParseUpsert(body []byte, q Requester) (Draft, error) {
 	return d, d.authorise(q)
 }
 
-// ParseUpdate reads the body of an update of the pointer that the path names.
+// ParseUpdate parses the body of an update of the pointer that the path names. The immutable fields are not validated
+// as FHIR: the update rejects any change to them, and a pointer that an earlier release stored must stay updatable.
 func ParseUpdate(path string, body []byte, q Requester) (Draft, error) {
-	document, err := parseDocument(body)
+	document, sent, err := parseDocument(body)
 	if err != nil {
 		return Draft{}, err
 	}
 	if document.Get("id").Str() != path {
 		return Draft{}, badRequest("The document id in the path does not match the document id in the body")
 	}
-	d, err := newDraft(document)
+	d, err := newDraft(document, sent, immutable)
 	switch {
 	case err != nil:
 		return Draft{}, err
@@ -84,37 +85,39 @@ func ParseUpdate(path string, body []byte, q Requester) (Draft, error) {
 	return d, nil
 }
 
-// parseDocument reads a body's DocumentReference.
-func parseDocument(body []byte) (*fhir.Value, error) {
+// parseDocument checks the structure of a DocumentReference. It returns the fields that are stored, and the resource as
+// it was sent.
+func parseDocument(body []byte) (document, sent *fhir.Value, err error) {
 	if len(body) == 0 {
-		return nil, badRequest("Request body is required")
+		return nil, nil, badRequest("Request body is required")
 	}
 	if len(body) > MaxBytes {
-		return nil, refuse(413, "too-long", CodeInvalidResource, fmt.Sprintf("The DocumentReference is too large: %d bytes, at most %d", len(body), MaxBytes))
+		return nil, nil, refuse(413, "too-long", CodeInvalidResource, fmt.Sprintf("The DocumentReference is too large: %d bytes, at most %d", len(body), MaxBytes))
 	}
 	v, err := fhir.ParseJSON(body)
 	switch {
 	case err != nil:
-		return nil, unparsed("body", err.Error())
+		return nil, nil, unparsed("body", err.Error())
 	case v.Kind != fhir.KindObject:
-		return nil, unparsed("body", "Input should be an object")
+		return nil, nil, unparsed("body", "Input should be an object")
 	}
 	s := &shaper{}
 	kept := s.element(v, "DocumentReference", true)
 	if len(s.faults) == 0 {
-		return kept, nil
+		return kept, v, nil
 	}
 	slices.SortStableFunc(s.faults, func(a, b fault) int { return cmp.Compare(a.rank, b.rank) })
 	refusal := &Refusal{}
 	for _, f := range s.faults {
 		refusal.Issues = append(refusal.Issues, unparsed(f.member, f.reason).Issues...)
 	}
-	return nil, refusal
+	return nil, nil, refusal
 }
 
-// newDraft checks a document's content and reads what the rules ask of it.
-func newDraft(document *fhir.Value) (Draft, error) {
-	if err := validate(document); err != nil {
+// newDraft validates the results of parseDocument, and extracts the fields that the service reads. except is passed to
+// checkContent.
+func newDraft(document, sent *fhir.Value, except []string) (Draft, error) {
+	if err := checkBusinessRules(document); err != nil {
 		return Draft{}, err
 	}
 	d := Draft{
@@ -131,6 +134,10 @@ func newDraft(document *fhir.Value) (Draft, error) {
 	for _, related := range document.Get("relatesTo").List() {
 		d.relations = append(d.relations, relation{related.Get("code").Str(), targetOf(related)})
 	}
+	if err := checkContent(sent, except); err != nil {
+		return Draft{}, err
+	}
+	prune(document)
 	return d, nil
 }
 

@@ -13,11 +13,11 @@ import (
 // was made. Its custodian is the requester, who may everything; what it relates to
 // was settled when it was made, and is kept without a look.
 func ParseLoad(body []byte) (Draft, Requester, error) {
-	document, err := parseDocument(body)
+	document, sent, err := parseDocument(body)
 	if err != nil {
 		return Draft{}, Requester{}, err
 	}
-	d, err := newDraft(document)
+	d, err := newDraft(document, sent, nil)
 	if err != nil {
 		return Draft{}, Requester{}, err
 	}

@@ -36,9 +36,9 @@ func (v *validator) refusal() error {
 	return &Refusal{Issues: v.issues}
 }
 
-// validate returns the refusal of a pointer whose shape is right and whose content
-// is not. Rules 1 and the first part of 3 end the examination.
-func validate(document *fhir.Value) error {
+// checkBusinessRules applies the national service's rules to a pointer that has the right structure. A missing field or
+// identifier is reported alone, because the other rules depend on them.
+func checkBusinessRules(document *fhir.Value) error {
 	v := &validator{document: document}
 	// Rule 1. An empty list is as missing as none.
 	for _, name := range [...]string{"custodian", "id", "type", "status", "subject", "category"} {

@@ -100,7 +100,7 @@ func TestValidation(t *testing.T) {
 			"Missing context.related. It must be provided and contain a single valid ASID identifier when content contains an SSP URL", "context.related")}},
 		{"ssp without ASID", []string{"content.0.attachment.url", `"ssp://a"`, "context", `{"related":[{"identifier":{"value":"x"}}]}`}, []expect{resource("required",
 			"Missing ASID identifier. context.related must contain a single valid ASID identifier when content contains an SSP URL", "context.related")}},
-		{"ssp with ASID", []string{"content.0.attachment.url", `"ssp://a"`, "context", `{"related":[{},` + asid + `]}`}, nil},
+		{"ssp with ASID", []string{"content.0.attachment.url", `"ssp://a"`, "context", `{"related":[{"display":"a"},` + asid + `]}`}, nil},
 		{"two ASIDs, without ssp", []string{"context", `{"related":[` + asid + `,` + asid + `]}`}, []expect{resource("invalid",
 			"Multiple ASID identifiers provided. Only a single valid ASID identifier can be provided in the context.related.", "context.related")}},
 		{"a short ASID, without ssp", []string{"context", `{"related":[{},{"identifier":{"system":"https://fhir.nhs.uk/Id/nhsSpineASID","value":"123"}}]}`}, []expect{
@@ -113,7 +113,7 @@ func TestValidation(t *testing.T) {
 			"Invalid category code: 1234 Category must be a member of the England-NRLRecordCategory value set (https://fhir.nhs.uk/England/CodeSystem/England-NRLRecordCategory)", "category[0].coding[0].code")}},
 		{"category display", []string{"category.0.coding.0.display", `"Plan"`}, []expect{resource("value", "category code '734163000' must have a display value of 'Care plan'", "category[0].coding[0].display")}},
 		{"stability", []string{"content.0.extension", stability(goodSystem, "static", "STATIC", goodURL)}, nil},
-		{"stability of the second content, not asked for", []string{"content.1", `{"attachment":{"url":"a"},"extension":[{},{}]}`}, nil},
+		{"stability of the second content, not asked for", []string{"content.1", `{"attachment":{"url":"a"},"extension":[{"url":"a"},{"url":"b"}]}`}, nil},
 		{"stability of every content", []string{"content.0.extension", stability(goodSystem, "static", "static", goodURL), "content.1", `{"attachment":{"url":"a"}}`}, []expect{
 			resource("invalid", "Invalid content extension length: 0 Extension must only contain a single value", "content[1].extension")}},
 		{"two extensions", []string{"content.0.extension", `[{},{}]`}, []expect{resource("invalid", "Invalid content extension length: 2 Extension must only contain a single value", "content[0].extension")}},
@@ -128,7 +128,12 @@ func TestValidation(t *testing.T) {
 			{400, "value", "INVALID_CODE_VALUE", "Invalid relatesTo code: is", "relatesTo[0].code"},
 			resource("invalid", "Invalid category length: 2 Category must only contain a single value", "category"),
 			resource("invalid", "Invalid content extension length: 2 Extension must only contain a single value", "content[0].extension")}},
-		{"not validated", []string{"status", `"superseded"`, "docStatus", `"odd"`, "type.coding.0.display", `"odd"`, "author.0.identifier.system", `"odd"`, "securityLabel", `[{}]`}, nil},
+		{"not validated", []string{"status", `"superseded"`, "type.coding.0.display", `"odd"`, "author.0.identifier.system", `"odd"`, "securityLabel", `[{"text":"odd"}]`}, nil},
+		{"invalid FHIR", []string{"docStatus", `"odd"`, "context", `{"period":{"start":"2024","end":"2023"}}`}, []expect{
+			resource("value", "docStatus must be one of: preliminary, final, amended, entered-in-error", "docStatus"),
+			resource("value", "context.period must not end before it starts", "context.period")}},
+		{"invalid contained resource", []string{"contained", `[{"resourceType":"Patient","shoe":4,"active":"yes"}]`}, []expect{
+			resource("value", "contained[0].active must be true or false", "contained[0].active")}},
 		{"a number without check digit", []string{"subject.identifier.value", `"1234567890"`}, []expect{
 			{400, "invalid", "INVALID_NHS_NUMBER", "The NHS number of the provided DocumentReference is invalid", "subject.identifier.value"}}},
 		{"no type coding", []string{"type", `{}`}, []expect{resource("invalid", "Invalid type coding length: 0 Type Coding must only contain a single value", "type.coding")}},

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/schema"
+	"vertebra/api/fhir/validate"
 )
 
 // maxFormBytes bounds a Consent: it is codes and references.
@@ -44,8 +46,10 @@ func (f form) about(n fhir.Number) form {
 	return f
 }
 
-// parseForm reads a Consent and reports the first thing that is wrong with it. That a
-// new one brings an id is said before anything else.
+// contentRules apply to a Consent after the checks in this file.
+var contentRules = validate.Rules{Release: schema.STU3}
+
+// parseForm parses and validates a Consent. If a new Consent has an id, that error comes before any other.
 func parseForm(body []byte, isNew bool) (form, error) {
 	if len(body) > maxFormBytes {
 		return form{}, words.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The Consent is too large")
@@ -79,7 +83,9 @@ func parseForm(body []byte, isNew bool) (form, error) {
 		}
 	}
 	f.optedOut = resource.Get("status").Str() == statusOptedOut
-	return f, nil
+	return f, contentRules.Check(resource).Reject(nil, func(faults validate.Faults) *fhir.Issue {
+		return words.Coded(400, "invalid", "INVALID_RESOURCE", "Invalid validation of resource", faults.Error())
+	})
 }
 
 func malformed(err error) error {

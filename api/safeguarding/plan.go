@@ -67,8 +67,8 @@ func (p Plan) key() record.Key {
 	return record.Key{Subject: p.Subject(), Table: record.SafeguardingPlans, Rest: p.PlanType + "/" + p.Authority.Code}
 }
 
-// ParsePlan reads a PUT /plans/{number}/{planType}: what the path and the body say has to
-// agree, and the authority to be the caller's own.
+// ParsePlan parses and validates a PUT /plans/{number}/{planType}. The path and the body must agree, and the local
+// authority must be the caller's own.
 func ParsePlan(number, planType string, body []byte, caller access.Caller) (Plan, error) {
 	n, ok := fhir.ParseNumber(number)
 	switch {
@@ -83,9 +83,11 @@ func ParsePlan(number, planType string, body []byte, caller access.Caller) (Plan
 	if err != nil {
 		return Plan{}, words.Malformed(err)
 	}
-	texts := textsOf(sent)
-	if texts == nil {
-		return Plan{}, words.BadValue("A plan is an object of texts of at most 200 characters and a localAuthority, which is another")
+	texts, invalid := textsOf(sent)
+	if invalid != "" {
+		issue := words.BadValue("A plan is an object of texts of at most 200 characters and a localAuthority, which is another")
+		issue.Expression = []string{invalid}
+		return Plan{}, issue
 	}
 	p := Plan{NHSNumber: n, PlanType: planType, Code: snomedCode(planType), StartDate: texts["startDate"], EndDate: texts["endDate"],
 		Authority: Authority{texts["code"], texts["name"], texts["officeHoursPhone"], texts["emergencyDutyTeamPhone"]}}
@@ -121,16 +123,17 @@ func ParsePlan(number, planType string, body []byte, caller access.Caller) (Plan
 	return p, nil
 }
 
-// textsOf are the texts of a plan, its authority's beside its own; nil when there is
-// something else where a text belongs. An endDate of null is none.
-func textsOf(sent *fhir.Value) map[string]string {
-	texts := map[string]string{}
+// textsOf returns the string fields of a plan and of its local authority by name, or the path of the first field that
+// is too long or not a string. A field that is null counts as absent.
+func textsOf(sent *fhir.Value) (texts map[string]string, invalid string) {
+	texts = map[string]string{}
 	for _, part := range [...]struct {
-		of    *fhir.Value
-		names []string
+		of     *fhir.Value
+		prefix string
+		names  []string
 	}{
-		{sent, []string{"nhsNumber", "planType", "startDate", "endDate"}},
-		{sent.Get("localAuthority"), []string{"code", "name", "officeHoursPhone", "emergencyDutyTeamPhone"}},
+		{sent, "", []string{"nhsNumber", "planType", "startDate", "endDate"}},
+		{sent.Get("localAuthority"), "localAuthority.", []string{"code", "name", "officeHoursPhone", "emergencyDutyTeamPhone"}},
 	} {
 		for _, name := range part.names {
 			value := part.of.Get(name)
@@ -138,12 +141,12 @@ func textsOf(sent *fhir.Value) map[string]string {
 				continue
 			}
 			if value.Kind != fhir.KindString || len(value.Text) > maxTextBytes {
-				return nil
+				return nil, part.prefix + name
 			}
 			texts[name] = value.Text
 		}
 	}
-	return texts
+	return texts, ""
 }
 
 // isCode reports whether s is a code of an organisation or a place of care.

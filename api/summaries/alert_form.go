@@ -16,14 +16,23 @@ const (
 	asidSystem         = "https://fhir.nhs.uk/Id/nhsSpineASID"
 )
 
-// ParseAlert reads an AuditEvent and reports the first thing that is wrong with it. asid
-// is the calling system's, twelve digits, which stands in for a source that the event does
-// not name. Anything else is not known, and the event then stays without.
+// ParseAlert parses and validates an AuditEvent. If the event names no source and asid has twelve digits, that calling
+// system becomes the source.
 func ParseAlert(body []byte, asid string) (Alert, error) {
 	event, err := parseForm(body, "AuditEvent")
 	if err != nil {
 		return Alert{}, err
 	}
+	n, err := checkAlert(event)
+	if err := checkContent(event, err); err != nil {
+		return Alert{}, err
+	}
+	nameSource(event, asid)
+	return Alert{n, event.JSON()}, nil
+}
+
+// checkAlert returns the NHS number of an alert, or the first error in the fields that the privacy officer needs.
+func checkAlert(event *fhir.Value) (fhir.Number, error) {
 	if err := first(
 		checkMessage(event.Get("extension")),
 		fits(event.Get("id"), anyText, "id"),
@@ -31,31 +40,30 @@ func ParseAlert(body []byte, asid string) (Alert, error) {
 		checkReason(event),
 		checkEntity(event.Get("entity")),
 	); err != nil {
-		return Alert{}, err
+		return "", err
 	}
 	// There is one agent of each kind, and none of them asked for the alert: a program did.
 	agents := event.Get("agent")
 	patient, err := agent(agents, numberSystem)
 	if err != nil {
-		return Alert{}, err
+		return "", err
 	}
 	if _, err := agent(agents, organisationSystem); err != nil {
-		return Alert{}, err
+		return "", err
 	}
 	user, err := agent(agents, userSystem)
 	if err != nil {
-		return Alert{}, err
+		return "", err
 	}
 	if !hasRole(user) {
-		return Alert{}, badValue("Missing 'role' text or coding for" + agentNamed(userSystem))
+		return "", badValue("Missing 'role' text or coding for" + agentNamed(userSystem))
 	}
 	number := patient.Get("who").Get("identifier").Get("value").Str()
 	n, ok := fhir.ParseNumber(number)
 	if !ok {
-		return Alert{}, InvalidValue(number, "NHS_NUMBER")
+		return "", InvalidValue(number, "NHS_NUMBER")
 	}
-	nameSource(event, asid)
-	return Alert{n, event.JSON()}, nil
+	return n, nil
 }
 
 // checkMessage: exactly one extension with the text that is sent to the privacy officer.

@@ -103,7 +103,7 @@ func TestAlertForms(t *testing.T) {
 	for path, value := range map[string]any{
 		"outcomeDesc":  "Emergency override for direct care of patient",
 		"agent.2.role": []m{{"coding": []m{{"code": "R0260"}}}},
-		"agent.-1":     m{"who": m{"identifier": m{"system": numberSystem, "value": ""}}},
+		"agent.-1":     m{"who": m{"identifier": m{"system": numberSystem}}, "requestor": false},
 	} {
 		if _, err := summaries.ParseAlert([]byte(with(t, alert(ann), path, value)), ""); err != nil {
 			t.Errorf("%s = %v: %s", path, value, textOf(err))

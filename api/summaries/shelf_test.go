@@ -23,13 +23,12 @@ func example(t *testing.T, name string) string {
 // TestExampleUploads: what the public service takes is taken, and got again whole.
 func TestExampleUploads(t *testing.T) {
 	for name, number := range map[string]string{
-		"spec/UploadScrBundle.json":                        bob,
-		"uat/upload_scr/success/1-basic.request.json":      "9995000180",
-		"uat/upload_scr/success/2-bulk.request.json":       "9995000180",
-		"uat/upload_scr/success/3-bulk-sds.request.json":   "9995000180",
-		"uat/upload_scr/no_consent/1-dissent.request.json": "9995000180",
-		"gp_summary/standard_gp_summary.json":              "9995000180",
-		"e2e/post_bundle.json":                             ann,
+		"spec/UploadScrBundle.json":                      bob,
+		"uat/upload_scr/success/1-basic.request.json":    "9995000180",
+		"uat/upload_scr/success/2-bulk.request.json":     "9995000180",
+		"uat/upload_scr/success/3-bulk-sds.request.json": "9995000180",
+		"gp_summary/standard_gp_summary.json":            "9995000180",
+		"e2e/post_bundle.json":                           ann,
 	} {
 		body := example(t, name)
 		c := newCabinet(number)
@@ -70,8 +69,11 @@ func TestExampleRefusals(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.request, got, want)
 		}
 	}
+	if got := textOf(upload(example(t, "uat/upload_scr/no_consent/1-dissent.request.json"))); !strings.Contains(got, "Procedure.subject is missing") {
+		t.Errorf("a summary with a Procedure that has no subject: %q", got)
+	}
 	for name, good := range map[string]bool{
-		"alert/success.json": true, "alert/free_text.json": true, "alert/free_text_empty.json": true, "spec/AuditEvent.json": true,
+		"alert/success.json": true, "alert/free_text.json": true, "alert/free_text_empty.json": false, "spec/AuditEvent.json": true,
 		"alert/type_range.json": false, "alert/type_subtype_combination_24.json": false,
 	} {
 		if err := raise(example(t, name)); (err == nil) != good {

@@ -35,12 +35,8 @@ type Upload struct {
 // Subject is whom the summary is about.
 func (u Upload) Subject() record.Subject { return record.Subject(u.number) }
 
-// ParseUpload reads an uploaded Bundle and reports the first thing that is wrong with
-// it: the Bundle, its Composition, its Patient, and the number last, which the public
-// service leaves to its back end.
-//
-// Nothing is taken away and no date is made more precise than it was sent. What is
-// changed is said at arrange.
+// ParseUpload parses and validates an uploaded Bundle. It removes nothing and keeps the precision of dates; arrange
+// lists what it changes.
 func ParseUpload(body []byte) (Upload, error) {
 	if len(body) > MaxBundleBytes {
 		return Upload{}, TooLarge()
@@ -49,36 +45,9 @@ func ParseUpload(body []byte) (Upload, error) {
 	if err != nil {
 		return Upload{}, err
 	}
-	id := bundle.Get("identifier")
-	if err := first(
-		is(bundle.Get("resourceType"), "Bundle", "resourceType"),
-		is(bundle.Get("type"), "document", "Bundle.type"),
-		fits(id.Get("value"), fhir.IsUUID, "Bundle.identifier.value"),
-		fits(bundle.Get("timestamp"), isMoment, "Bundle.timestamp"),
-	); err != nil {
+	composition, patient, number, err := checkDocument(bundle)
+	if err := checkContent(bundle, err); err != nil {
 		return Upload{}, err
-	}
-	composition, err := only(bundle, "Composition")
-	if err != nil {
-		return Upload{}, err
-	}
-	if err := checkComposition(bundle.Get("entry").At(composition).Get("resource")); err != nil {
-		return Upload{}, err
-	}
-	patient, err := only(bundle, "Patient")
-	if err != nil {
-		return Upload{}, err
-	}
-	number, err := checkPatient(bundle, composition, patient)
-	if err != nil {
-		return Upload{}, err
-	}
-	// What else an entry holds is the practice's to say, but one that is null or a text would keep every reader from
-	// the whole summary.
-	for _, entry := range bundle.Get("entry").List() {
-		if err := fits(entry.Get("resource").Get("resourceType"), anyText, "Bundle.entry.resource"); err != nil {
-			return Upload{}, err
-		}
 	}
 	u := Upload{number: number, patient: bundle.Get("entry").At(patient).Get("resource").Get("id").Str()}
 	u.made, _ = time.Parse(time.RFC3339, bundle.Get("timestamp").Str())
@@ -88,6 +57,36 @@ func ParseUpload(body []byte) (Upload, error) {
 	u.id = arrange(bundle, composition, patient)
 	u.body = bundle.JSON()
 	return u, nil
+}
+
+// checkDocument returns the indexes of a summary's Composition and Patient, and the NHS number. It reports the first
+// error in the order of the national service: the Bundle, the Composition, the Patient, and the number last.
+func checkDocument(bundle *fhir.Value) (composition, patient int, number fhir.Number, err error) {
+	err = first(
+		is(bundle.Get("resourceType"), "Bundle", "resourceType"),
+		is(bundle.Get("type"), "document", "Bundle.type"),
+		fits(bundle.Get("identifier").Get("value"), fhir.IsUUID, "Bundle.identifier.value"),
+		fits(bundle.Get("timestamp"), isMoment, "Bundle.timestamp"),
+	)
+	if err == nil {
+		composition, err = only(bundle, "Composition")
+	}
+	if err == nil {
+		err = checkComposition(bundle.Get("entry").At(composition).Get("resource"))
+	}
+	if err == nil {
+		patient, err = only(bundle, "Patient")
+	}
+	if err == nil {
+		number, err = checkPatient(bundle, composition, patient)
+	}
+	// FHIR allows an entry without a resource, but readers of a summary do not expect one.
+	for _, entry := range bundle.Get("entry").List() {
+		if err == nil {
+			err = fits(entry.Get("resource").Get("resourceType"), anyText, "Bundle.entry.resource")
+		}
+	}
+	return composition, patient, number, err
 }
 
 // parse reads a body's JSON.

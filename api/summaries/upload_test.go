@@ -106,19 +106,19 @@ func TestUploadForms(t *testing.T) {
 	}
 }
 
-// TestMoments: dates as they are sent, and what is none.
+// TestMoments checks which forms of meta.lastUpdated are accepted.
 func TestMoments(t *testing.T) {
 	accepts := func(moment string) bool {
-		_, err := summaries.ParseUpload([]byte(strings.Replace(summary(ann, firstID), "2020-12-14T13:23:10+00:00", moment, 1)))
+		_, err := summaries.ParseUpload([]byte(with(t, summary(ann, firstID), compositionPath+"meta.lastUpdated", moment)))
 		return err == nil
 	}
-	for _, good := range []string{"2020", "2020-02", "2020-02-29", "2020-02-29T23:59", "2020-02-29T23:59Z", "2020-02-29T23:59:60Z",
+	for _, good := range []string{"2020-02-29T23:59", "2020-02-29T23:59Z", "2020-02-29T23:59:60Z",
 		"2020-02-29T23:59:59.123+14:00", "2020-02-29T23:59-01:00", "2012-03-15T06:51:38Z"} {
 		if !accepts(good) {
 			t.Errorf("%q is refused", good)
 		}
 	}
-	for _, bad := range []string{"20", "2020-2", "2021-02-29", "2020T10:00", "2020-02T10:00", "2020-02-29T", "2020-02-29T24:00", "2020-02-29T10",
+	for _, bad := range []string{"20", "2020", "2020-02-29", "2020-2", "2021-02-29", "2020T10:00", "2020-02T10:00", "2020-02-29T", "2020-02-29T24:00", "2020-02-29T10",
 		"2020-02-29T10:60", "2020-02-29T10:00:61", "2020-02-29T10:00:00.", "2020-02-29T10:00.5", "2020-02-29T10:00+1:00", "2020-02-29T10:00ZZ",
 		"2020-02-29T10:00+01:00Z", "2020-02-29T10:00Z+01:00", "2020-02-29T+0:00", "2020-02-29 10:00", "2020-02-29T10:00+15:00"} {
 		if accepts(bad) {

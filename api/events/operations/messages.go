@@ -233,6 +233,9 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 		if err := p.CheckInteraction(c.Header("InteractionID")); err != nil {
 			return fhir.Answer{}, err
 		}
+		if err := p.CheckContent(); err != nil {
+			return fhir.Answer{}, err
+		}
 		id, err := service.NewUUID(s.edge.Random())
 		if err != nil {
 			return fhir.Answer{}, err
