@@ -27,7 +27,9 @@ var (
 	rest       = flag.Int("rest", 0, "a campaign takes only seeds whose clients rest 2, 4 or 6 times as long as usual")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
 	autoOnly   = flag.Bool("auto-leases", false, "a campaign takes only seeds whose clusters take read leases by themselves")
-	known      = flag.Bool("known", true, "a campaign begins with the plans that have found defects")
+	known      = flag.Bool("known", true, "a campaign begins with the saved plans and the fixed seeds")
+	fixedOnly  = flag.Bool("fixed", false, "a campaign runs the saved plans and the fixed seeds, and no new seeds")
+	recording  = flag.Bool("record", false, "a campaign adds each new seed that fails to the fixed seeds")
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
 )
 
@@ -97,19 +99,20 @@ func (all *totals) text(took time.Duration) string {
 		all.simulated.Seconds()/took.Seconds(), all.cpu.Round(time.Second), all.simulated.Seconds()/all.cpu.Seconds(), list(all.faults), list(all.checked))
 }
 
-// A campaign runs the plans that have found defects, and then one new seed after the other. It prints each run that fails, and
-// the totals.
+// A campaign runs the saved plans and the fixed seeds, and then one new seed after another. It prints each run that
+// fails, and the totals.
 func TestCampaign(t *testing.T) {
-	if *campaign == 0 {
-		t.Skip("say with -campaign for how long")
+	if *campaign == 0 && !*fixedOnly {
+		t.Skip("set -campaign to a duration, or -fixed")
 	}
 	if !locksAreWaits {
 		t.Fatal("a campaign needs -tags simulation -ldflags=-checklinkname=0: without them disks take no time")
 	}
-	var files []string
+	var fixed []namedPlan
 	if *known {
-		files, _ = filepath.Glob(filepath.Join("testdata", "*.json")) // the pattern is sound
+		fixed = fixedPlans(t)
 	}
+	options := optionsFromFlags(cmp.Or(*lasting, campaignRunLength), *storms)
 	folder := *out
 	if folder == "" {
 		var err error
@@ -126,21 +129,24 @@ func TestCampaign(t *testing.T) {
 	var mu sync.Mutex
 	all, began := totals{faults: map[string]int{}, checked: map[string]int{}}, time.Now()
 	seed, told := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
-	fmt.Printf("%d known plans, then seeds from %d on\n", len(files), seed)
+	if fmt.Printf("%d saved plans and fixed seeds\n", len(fixed)); !*fixedOnly {
+		fmt.Printf("then new seeds from %d on\n", seed)
+	}
 	next := func() (p plan, name string) {
 		mu.Lock()
 		defer mu.Unlock()
-		if len(files) > 0 {
-			name, files = files[0], files[1:]
-			return readJSON[plan](t, name), strings.TrimSuffix(filepath.Base(name), ".json")
+		if len(fixed) > 0 {
+			first := fixed[0]
+			fixed = fixed[1:]
+			return first.plan, first.name
 		}
-		if time.Since(began) > *campaign || *days > 0 && all.simulated.Hours() >= *days*24 || *failFast && all.failed > 0 {
+		if *fixedOnly || time.Since(began) > *campaign || *days > 0 && all.simulated.Hours() >= *days*24 || *failFast && all.failed > 0 {
 			return p, ""
 		}
 		for ; p.Seed == 0 || !isAskedFor(p.Shape); seed++ {
-			p = drawPlan(seed, cmp.Or(*lasting, 20*time.Minute), *storms)
+			p = options.draw(seed)
 		}
-		return p, fmt.Sprint("seed-", p.Seed)
+		return p, fmt.Sprint(newSeedPrefix, p.Seed)
 	}
 	var running sync.WaitGroup
 	for range *processes {
@@ -150,6 +156,9 @@ func TestCampaign(t *testing.T) {
 				mu.Lock()
 				if all.add(r, cpu); len(r.Findings) > 0 {
 					fmt.Printf("FOUND in %s, after %v of CPU: %.300s\n", filepath.Join(folder, name), all.cpu.Round(time.Second), r.Findings[0])
+					if *recording && strings.HasPrefix(name, newSeedPrefix) {
+						recordSeed(t, seedsFile, p.Seed, options)
+					}
 				} else if err := os.RemoveAll(filepath.Join(folder, name)); err != nil {
 					t.Error(err)
 				}

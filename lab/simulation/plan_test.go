@@ -54,10 +54,28 @@ type fault struct {
 	Seed uint64
 }
 
-// drawPlan returns the plan of a seed, with faults for so long. Half of the seeds leave out most kinds of faults: a defect
-// that needs three of one kind in a row is hardly met where all kinds are mixed. With storms there is hardly a quiet
-// time between faults, and clients hurry at one in four: more is found with the same CPU, and less time passes.
+// planOptions holds the flags that decide, together with the seed, which plan is drawn.
+type planOptions struct {
+	// lasts is how long faults occur. If set, calm is the longest time between two storms of faults.
+	lasts, calm time.Duration
+	// With storms there is hardly a quiet time between faults, and clients hurry at one fault in four. That finds more
+	// with the same CPU, and simulates less time.
+	storms, splits, backups bool
+}
+
+// optionsFromFlags returns the options of the command line, with the given duration and storms.
+func optionsFromFlags(lasts time.Duration, storms bool) planOptions {
+	return planOptions{lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp}
+}
+
+// drawPlan returns the plan of a seed under the options of the command line.
 func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
+	return optionsFromFlags(lasts, storms).draw(seed)
+}
+
+// draw returns the plan of a seed. Half of the seeds leave out most kinds of faults, because a defect that needs three
+// faults of one kind in a row is rarely met when all kinds are mixed.
+func (o planOptions) draw(seed uint64) plan {
 	d := dice(seed, "shape")
 	s := shape{
 		Nodes: oneOf(d, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 6+d.IntN(4)), Shards: oneOf(d, 1, 1, 2, 2, 2, 3, 4), Voters: 3,
@@ -72,14 +90,14 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 	if d.IntN(5) == 0 {
 		s.Knows = shard.VersionFirst + d.IntN(shard.VersionNewest-shard.VersionFirst)
 	}
-	if storms {
+	if o.storms {
 		s.Rest = 2
 	}
 	p := plan{Seed: seed, Shape: s}
 
 	d = dice(seed, "faults")
 	few, calm, rushes := d.IntN(2) == 0, oneOf(d, 4*time.Minute, 10*time.Minute, 15*time.Minute), 0.07
-	if calm = cmp.Or(*quiet, calm); storms {
+	if calm = cmp.Or(o.calm, calm); o.storms {
 		calm, rushes = 10*time.Second, 0.25
 	}
 	var kinds []faultKind
@@ -90,10 +108,10 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 			}
 		}
 	}
-	for at := time.Duration(0); at < lasts; {
+	for at := time.Duration(0); at < o.lasts; {
 		k, after := oneOf(d, kinds...), upTo(d, oneOf(d, time.Second, 8*time.Second))
 		if at > 0 && d.IntN(5) == 0 { // faults come in storms, of five on average
-			after = min(upTo(d, calm), lasts-at)
+			after = min(upTo(d, calm), o.lasts-at)
 		}
 		f := fault{
 			Kind: k.name, After: after.Round(time.Millisecond), Lasts: upTo(d, k.longest).Round(time.Millisecond),
@@ -111,7 +129,7 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 		}
 	}
 	d = dice(seed, shardSplit)
-	for i := len(p.Faults) - 1; i >= 0 && *splits; i-- {
+	for i := len(p.Faults) - 1; i >= 0 && o.splits; i-- {
 		if next := &p.Faults[i]; d.IntN(3) == 0 {
 			split := fault{Kind: shardSplit, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
 			next.After = upTo(d, 400*time.Millisecond).Round(time.Millisecond)
@@ -119,14 +137,14 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 		}
 	}
 	d = dice(seed, shardMerge)
-	for i := len(p.Faults) - 1; i >= 0 && *splits; i-- {
+	for i := len(p.Faults) - 1; i >= 0 && o.splits; i-- {
 		if next := &p.Faults[i]; next.Kind != shardSplit && (i == 0 || p.Faults[i-1].Kind != shardSplit) && d.IntN(2) == 0 {
 			merge := fault{Kind: shardMerge, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
 			next.After = upTo(d, 400*time.Millisecond).Round(time.Millisecond)
 			p.Faults = slices.Insert(p.Faults, i, merge)
 		}
 	}
-	if *backsUp {
+	if o.backups {
 		p.Shape.Backups, p.Faults = true, withBackups(seed, s, p.Faults)
 	}
 	return p
