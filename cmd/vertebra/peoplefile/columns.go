@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"vertebra/cmd/vertebra/textfile"
 )
 
 // field is what a column says of a person, in words for people.
@@ -119,9 +121,9 @@ type header struct {
 }
 
 // headerOf reads a row as a header. It is one if it names two fields at least.
-func headerOf(r row, renamed map[string]string) (h header, ok bool) {
-	h, known := header{cells: r.cells, line: r.line, fields: make([]field, len(r.cells))}, map[field]bool{}
-	for i, cell := range r.cells {
+func headerOf(r textfile.Row, renamed map[string]string) (h header, ok bool) {
+	h, known := header{cells: r.Cells, line: r.Line, fields: make([]field, len(r.Cells))}, map[field]bool{}
+	for i, cell := range r.Cells {
 		name, isRenamed := renamed[plain(cell)]
 		if !isRenamed {
 			name = cell

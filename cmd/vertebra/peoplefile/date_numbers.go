@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"vertebra/cmd/vertebra/textfile"
 )
 
 // A spreadsheet removes the leading zero from a six-digit date, so 010175 (1 January 1975) becomes 10175. That is also
@@ -42,8 +44,8 @@ func isSixDigitDate(text string) bool {
 }
 
 // observe records the six-digit dates of a row.
-func (d *dateNumbers) observe(h header, r row) {
-	for i, cell := range r.cells[:min(len(r.cells), len(h.fields))] {
+func (d *dateNumbers) observe(h header, r textfile.Row) {
+	for i, cell := range r.Cells[:min(len(r.Cells), len(h.fields))] {
 		if isDateField(h.fields[i]) {
 			if text, _ := clean(cell); isSixDigitDate(code(text)) {
 				d.sixDigit[h.fields[i]] = true
@@ -53,16 +55,16 @@ func (d *dateNumbers) observe(h header, r row) {
 }
 
 // observeAll records the six-digit dates of all remaining rows.
-func (d *dateNumbers) observeAll(h header, rows *rowReader) error {
+func (d *dateNumbers) observeAll(h header, rows *textfile.RowReader) error {
 	for {
-		r, err := rows.next()
+		r, err := rows.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if r.line > h.line {
+		if r.Line > h.line {
 			d.observe(h, r)
 		}
 	}
@@ -70,8 +72,8 @@ func (d *dateNumbers) observeAll(h header, rows *rowReader) error {
 
 // check returns an error if a date in the row may be a six-digit date that has lost its zeros. That applies to every
 // serial number in a column with six-digit dates, and in the other date column to those that fit such a date.
-func (d *dateNumbers) check(h header, r row) error {
-	for i, cell := range r.cells[:min(len(r.cells), len(h.fields))] {
+func (d *dateNumbers) check(h header, r textfile.Row) error {
+	for i, cell := range r.Cells[:min(len(r.Cells), len(h.fields))] {
 		f := h.fields[i]
 		if !isDateField(f) {
 			continue
@@ -83,7 +85,7 @@ func (d *dateNumbers) check(h header, r row) error {
 		case d.sixDigit[f], len(d.sixDigit) > 0 && isSixDigitDate(strings.Repeat("0", 6-len(m[1]))+m[1]):
 			return &cellError{h.cells[i], errLostZero}
 		case d.firstSerial[f] == 0:
-			d.firstSerial[f] = r.line
+			d.firstSerial[f] = r.Line
 		}
 	}
 	return nil
@@ -111,5 +113,5 @@ func (f *File) ScanDates(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return f.table.dates.observeAll(f.table.header, newRowReader(again.Text, f.table.comma))
+	return f.table.dates.observeAll(f.table.header, textfile.NewRowReader(again.Text, f.table.comma))
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"vertebra/cmd/vertebra/textfile"
 )
 
 // However JSON is broken, its resources come in order and end. Where it is a list of people, each of them comes, as it is.
@@ -64,20 +66,20 @@ func FuzzTable(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
-		rows, line, end := newRowReader(bufio.NewReader(bytes.NewReader(input)), ','), int64(0), int64(0)
+		rows, line, end := textfile.NewRowReader(bufio.NewReader(bytes.NewReader(input)), ','), int64(0), int64(0)
 		var got [][]string
 		damaged := false
 		for {
-			row, err := rows.next()
+			row, err := rows.Next()
 			if errors.Is(err, io.EOF) {
 				break
 			}
-			if err != nil || row.line <= line || row.end <= end {
+			if err != nil || row.Line <= line || row.End <= end {
 				t.Fatalf("%+v behind line %d at %d: %v", row, line, end, err)
 			}
-			line, end, damaged = row.line, row.end, damaged || row.fault != "" || row.marked
-			if strings.TrimSpace(strings.Join(row.cells, "x")) != "" {
-				got = append(got, row.cells)
+			line, end, damaged = row.Line, row.End, damaged || row.Fault != "" || row.Marked
+			if strings.TrimSpace(strings.Join(row.Cells, "x")) != "" {
+				got = append(got, row.Cells)
 			}
 		}
 		if end != int64(len(input)) {

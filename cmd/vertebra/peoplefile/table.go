@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"vertebra/bench/load"
+	"vertebra/cmd/vertebra/textfile"
 )
 
 // maxTitles bounds the rows above a header.
@@ -25,7 +26,7 @@ type table struct {
 	comma  rune
 	header header
 	order  DateOrder
-	rows   *rowReader
+	rows   *textfile.RowReader
 	// options are those with which the file was opened.
 	options Options
 	dates   dateNumbers
@@ -47,7 +48,7 @@ func (f *File) openTable(o Options) error {
 		return err
 	}
 	t := &table{file: f, order: o.Dates, options: o, seen: firstRows{}, dates: dateNumbers{map[field]bool{}, map[field]int64{}}}
-	if t.comma = separatorOf(sample); t.comma == 0 {
+	if t.comma = textfile.Separator(sample); t.comma == 0 {
 		return &KindError{"text, but neither JSON nor a table", "ask for the people as FHIR JSON or CSV"}
 	}
 	// Each is ITS NAME=a name that is known, or nothing.
@@ -59,7 +60,7 @@ func (f *File) openTable(o Options) error {
 		}
 		renamed[plain(column[:at])] = column[at+1:]
 	}
-	rows := newRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)
+	rows := textfile.NewRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)
 	if err := t.findHeader(rows, renamed); err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (f *File) openTable(o Options) error {
 			return err
 		}
 	}
-	if err := t.dates.observeAll(t.header, newRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)); err != nil {
+	if err := t.dates.observeAll(t.header, textfile.NewRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)); err != nil {
 		return err
 	}
 	f.table, f.Form = t, t.String()
@@ -93,9 +94,9 @@ func (t *table) String() string {
 	return text
 }
 
-func (t *table) findHeader(rows *rowReader, renamed map[string]string) error {
+func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) error {
 	for range maxTitles {
-		row, err := rows.next()
+		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
@@ -127,31 +128,31 @@ func (t *table) findHeader(rows *rowReader, renamed map[string]string) error {
 
 // orderOf finds out whether day or month comes first, from the dates among the first rows that can only be one. What some
 // rows have, the others have too: they come from one export.
-func (h header) orderOf(rows *rowReader) (DateOrder, error) {
+func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 	var order DateOrder
 	var open, since int64
 	for {
-		row, err := rows.next()
+		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
 			return "", err
 		}
-		for i, cell := range row.cells {
+		for i, cell := range row.Cells {
 			if i >= len(h.fields) || !isDateField(h.fields[i]) {
 				continue
 			}
 			text, _ := clean(cell) // a fault is the row's
 			shown := showsOrder(code(text))
 			if shown != "" && order != "" && shown != order {
-				return "", &KindError{"a table with dates of both orders, day first and month first", fmt.Sprintf("lines %d and %d do not go together; write the dates as 1975-04-23", since, row.line)}
+				return "", &KindError{"a table with dates of both orders, day first and month first", fmt.Sprintf("lines %d and %d do not go together; write the dates as 1975-04-23", since, row.Line)}
 			}
 			if shown != "" && order == "" {
-				order, since = shown, row.line
+				order, since = shown, row.Line
 			}
 			if _, err := readDate(code(text), ""); errors.Is(err, errOrder) && open == 0 {
-				open = row.line
+				open = row.Line
 			}
 		}
 	}
@@ -162,30 +163,30 @@ func (h header) orderOf(rows *rowReader) (DateOrder, error) {
 }
 
 func (t *table) split(input *bufio.Reader) func() (load.Record, error) {
-	t.rows = newRowReader(input, t.comma)
+	t.rows = textfile.NewRowReader(input, t.comma)
 	return t.next
 }
 
 // next returns the record of the next row that describes a patient.
 func (t *table) next() (load.Record, error) {
 	for {
-		row, err := t.rows.next()
+		row, err := t.rows.Next()
 		if errors.Is(err, io.EOF) {
 			return load.Record{}, t.file.nobody()
 		}
 		if err != nil {
 			return load.Record{}, err
 		}
-		if row.line <= t.header.line || row.fault == "" && t.header.isNobody(row) {
-			if row.line > t.header.line && strings.TrimSpace(strings.Join(row.cells, "")) != "" {
+		if row.Line <= t.header.line || row.Fault == "" && t.header.isNobody(row) {
+			if row.Line > t.header.line && strings.TrimSpace(strings.Join(row.Cells, "")) != "" {
 				if t.file.passed.rows++; t.file.passed.rows == 1 {
-					t.file.passed.firstRow = row.line
+					t.file.passed.firstRow = row.Line
 				}
 			}
 			continue
 		}
 		t.file.passed.taken++
-		record := load.Record{Line: row.line, End: row.end, Fault: row.fault}
+		record := load.Record{Line: row.Line, End: row.End, Fault: row.Fault}
 		if record.Fault == "" {
 			record.Fault = t.header.lengthFault(row)
 		}
@@ -199,27 +200,27 @@ func (t *table) next() (load.Record, error) {
 }
 
 // convert returns the Patient of a row as JSON, or the reason why the row is skipped.
-func (t *table) convert(r row) ([]byte, error) {
+func (t *table) convert(r textfile.Row) ([]byte, error) {
 	t.dates.observe(t.header, r)
 	if err := t.dates.check(t.header, r); err != nil {
 		return nil, err
 	}
-	p, err := t.header.patient(r.cells, t.order)
+	p, err := t.header.patient(r.Cells, t.order)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.seen.check(p, r.line); err != nil {
+	if err := t.seen.check(p, r.Line); err != nil {
 		return nil, err
 	}
 	return p.encode()
 }
 
 // isNobody reports whether a row is about nobody: an empty one, a total below the table, the header again.
-func (h header) isNobody(r row) bool {
-	if slices.Equal(r.cells, h.cells) {
+func (h header) isNobody(r textfile.Row) bool {
+	if slices.Equal(r.Cells, h.cells) {
 		return true
 	}
-	for i, cell := range r.cells {
+	for i, cell := range r.Cells {
 		if i >= len(h.fields) {
 			break
 		}
@@ -240,14 +241,14 @@ func (h header) isNobody(r row) bool {
 
 // lengthFault refuses a row with more cells than the header, whose values stand in wrong columns. Spreadsheets leave out
 // empty cells at the end of a row, so it may be shorter.
-func (h header) lengthFault(r row) string {
-	for i := len(h.cells); i < len(r.cells); i++ {
-		if strings.TrimSpace(r.cells[i]) != "" {
+func (h header) lengthFault(r textfile.Row) string {
+	for i := len(h.cells); i < len(r.Cells); i++ {
+		if strings.TrimSpace(r.Cells[i]) != "" {
 			return "it has more cells than the header: a text with the separator in it has to stand in quotation marks"
 		}
 	}
-	if r.marked && len(r.cells) != len(h.cells) {
-		return errMark.Error()
+	if r.Marked && len(r.Cells) != len(h.cells) {
+		return textfile.MisquotedRow
 	}
 	return ""
 }
