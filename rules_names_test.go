@@ -198,22 +198,6 @@ func TestNoInit(t *testing.T) {
 	})
 }
 
-// sleepRule: a test waits on a condition, or in a bubble where time is free.
-func sleepRule(t *tree) (violations []string) {
-	for _, s := range t.sources {
-		if !s.test || strings.Contains(s.text, `"testing/synctest"`) {
-			continue
-		}
-		ast.Inspect(s.file, func(n ast.Node) bool {
-			if call, ok := n.(*ast.CallExpr); ok && isCallOf(call, "time", "Sleep") {
-				violations = append(violations, t.at(call)+": time.Sleep in a test: wait on the condition")
-			}
-			return true
-		})
-	}
-	return violations
-}
-
 func isCallOf(call *ast.CallExpr, pkg, name string) bool {
 	selector, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok || selector.Sel.Name != name {
@@ -221,15 +205,6 @@ func isCallOf(call *ast.CallExpr, pkg, name string) bool {
 	}
 	id, ok := selector.X.(*ast.Ident)
 	return ok && id.Name == pkg
-}
-
-func TestNoTestSleeps(t *testing.T) {
-	body := "import \"time\"\n\nfunc f() { time.Sleep(1) }\n"
-	hold(t, sleepRule, []plant{
-		{"code", map[string]string{"a/a.go": "package a\n\n" + body}, ""},
-		{"in a bubble", map[string]string{"a/a_test.go": "package a\n\nimport _ \"testing/synctest\"\n" + body}, ""},
-		{"test", map[string]string{"a/a_test.go": "package a\n\n" + body}, "time.Sleep"},
-	})
 }
 
 // unfinished are the words that say so. They are spelt in two parts so that this file

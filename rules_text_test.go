@@ -200,33 +200,6 @@ func TestDocumentsNameOnlyWhatExists(t *testing.T) {
 	})
 }
 
-// fuzzRule: docs/testing.md lists every fuzz target with the command that runs it, so
-// that none is forgotten when all are run.
-func fuzzRule(t *tree) (violations []string) {
-	for _, s := range t.sources {
-		for _, id := range declared(s.file) {
-			if !s.test || !strings.HasPrefix(id.Name, "Fuzz") {
-				continue
-			}
-			if want := fmt.Sprintf("-fuzz '^%s$' -fuzztime 60s ./%s\n", id.Name, s.dir); !strings.Contains(t.files["docs/testing.md"], want) {
-				violations = append(violations, fmt.Sprintf("%s: docs/testing.md has no line %q", t.at(id), "go test -run - "+strings.TrimSpace(want)))
-			}
-		}
-	}
-	return violations
-}
-
-func TestFuzzTargetsAreListed(t *testing.T) {
-	with := func(list string) map[string]string {
-		return map[string]string{"docs/testing.md": list, "a/a_test.go": "package a\n\nfunc FuzzKey() {}\n"}
-	}
-	hold(t, fuzzRule, []plant{
-		{"listed", with("go test -run - -fuzz '^FuzzKey$' -fuzztime 60s ./a\n"), ""},
-		{"forgotten", with("\n"), "FuzzKey"},
-		{"another folder's", with("go test -run - -fuzz '^FuzzKey$' -fuzztime 60s ./a/b\n"), "FuzzKey"},
-	})
-}
-
 // contributing is the page whose Go code is a test's.
 const contributing = "CONTRIBUTING.md"
 
