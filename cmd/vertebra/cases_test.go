@@ -18,10 +18,14 @@ func TestSharedCases(t *testing.T) {
 		t.Skip("the runner of the shared cases needs python3")
 	}
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
-	out, err := exec.Command(python, filepath.Join(cases, "run"), "--base", p.base(),
-		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json"),
-		filepath.Join(cases, "bulk-data.json"), filepath.Join(cases, "immunisations.json"), filepath.Join(cases, "referrals-and-booking.json"), filepath.Join(cases, "deaths-and-data-quality.json"),
-	).CombinedOutput()
+	args := []string{filepath.Join(cases, "run"), "--base", p.base()}
+	for _, name := range []string{
+		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3",
+		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
+	} {
+		args = append(args, filepath.Join(cases, name+".json"))
+	}
+	out, err := exec.Command(python, args...).CombinedOutput()
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	last := lines[len(lines)-1]
 	if err != nil || !strings.HasSuffix(last, " 0 failed") || strings.HasPrefix(last, "0 passed") {
