@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,189 +20,235 @@ import (
 	"vertebra/bench/people"
 )
 
-// Mistake is a kind of registration.
-type Mistake struct {
-	Name    string
-	Percent int
-	// Usual kinds add up to a hundred percent. The others come on top: they have two difficulties at once, or no right answer.
-	Usual, Numbered bool
-	// make changes the details, and reports false for a person with whom the mistake cannot be made.
-	make func(*registrar, *care.Death, people.Person) bool
+// Counts sorts registrations by their outcome.
+type Counts struct {
+	Sent int
+	// Right counts the deaths recorded for the dead person, and Wrong those recorded for a living one.
+	Right, Wrong int
+	// Identical counts the deaths recorded for a living person whose details all equal the registration's. No rule can
+	// tell such people apart, so they are not in Wrong.
+	Identical int
+	// Cancelled counts the right ones that were cancelled afterwards, and whose people then read as alive.
+	Cancelled int
 }
 
-// Mistakes are all kinds.
-func Mistakes() []Mistake {
-	none := func(*registrar, *care.Death, people.Person) bool { return true }
-	return []Mistake{
-		{"no mistake", 70, true, true, none},
-		{"a typo in a name", 10, true, true, (*registrar).mistype},
-		{"day and month swapped", 5, true, true, (*registrar).swap},
-		{"an old address", 5, true, true, (*registrar).move},
-		{"no number", 10, true, false, none},
-		{"no number, a typo", 2, false, false, (*registrar).mistype},
-		{"no number, swapped", 1, false, false, (*registrar).swap},
-		{"no number, an old address", 1, false, false, (*registrar).move},
-		{"not a person here", 2, false, false, (*registrar).estrange},
-	}
+func (c *Counts) add(other Counts) {
+	c.Sent, c.Right, c.Wrong = c.Sent+other.Sent, c.Right+other.Right, c.Wrong+other.Wrong
+	c.Identical, c.Cancelled = c.Identical+other.Identical, c.Cancelled+other.Cancelled
 }
 
-// Registered is what came of the registrations of one kind.
+// backOffice formats the number and the share of the registrations that were left to the back office.
+func (c Counts) backOffice() string {
+	left := c.Sent - c.Right - c.Wrong - c.Identical
+	return fmt.Sprintf("%d (%.2f%%)", left, 100*float64(left)/float64(max(c.Sent, 1)))
+}
+
+// Registered is the result for one kind of registration.
 type Registered struct {
-	Mistake
-	// Of those that were Sent, Right and Wrong ones were matched at once. The rest are left for people.
-	Sent, Right, Wrong int
-	// TakenBack of the right ones were cancelled, and their people read as living again.
-	TakenBack int
-	// P50 and P99 are until the answer, which waits for the person's record.
+	Kind
+	Counts
+	// P50 and P99 measure the time until the response, which waits for the person's record to change.
 	P50, P99 time.Duration
 }
 
-// String is a line of the report.
+// String returns a line of the report.
 func (r Registered) String() string {
-	return fmt.Sprintf("%-26s %6d sent, %6d matched at once, %d wrongly, %4d left for people, %3d taken back; to the record p50 %v, p99 %v",
-		r.Name, r.Sent, r.Right, r.Wrong, r.Sent-r.Right-r.Wrong, r.TakenBack, r.P50, r.P99)
+	return fmt.Sprintf("%-34s %5d sent, %5d matched, %d wrongly, %d identical, back office %14s, %2d cancelled; p50 %v, p99 %v",
+		r.Name, r.Sent, r.Right, r.Wrong, r.Identical, r.backOffice(), r.Cancelled, r.P50, r.P99)
 }
 
-// cancelledOneIn is the share of the registrations that are cancelled.
-const cancelledOneIn = 100
+// Totals sums up all registrations, and those with the correct NHS number.
+type Totals struct{ All, CorrectNumber Counts }
 
-// registrar makes registrations up, each for another person.
+// String returns the closing lines of the report.
+func (t Totals) String() string {
+	return fmt.Sprintf("living people marked dead: %d of %d registrations\n"+
+		"counted separately, all details equal a living person's: %d\n"+
+		"sent to the back office: %s of all, %s of the %d with the correct NHS number",
+		t.All.Wrong, t.All.Sent, t.All.Identical, t.All.backOffice(), t.CorrectNumber.backOffice(), t.CorrectNumber.Sent)
+}
+
+const (
+	// cancelledOneIn is the share of the registrations that are cancelled.
+	cancelledOneIn = 100
+	// lastBirthYear sorts after the birth date of everyone who dies.
+	lastBirthYear = "2020"
+)
+
+// deathCase is a registration together with the truth about it.
+type deathCase struct {
+	death care.Death
+	// person is the generated person from whom the case was derived.
+	person people.Person
+	// deceased is the NHS number of the dead person's record, or empty if there is no record.
+	deceased string
+	// survivor is the NHS number of a living person who may be taken for the dead one. Only hard cases have one.
+	survivor string
+}
+
+// registrar generates registrations, each from a different person.
 type registrar struct {
 	Node
 	dice *rand.Rand
-	// order are the places of those who have not died yet.
+	// order lists the positions of the people who have not been used yet.
 	order []int
 	count int
+	// client acts as a user of the back office.
+	client *call.Client
 }
 
-// Deaths sends so many registrations of the usual kinds, and the others beside them, from some clients at once. It tells of each
-// kind when that is done.
-func Deaths(ctx context.Context, n Node, registrations, clients int, tell func(Registered)) error {
+// Deaths sends the given number of registrations from several clients at once, and calls report after each kind.
+func Deaths(ctx context.Context, n Node, registrations, clients int, report func(Registered)) (t Totals, err error) {
 	r := &registrar{Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 29))}
 	r.order = r.dice.Perm(n.People)
-	backOffice := call.NewClient(http.Header{
+	r.client = call.NewClient(http.Header{
 		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}, "Nhsd-Identity-Uuid": {"1"},
 		"Nhsd-User-Role-Ids": {"1"}, "Nhsd-User-Roles": {"R8015"}, "Nhsd-Session-Urid": {"1"},
 	}, patience)
-	defer backOffice.Close()
-	for _, kind := range Mistakes() {
-		result := Registered{Mistake: kind, Sent: registrations * kind.Percent / 100}
-		var mu sync.Mutex
-		var times []time.Duration
-		sending, ctx := errgroup.WithContext(ctx)
-		sending.SetLimit(clients)
-		for nth := 0; nth < result.Sent && ctx.Err() == nil; nth++ {
-			death, meant, err := r.draw(kind)
-			if err != nil {
-				return errors.Join(err, sending.Wait())
-			}
-			sending.Go(func() error {
-				found, took, err := r.register(ctx, backOffice, death)
-				cancels := err == nil && found == meant && nth%cancelledOneIn == 0
-				if cancels {
-					err = r.cancel(ctx, backOffice, death, meant)
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				if times = append(times, took); found == meant {
-					result.Right++
-				} else if found != "" {
-					result.Wrong++
-				}
-				if cancels {
-					result.TakenBack++
-				}
-				return err
-			})
+	defer r.client.Close()
+	for _, kind := range kinds() {
+		result, err := r.measure(ctx, kind, registrations*kind.Percent/100, clients)
+		if errors.Is(err, errNoGRPC) {
+			continue
+		} else if err != nil {
+			return t, fmt.Errorf("%s: %w", kind.Name, err)
 		}
-		if err := sending.Wait(); err != nil || len(times) < result.Sent {
-			return fmt.Errorf("%s: %w", kind.Name, cmp.Or(err, ctx.Err()))
+		if t.All.add(result.Counts); kind.Number == CorrectNumber {
+			t.CorrectNumber.add(result.Counts)
 		}
-		result.P50, result.P99 = quantile(times, 0.5), quantile(times, 0.99)
-		tell(result)
+		report(result)
 	}
-	return nil
+	return t, nil
 }
 
-// draw returns the next registration of a kind, and the NHS number of the person whom it means.
-func (r *registrar) draw(kind Mistake) (d care.Death, meant string, err error) {
+// measure generates and sends the registrations of one kind.
+func (r *registrar) measure(ctx context.Context, kind Kind, count, clients int) (result Registered, err error) {
+	result.Kind = kind
+	cases := make([]deathCase, count)
+	for i := range cases {
+		if cases[i], err = r.draw(kind); err != nil {
+			return result, err
+		}
+	}
+	if err := r.loadRelatives(ctx, cases); err != nil {
+		return result, err
+	}
+	var mu sync.Mutex
+	var times []time.Duration
+	sending, running := errgroup.WithContext(ctx)
+	sending.SetLimit(clients)
+	for i := 0; i < count && running.Err() == nil; i++ {
+		sending.Go(func() error {
+			outcome, took, err := r.send(running, cases[i], kind.Number, i%cancelledOneIn == 0)
+			mu.Lock()
+			defer mu.Unlock()
+			result.add(outcome)
+			times = append(times, took)
+			return err
+		})
+	}
+	err = cmp.Or(sending.Wait(), ctx.Err())
+	result.P50, result.P99 = quantile(times, 0.5), quantile(times, 0.99)
+	return result, err
+}
+
+// draw returns the next case of a kind.
+func (r *registrar) draw(kind Kind) (deathCase, error) {
 	for len(r.order) > 0 {
 		place := r.order[0]
 		if r.order = r.order[1:]; place%4 < 2 {
 			continue
 		}
 		p := r.Generator.Person(place)
-		if !p.Live || p.BirthDate > "2020" || gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
+		if !p.Live || p.BirthDate > lastBirthYear || p.Postcode == "" || gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
 			continue
 		}
 		r.count++
-		if d = r.deathOf(p); kind.make(r, &d, p) {
-			if meant = d.Number; !kind.Numbered {
-				d.Number = ""
-			}
-			return d, meant, nil
+		now := time.Now()
+		c := deathCase{person: p, deceased: string(p.Number), death: care.Death{
+			// An earlier date would make the generated vaccinations signs of life.
+			Registration: r.Nonce%1e17 + uint64(r.count), Died: now.AddDate(0, 0, -2).Format(time.DateOnly), Registered: now,
+			Number: string(p.Number), Family: p.Family, Given: p.Given[0], Gender: p.Gender, BirthDate: p.BirthDate, Postcode: p.Postcode,
+		}}
+		if kind.prepare(r, &c) {
+			return c, nil
 		}
 	}
-	return d, "", errors.New("there are too few people for so many registrations")
+	return deathCase{}, errors.New("the node holds too few people for this many registrations")
 }
 
-func (r *registrar) deathOf(p people.Person) care.Death {
-	return care.Death{
-		Registration: r.Nonce%1e17 + uint64(r.count), Died: "2024-05-02", Registered: time.Now(),
-		Number: string(p.Number), Family: p.Family, Given: p.Given[0], Gender: p.Gender, BirthDate: p.BirthDate, Postcode: p.Postcode,
+// send registers a death, and returns its outcome and how long the response took.
+func (r *registrar) send(ctx context.Context, c deathCase, number NumberSent, cancels bool) (outcome Counts, took time.Duration, err error) {
+	d := c.death
+	switch number {
+	case NoNumber:
+		d.Number = ""
+	case LivingNumber:
+		d.Number = c.survivor
 	}
-}
-
-func (r *registrar) mistype(d *care.Death, _ people.Person) bool {
-	name := [...]*string{&d.Family, &d.Given}[r.dice.IntN(2)]
-	*name = mistyped(r.dice, *name)
-	return true
-}
-
-func (r *registrar) swap(d *care.Death, _ people.Person) bool {
-	year, month, day := d.BirthDate[:4], d.BirthDate[5:7], d.BirthDate[8:]
-	d.BirthDate = year + "-" + day + "-" + month
-	return day <= "12" && day != month
-}
-
-// move gives a former postcode, or one that the record never had.
-func (r *registrar) move(d *care.Death, p people.Person) bool {
-	if d.Postcode = gjson.GetBytes(p.PDS, "history.address.0.postalCode").Str; d.Postcode == "" {
-		d.Postcode = r.Generator.Person(r.dice.IntN(r.People)).Postcode
-	}
-	return true
-}
-
-// estrange gives the details of a person whom the node does not hold.
-func (r *registrar) estrange(d *care.Death, _ people.Person) bool {
-	*d = r.deathOf(r.Generator.Person((r.People + r.count) % people.MaxPeople))
-	return d.BirthDate <= "2020"
-}
-
-// register returns the NHS number of the person whom a registration was matched to, "" for none.
-func (r *registrar) register(ctx context.Context, c *call.Client, d care.Death) (found string, took time.Duration, err error) {
 	began := time.Now()
-	answer, err := ask(ctx, c, r.HTTP, d.Register())
-	if took = time.Since(began); err != nil || gjson.GetBytes(answer.Body, "status").Str != "matched" {
-		return "", took, err
+	response, err := ask(ctx, r.client, r.HTTP, d.Register())
+	outcome.Sent, took = 1, time.Since(began)
+	if err != nil {
+		return outcome, took, err
 	}
-	answer, err = ask(ctx, c, r.HTTP, d.Read())
-	return gjson.GetBytes(answer.Body, "nhsNumber").Str, took, err
+	marked := c.survivor // whose record must be checked, whatever the response says
+	if gjson.GetBytes(response.Body, "status").Str == "matched" {
+		if response, err = ask(ctx, r.client, r.HTTP, d.Read()); err != nil {
+			return outcome, took, err
+		}
+		if found := gjson.GetBytes(response.Body, "nhsNumber").Str; found == c.deceased {
+			outcome.Right = 1
+		} else {
+			marked = found
+		}
+	}
+	if marked != "" {
+		patient, err := r.read(ctx, marked)
+		switch {
+		case err != nil:
+			return outcome, took, err
+		case !patient.Get("deceasedDateTime").Exists() && marked == c.survivor:
+		case isIdentical(d, patient):
+			return Counts{Sent: 1, Identical: 1}, took, nil
+		default:
+			return Counts{Sent: 1, Wrong: 1}, took, nil
+		}
+	}
+	if cancels && outcome.Right == 1 {
+		outcome.Cancelled, err = 1, r.cancel(ctx, d, c.deceased)
+	}
+	return outcome, took, err
 }
 
-// cancel takes a death back, and reads the person before and after.
-func (r *registrar) cancel(ctx context.Context, c *call.Client, d care.Death, number string) error {
-	read := call.New(http.MethodGet, call.Demographics+"/Patient/"+number)
-	var dead []bool
-	for _, request := range []call.Request{read, d.Cancel(), read} {
-		answer, err := ask(ctx, c, r.HTTP, request)
-		if err != nil {
-			return err
-		}
-		dead = append(dead, gjson.GetBytes(answer.Body, "deceasedDateTime").Exists())
+// isIdentical reports whether every detail of a registration equals the Patient's.
+func isIdentical(d care.Death, patient gjson.Result) bool {
+	name := patient.Get(`name.#(use=="usual")`)
+	sent := []string{cmp.Or(d.Number, patient.Get("id").Str), d.Family, d.Given, d.Gender, d.BirthDate, d.Postcode}
+	recorded := []string{patient.Get("id").Str, name.Get("family").Str, name.Get("given.0").Str, patient.Get("gender").Str,
+		patient.Get("birthDate").Str, patient.Get(`address.#(use=="home").postalCode`).Str}
+	return slices.EqualFunc(sent, recorded, strings.EqualFold)
+}
+
+func (r *registrar) read(ctx context.Context, number string) (gjson.Result, error) {
+	response, err := ask(ctx, r.client, r.HTTP, call.New(http.MethodGet, call.Demographics+"/Patient/"+number))
+	return gjson.ParseBytes(response.Body), err
+}
+
+// cancel cancels a registration, and checks that the person reads as dead before and as alive afterwards.
+func (r *registrar) cancel(ctx context.Context, d care.Death, number string) error {
+	before, err := r.read(ctx, number)
+	if err != nil {
+		return err
 	}
-	if !dead[0] || dead[2] {
-		return fmt.Errorf("dead after the registration: %t; after its cancellation: %t", dead[0], dead[2])
+	if _, err := ask(ctx, r.client, r.HTTP, d.Cancel()); err != nil {
+		return err
 	}
-	return nil
+	after, err := r.read(ctx, number)
+	wasDead, isDead := before.Get("deceasedDateTime").Exists(), after.Get("deceasedDateTime").Exists()
+	hidden := before.Get("meta.security.0.code").Str == "V" // a very restricted record shows no date of death
+	if err == nil && (!wasDead && !hidden || isDead) {
+		err = fmt.Errorf("dead after the registration: %t; after its cancellation: %t", wasDead, isDead)
+	}
+	return err
 }

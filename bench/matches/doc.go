@@ -1,8 +1,10 @@
-// Package matches measures how well and how fast a running node finds whom some details mean: in registrations of deaths, and in
-// batch traces. The details are those of made-up people, with the mistakes that people make, so each match can be called right or wrong.
+// Package matches measures how accurately and how fast a running node matches people, in death registrations and in
+// batch traces. The details are those of synthetic patients with typical mistakes, so each match is known to be right
+// or wrong. A fifth of the registrations are hard cases: twins, spouses, parents, namesakes and swapped NHS numbers.
 //
-// The node believes a gateway's headers. Deaths change it: they stay registered. Only people whose place leaves 2 or 3 when divided
-// by four die, so that the mixes of package bench can still be run.
+// The node must trust a gateway's headers. A run changes it: relatives and namesakes are loaded, and deaths stay
+// registered. Only people whose position leaves 2 or 3 when divided by four die, so the mixes of package bench still
+// run afterwards.
 package matches
 
 import (
@@ -18,10 +20,10 @@ import (
 
 // Node is one that holds the first People of a generator.
 type Node struct {
-	// HTTP and Admin are host:port.
-	HTTP, Admin string
-	Generator   *people.Generator
-	People      int
+	// HTTP, GRPC and Admin are host:port. If GRPC is empty, the kinds of registration that load a relative are skipped.
+	HTTP, GRPC, Admin string
+	Generator         *people.Generator
+	People            int
 	// Nonce tells what this run makes from what others made.
 	Nonce uint64
 }

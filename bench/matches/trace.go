@@ -148,7 +148,7 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 	}
 }
 
-// judge downloads a reply, and counts its matches.
+// judge downloads a reply, and counts its right and wrong matches.
 func (t *tracer) judge(ctx context.Context, message string, result *Traced) error {
 	var text []byte
 	for chunk, more := 1, true; more; chunk++ {
@@ -160,7 +160,7 @@ func (t *tracer) judge(ctx context.Context, message string, result *Traced) erro
 	}
 	header, text, _ := bytes.Cut(text, []byte("\n"))
 	rows := csv.NewReader(bytes.NewReader(text))
-	const matchedNumber = 25 // the column
+	const code, matchedNumber = 24, 25 // columns
 	for i := range result.Rows {
 		row, err := rows.Read()
 		if err != nil || len(row) <= matchedNumber || row[0] != fmt.Sprint(i) {
@@ -168,7 +168,7 @@ func (t *tracer) judge(ctx context.Context, message string, result *Traced) erro
 		}
 		if p := t.Generator.Person(i % t.People); row[matchedNumber] == string(p.Number) {
 			result.Right++
-		} else if row[matchedNumber] != "" && p.Live {
+		} else if (row[code] == "00" || row[code] == "90") && p.Live {
 			result.Wrong++
 		}
 	}

@@ -16,6 +16,7 @@ import (
 // matchingSettings are those of bench matching.
 type matchingSettings struct {
 	HTTP          string `koanf:"http"`
+	GRPC          string `koanf:"grpc"`
 	Admin         string `koanf:"admin"`
 	Patients      int    `koanf:"patients"`
 	Seed          uint64 `koanf:"seed"`
@@ -24,25 +25,30 @@ type matchingSettings struct {
 	Rows          int    `koanf:"rows"`
 }
 
+const defaultMatchingHTTP = "127.0.0.1:8080"
+
 // maxTracedRows is the most that a file of the batch trace may have.
 const maxTracedRows = 500_000
 
 func (p *program) benchMatchingCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "matching",
-		Short: "Measure batch traces and registrations of deaths on a running node: who is found, and how fast",
-		Long: `Measure batch traces and registrations of deaths on a running node: who is found, and how fast.
+		Short: "Measure the accuracy and speed of batch traces and death registrations on a running node",
+		Long: `Measure the accuracy and speed of batch traces and death registrations on a running node.
 
-The node is one of 'vertebra serve --access gateway' and holds the people of --patients and
---seed. It is sent two files of --rows, one with NHS numbers and one with misspelt names,
-while a client reads people. Then --registrations of deaths follow, with the mistakes that
-registrars make. These people stay dead, so deaths can be measured on a node once.
+The node runs 'vertebra serve --access gateway' and holds the people of --patients and
+--seed. It receives two files of --rows, one with NHS numbers and one with misspelt names,
+while a client reads people. Then it receives --registrations deaths with typical mistakes.
+A fifth of them are hard cases: twins, spouses, a parent and child with one name, namesakes
+and swapped NHS numbers. The command loads these relatives itself. The deaths stay
+recorded, so they can be measured only once on a node.
 
-Exit status: 0 measured, 1 stopped, 2 wrong use, 3 a usual registration was matched wrongly.`,
+Exit status: 0 measured, 1 stopped, 2 wrong use, 3 a living person was marked dead.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
-	flags.String("http", "127.0.0.1:8080", "FHIR address of the node")
+	flags.String("http", defaultMatchingHTTP, "FHIR address of the node")
+	flags.String("grpc", "", "its gRPC address, for loading relatives; 127.0.0.1:9090 if --http has its default")
 	flags.String("admin", "127.0.0.1:7070", "its admin address")
 	flags.Int("patients", 1000, "how many people of the seed the node holds")
 	flags.Uint64("seed", 1, "seed of the people, and of the mistakes")
@@ -58,11 +64,17 @@ func (s *matchingSettings) validate() (matches.Node, error) {
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"admin", s.Admin}} {
 		f.checkLoopback(a)
 	}
+	if s.GRPC == "" && s.HTTP == defaultMatchingHTTP { // beside another --http, this port may be another node's
+		s.GRPC = "127.0.0.1:9090"
+	}
+	if s.GRPC != "" {
+		f.checkLoopback(namedAddress{"grpc", s.GRPC})
+	}
 	f.check(s.Patients >= 1 && s.Patients <= maxPatients, "patients", "%d is not between 1 and %d", s.Patients, maxPatients)
 	f.check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
 	f.check(s.Registrations >= 0 && s.Registrations <= s.Patients/5, "registrations", "%d is not between 0 and a fifth of the people", s.Registrations)
 	f.check(s.Rows >= 0 && s.Rows <= maxTracedRows, "rows", "%d is not between 0 and %d", s.Rows, maxTracedRows)
-	return matches.Node{HTTP: s.HTTP, Admin: s.Admin, Generator: people.New(s.Seed), People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
+	return matches.Node{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Generator: people.New(s.Seed), People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
 }
 
 func (p *program) runMatching(ctx context.Context, s matchingSettings, node matches.Node) error {
@@ -70,16 +82,18 @@ func (p *program) runMatching(ctx context.Context, s matchingSettings, node matc
 	if err == nil && s.Rows > 0 {
 		err = matches.BatchTraces(ctx, node, s.Rows, func(t matches.Traced) { fmt.Fprintln(p.stdout, t) })
 	}
-	wrong := 0
-	if err == nil && s.Registrations > 0 {
-		err = matches.Deaths(ctx, node, s.Registrations, s.Clients, func(r matches.Registered) {
-			if fmt.Fprintln(p.stdout, r); r.Usual {
-				wrong += r.Wrong
-			}
-		})
+	if err != nil || s.Registrations == 0 {
+		return err
 	}
-	if err == nil && wrong > 0 {
-		return &statusError{exitFindings, fmt.Errorf("%d registrations were matched to another person", wrong)}
+	if node.GRPC == "" {
+		fmt.Fprintln(p.stderr, "vertebra: skipping the hard cases that load a relative; name the node's gRPC address with --grpc")
 	}
-	return err
+	totals, err := matches.Deaths(ctx, node, s.Registrations, s.Clients, func(r matches.Registered) { fmt.Fprintln(p.stdout, r) })
+	if err != nil {
+		return err
+	}
+	if fmt.Fprintln(p.stdout, totals); totals.All.Wrong > 0 {
+		return &statusError{exitFindings, fmt.Errorf("%d living people were marked dead", totals.All.Wrong)}
+	}
+	return nil
 }

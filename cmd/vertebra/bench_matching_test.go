@@ -38,15 +38,17 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 		"--people", "500", "--clients", "2", "--warm-up", "0s", "--turns", "1", "--measure", "2s"}
 	run(care...)
 
-	report := run("bench", "matching", "--http", node.http, "--admin", node.admin, "--patients", "500", "--registrations", "100", "--rows", "500")
+	report := run("bench", "matching", "--http", node.http, "--grpc", node.grpc, "--admin", node.admin, "--patients", "500", "--registrations", "100", "--rows", "500")
 	traces := regexp.MustCompile(`500 rows, (\d+) found, 0 wrongly`).FindAllStringSubmatch(report, -1)
 	for _, trace := range traces {
 		if found, _ := strconv.Atoi(trace[1]); found < 400 {
 			t.Error(trace[0])
 		}
 	}
-	numbered := regexp.MustCompile(`(?m)^(no mistake|a typo in a name|day and month swapped|an old address) .* 0 wrongly, +0 left for people, +1 taken back`)
-	if len(traces) != 2 || len(numbered.FindAllString(report, -1)) != 4 || strings.Count(report, "\n") != 11 {
+	numbered := regexp.MustCompile(`(?m)^(no mistake|day and month swapped|an old address|.*(name|spouse), own number) .* back office +0 .* 1 cancelled`)
+	swapped := regexp.MustCompile(`(?m)swapped number .* 0 matched, 0 wrongly, 0 identical, back office +[12] \(100`)
+	if len(traces) != 2 || len(numbered.FindAllString(report, -1)) != 6 || len(swapped.FindAllString(report, -1)) != 6 ||
+		!strings.Contains(report, "marked dead: 0 of 100 ") || !strings.Contains(report, "all details equal a living person's: 1\n") {
 		t.Error(report)
 	}
 	run(care...)

@@ -88,6 +88,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cluster split":         "!9",
 		"cluster status":        "",
 		"cluster transfer":      "!1 --to n9",
+		"deaths review":         "",
 		"events area":           "--postcode LS2 --authority E08000035",
 		"events dead-letters":   "",
 		"events replay":         "!--mailbox M1 --since 2026-11-20T12:00:00Z",

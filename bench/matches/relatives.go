@@ -1,0 +1,51 @@
+package matches
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	"vertebra/api/access"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/bench/load"
+)
+
+var errNoGRPC = errors.New("the node's gRPC address is unknown")
+
+// loadRelatives gives a record to each relative or namesake whose case requires one.
+func (n Node) loadRelatives(ctx context.Context, cases []deathCase) error {
+	var lines bytes.Buffer
+	for _, c := range cases {
+		if d := c.death; c.survivor != "" && c.deceased != "" {
+			fmt.Fprintf(&lines, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":%q,"given":[%q]}],`+
+				`"gender":%q,"birthDate":%q,"address":[{"use":"home","postalCode":%q}]}`+"\n",
+				c.deceased, d.Family, d.Given, cmp.Or(d.Gender, "unknown"), d.BirthDate, d.Postcode)
+		}
+	}
+	if lines.Len() == 0 {
+		return nil
+	} else if n.GRPC == "" {
+		return errNoGRPC
+	}
+	conn, err := grpc.NewClient("passthrough:///"+n.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx = metadata.AppendToOutgoingContext(ctx,
+		"nhsd-access-mode", "application-restricted", "nhsd-application-id", "bench", "nhsd-scopes", access.LoadScope)
+	summary, err := load.Run(ctx, vertebrav1.NewLocatorClient(conn), &lines, load.Options{})
+	if err == nil && summary.Bad > 0 {
+		err = fmt.Errorf("the node rejected %d of them", summary.Bad)
+	}
+	if err != nil {
+		return fmt.Errorf("loading relatives and namesakes: %w", err)
+	}
+	return nil
+}
