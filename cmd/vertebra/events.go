@@ -91,19 +91,6 @@ func (o *operator) replayCommand() *cobra.Command {
 	return cmd
 }
 
-func (o *operator) areaCommand() *cobra.Command {
-	var r api.EventsRequest
-	cmd := o.eventsCall("area", "Say where a postcode, or the start of one, or a practice lies; without any it is forgotten", cobra.NoArgs, "area",
-		func([]string) (api.EventsRequest, error) { return r, nil }, nil)
-	flags := cmd.Flags()
-	flags.StringVar(&r.Postcode, "postcode", "", "postcode, district or sector (\"LS1 6\", with its blank)")
-	flags.StringVar(&r.Practice, "practice", "", "code of a practice")
-	flags.StringVar(&r.Authority, "authority", "", "code of the local authority")
-	flags.StringVar(&r.CCG, "ccg", "", "code of the commissioning group")
-	flags.StringVar(&r.Country, "country", "", "code of the country")
-	return cmd
-}
-
 func (o *operator) systemCommand() *cobra.Command {
 	var r api.EventsRequest
 	cmd := o.eventsCall("system", "Say whose system an ASID is, or to which mailbox the notices for a local authority go", cobra.NoArgs, "system",
