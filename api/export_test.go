@@ -7,6 +7,7 @@ import (
 	"vertebra/api/edge"
 	"vertebra/api/events"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/cluster"
 )
 
@@ -40,3 +41,6 @@ func NewOutbox() *Outbox { return NewNode().outbox }
 func Backfills(names ...string) []cluster.Backfill {
 	return slices.DeleteFunc(NewNode().Complete(cluster.Config{}).Backfills, func(b cluster.Backfill) bool { return !slices.Contains(names, b.Name) })
 }
+
+// Policy returns the visibility rules of all services.
+func Policy() visibility.Policy { return visibilityPolicy() }

@@ -42,6 +42,7 @@ import (
 	"vertebra/api/submissions"
 	"vertebra/api/summaries"
 	"vertebra/api/tokens"
+	"vertebra/api/visibility"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -58,9 +59,14 @@ func services(e *Edge) edge.Services {
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Service()
 	prescribing.Backfills = []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}
-	given := recall.Sources{{Table: record.Immunisations, Giving: immunisations.Given}, {Table: record.Prescriptions, Giving: operations.Given, Backfill: packs.Name}}
+	policy := visibilityPolicy()
+	given := recall.Node{Policy: policy, Sources: []recall.Source{
+		{Table: record.Immunisations, Type: "Immunization", Giving: immunisations.Given},
+		{Table: record.Prescriptions, Type: "MedicationDispense", Giving: operations.Given, Backfill: packs.Name},
+	}}
 	extracts := bulk.Others{
 		Exported: []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()},
+		Policy:   policy,
 		OptedOut: preferences.OptedOut,
 		Domain: func(ctx context.Context, c service.Cluster, name string, at persons.Shards) (bulk.Pseudonyms, error) {
 			return deidentify.DomainAt(ctx, c, e.config.Domains, name, at)
@@ -115,10 +121,19 @@ func services(e *Edge) edge.Services {
 		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
 		edge.MountHTTP(e.Edge, extracts.Service(cluster.VersionBulk), extracts.Serve),
 	)
-	all = append(all, edge.Mount(e.Edge, recordsearch.Service(), sectionsOf(all).Serve, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer))
+	all = append(all, edge.Mount(e.Edge, recordsearch.Service(), func(on service.Edge) vertebrav1.RecordSearchServer {
+		return sectionsOf(all).Serve(on, policy)
+	}, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer))
 	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))
 	}, vertebrav1.RegisterLocatorServer))
+}
+
+// visibilityPolicy returns the visibility rules of all services. Exports, the record search and recalls do not see a
+// resource type that is missing here.
+func visibilityPolicy() visibility.Policy {
+	return visibility.NewPolicy(demographics.Visibility(), summaries.Visibility(), pointers.Visibility(), preferences.Visibility(),
+		message.Visibility(), immunisations.Visibility(), referrals.Visibility(), submissions.Visibility(), bulk.Visibility())
 }
 
 // demographicsUnrouted: the public gateway lets some paths through to the service; what

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"vertebra/api"
 	"vertebra/api/demographics"
 	"vertebra/api/fhir"
 	"vertebra/api/immunisations"
@@ -9,6 +10,7 @@ import (
 	"vertebra/api/prescriptions/message"
 	"vertebra/api/referrals"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -24,11 +26,14 @@ func (w *waysOut) exported() (lines string) {
 	for _, source := range []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()} {
 		before := len(lines)
 		for rec, failed := range view.Scan(record.Subject(w.number), source.Table) {
-			all, unreadable := source.Resources(view, rec, holder.Concealed)
+			all, unreadable := source.Resources(view, rec)
 			if err != nil || failed != nil || unreadable != nil {
 				w.Fatal(err, failed, unreadable)
 			}
 			for _, one := range all {
+				if one.Body, err = api.Policy().Rule(one.Type).Show(visibility.Export, holder.Concealed, one.Body); err != nil {
+					w.Fatal(err)
+				}
 				if lines += string(one.Body); one.Body != nil && (fhir.MemberText(one.Body, "id") != one.ID || fhir.MemberText(one.Body, "resourceType") != one.Type) {
 					w.Errorf("%s/%s is %.200s", one.Type, one.ID, one.Body)
 				}

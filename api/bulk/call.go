@@ -83,7 +83,7 @@ func (s *server) callGroup(ctx context.Context, c call) error {
 // invitations are the Communications that calls have written.
 func invitations() service.Exported {
 	return service.Exported{Table: record.Communications, Types: []string{"Communication"},
-		Resources: func(_ record.Reader, rec record.Record, _ *people.Concealment) ([]service.Resource, error) {
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			if len(rec.Body) == 0 {
 				return nil, nil
 			}
@@ -205,7 +205,7 @@ func (x *extraction) invitation(r record.Reader, n fhir.Number, now time.Time) (
 // letter is an invitation with what it takes to reach the person, as far as the caller may see that.
 func (x *extraction) letter(invitation []byte, own record.Record) ([]byte, error) {
 	source := x.sources[slices.IndexFunc(x.sources, func(s service.Exported) bool { return s.Table == record.Demographics })]
-	shown, err := source.Resources(nil, own, nil)
+	shown, err := source.Resources(nil, own)
 	if err != nil {
 		return nil, err
 	}

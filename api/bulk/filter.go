@@ -68,9 +68,25 @@ type filter struct {
 	statuses []string
 	// byAge and byContent are set if the filter has the parameter age or _content.
 	byAge, byContent bool
+	// byPractice is set if the filter has the parameter general-practitioner.
+	byPractice bool
+	// If set, view reduces a resource to what the filter may see.
+	view func(service.Resource) service.Resource
 }
 
+// tooFine returns the name of a parameter that a pseudonymised export for the purpose must reject, or "".
+func (f filter) tooFine(purpose string) string {
+	if f.byPractice && purpose != "planning" {
+		return "general-practitioner"
+	}
+	return f.fine
+}
+
+// fits reports whether a resource matches the filter at a time.
 func (f filter) fits(r service.Resource, now time.Time) bool {
+	if f.view != nil && r.Type == f.resourceType {
+		r = f.view(r)
+	}
 	return r.Type == f.resourceType && !slices.ContainsFunc(f.all, func(any []test) bool {
 		return !slices.ContainsFunc(any, func(t test) bool { return t(r, now) })
 	})
@@ -134,8 +150,10 @@ func parseFilter(text string) (f filter, err error) {
 				return f, invalid("A value of the filter %s of %s is empty or malformed", name, f.resourceType)
 			}
 			switch {
-			case name == "address-postalcode" && isFinerThanDistrict(value):
+			case name == "address-postalcode" && isFinerThanDistrict(value), asksForDropped(name, value):
 				f.fine = name
+			case name == "general-practitioner":
+				f.byPractice = true
 			case name == "status" || name == "verification-status":
 				f.statuses = append(f.statuses, codeOf(value))
 			case name == "age":

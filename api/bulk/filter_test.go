@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 )
 
 var samples = map[string]string{
@@ -180,7 +181,11 @@ func FuzzOrders(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
+		// The rule of invitations stands in for those of other services.
+		rule := Visibility()[0]
 		for resourceType := range parameters {
+			rule.Type = resourceType
+			x := &extraction{server: &server{others: Others{Policy: visibility.NewPolicy([]visibility.Rule{rule})}}, pseudonyms: numbered{}}
 			if malformed != nil || v.Properties == nil {
 				return
 			}
@@ -189,7 +194,7 @@ func FuzzOrders(f *testing.F) {
 				filter, _ := parseFilter(text)
 				filter.fits(one, time.Now())
 			}
-			for _, line := range [][]byte{withoutNames(one, "9995939339", numbered{}, "planning"), subset(one, o.Elements)} {
+			for _, line := range [][]byte{x.pseudonymised(one, "9995939339"), x.filterView(one).Body, subset(one, o.Elements)} {
 				if !json.Valid(line) {
 					t.Fatalf("%s", line)
 				}

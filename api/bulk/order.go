@@ -178,8 +178,8 @@ func (o *order) permit(caller access.Caller) error {
 		filters = slices.Concat(filters, o.Cohort.Include, o.Cohort.Exclude)
 	}
 	for _, text := range filters {
-		if f, _ := parseFilter(text); f.fine != "" { // it was parsed before
-			return words.Forbidden("The filter " + f.fine + " asks for more than an extract without names tells")
+		if f, _ := parseFilter(text); f.tooFine(o.Purpose) != "" { // it was parsed before
+			return words.Forbidden("The filter " + f.tooFine(o.Purpose) + " asks for more than an extract without names tells")
 		}
 	}
 	if o.People != nil || o.Cohort != nil && o.Cohort.People != nil {

@@ -37,8 +37,11 @@ func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extracti
 	parse := func(texts []string) (all []filter) {
 		for _, text := range texts {
 			f, failed := parseFilter(text)
-			if o.Domain != "" && f.fine != "" { // a node of an earlier release has accepted the request
-				failed = fmt.Errorf("bulk: a pseudonymised export cannot use this %s filter", f.fine)
+			if o.Domain != "" {
+				f.view = x.filterView
+				if name := f.tooFine(o.Purpose); name != "" { // a node of an earlier release has accepted the request
+					failed = fmt.Errorf("bulk: a pseudonymised export cannot use this %s filter", name)
+				}
 			}
 			all, err = append(all, f), errors.Join(err, failed)
 		}
@@ -69,7 +72,10 @@ func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extracti
 	return x, err
 }
 
-func (x *extraction) wants(resourceType string) bool { return slices.Contains(x.Types, resourceType) }
+// wants reports whether the client asked for a resource type and the job's path discloses it.
+func (x *extraction) wants(resourceType string) bool {
+	return slices.Contains(x.Types, resourceType) && x.others.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
+}
 
 // person is one NHS number at the moment.
 type person struct {
@@ -129,11 +135,6 @@ func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) 
 	return p, err
 }
 
-// mayShow reports whether the caller may have a person that stands so.
-func (x *extraction) mayShow(s people.Standing) bool {
-	return s.Status.State == people.Live && (s.Security == people.Unrestricted || s.Security == people.Restricted && x.Domain == "")
-}
-
 // inCohort holds the group's filters against what the caller would be given of the person, and nothing else.
 func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
 	if _, listed := slices.BinarySearchFunc(x.People, behind(p.number), func(n fhir.Number, c record.Cursor) int { return compareCursors(behind(n), c) }); x.People != nil && !listed {
@@ -151,17 +152,16 @@ func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
 	return true, nil
 }
 
-// each visits a person's resources of some types under all numbers, the deleted ones too. Unless only is nil, it says which records.
+// each visits a patient's visible resources of the wanted types under all NHS numbers, including deleted resources. If
+// only is set, it selects the records.
 func (x *extraction) each(ctx context.Context, p *person, wanted func(string) bool, only func(record.Record) bool, visit func(service.Resource, record.Record)) error {
 	take := func(source service.Exported, r record.Reader, rec record.Record) error {
 		if only != nil && !only(rec) {
 			return nil
 		}
-		all, err := source.Resources(r, rec, p.concealed)
+		all, err := x.visible(source, r, rec, p, wanted)
 		for _, one := range all {
-			if err == nil && wanted(one.Type) {
-				visit(one, rec)
-			}
+			visit(one, rec)
 		}
 		return err
 	}
@@ -344,7 +344,7 @@ func (x *extraction) delete(one service.Resource) {
 // shaped is a resource of a person as the file has it.
 func (x *extraction) shaped(one service.Resource, n fhir.Number) []byte {
 	if x.pseudonyms != nil {
-		one.Body = withoutNames(one, n, x.pseudonyms, x.Purpose)
+		one.Body = x.pseudonymised(one, n)
 	}
 	return subset(one, x.Elements)
 }

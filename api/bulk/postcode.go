@@ -64,6 +64,3 @@ func postcode(value string) test {
 		})
 	}
 }
-
-// outward returns the district of a postcode, or "" if the text is not a British postcode.
-func outward(code string) string { return parsePostcode(code).district }

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/people"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/storage/record"
 )
 
@@ -48,6 +49,8 @@ type Pseudonyms interface {
 // Others is what extracts need of other services.
 type Others struct {
 	Exported []service.Exported
+	// Policy decides what exports and their filters see of each resource type.
+	Policy visibility.Policy
 	// OptedOut reads whether a number has a national data opt-out, which is in the table record.Preferences.
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
 	// Domain returns a domain with the keys that it has in some views, or now where they are nil. It refuses one that there is not.

@@ -154,7 +154,7 @@ func (x *extraction) matchedAtSince(ctx context.Context, p *person, one unmatche
 			return err
 		}
 		// An old version may refer to other records that are gone.
-		all, unreadable := source.Resources(r, then, p.concealed)
+		all, unreadable := x.visible(source, r, then, p, x.wants)
 		matched = unreadable != nil || slices.ContainsFunc(all, func(old service.Resource) bool {
 			return old.Type == one.Type && old.ID == one.ID && old.Body != nil && x.isAsked(old, x.Since)
 		})

@@ -7,18 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
-// activities are what providers have submitted. A record's attributes begin with the type.
+// activities returns the source of submitted activity. A record's attributes start with the resource type.
 func activities() service.Exported {
 	return service.Exported{Table: record.Activities, Types: []string{"Encounter", "Condition", "Procedure", "Observation"},
-		Resources: func(_ record.Reader, rec record.Record, concealed *people.Concealment) ([]service.Resource, error) {
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			resourceType, _, _ := bytes.Cut(rec.Attributes, []byte{0})
-			body, err := concealed.JSON(rec.Body)
-			return []service.Resource{{Type: string(resourceType), ID: rec.Key.Rest, Body: body}}, err
+			return []service.Resource{{Type: string(resourceType), ID: rec.Key.Rest, Body: rec.Body}}, nil
 		}}
 }
 
@@ -34,7 +32,7 @@ func noteRemovals(sources []service.Exported) func(record.Reader, *record.Mutati
 			rec, found, err := r.Get(w.Key)
 			var all []service.Resource
 			if found {
-				all, err = sources[at].Resources(r, rec, nil)
+				all, err = sources[at].Resources(r, rec)
 			}
 			if err != nil {
 				return err

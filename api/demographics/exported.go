@@ -10,7 +10,7 @@ import (
 // Exported is a person as an application-restricted caller reads it.
 func Exported() service.Exported {
 	return service.Exported{Table: record.Demographics, Types: []string{"Patient"},
-		Resources: func(_ record.Reader, rec record.Record, _ *people.Concealment) ([]service.Resource, error) {
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			patient := service.Resource{Type: "Patient", ID: string(rec.Key.Subject)}
 			standing, err := people.StandingOf(rec)
 			if err != nil || standing.Status.State != people.Live {

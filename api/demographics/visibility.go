@@ -26,8 +26,9 @@ func Visibility() []visibility.Rule {
 			"address":             homeDistrict,
 			"generalPractitioner": visibility.Organisation,
 		}},
-		// The filter "age" counts whole years. Exports reject a filter "birthdate" that is finer than a year.
-		Filterable: []string{"birthDate"},
+		// The filter "age" needs the day of birth, and "deceased" also counts deaths without a date. No other filter
+		// reveals these elements: exports reject "_content", and a "birthdate" that is finer than a year.
+		Filterable: []string{"birthDate", "deceasedBoolean", "extension"},
 	}}
 }
 

@@ -1,6 +1,7 @@
 package recall
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -10,16 +11,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// submitted returns the products that a submitted Procedure or Encounter used: those of usedCode, and each contained
-// Medication or Device with its lot.
+// activityType returns the resource type of a submitted record.
+func activityType(rec record.Record) string {
+	resourceType, _, _ := bytes.Cut(rec.Attributes, []byte{0})
+	return string(resourceType)
+}
+
+// submitted returns the products that a submitted activity used: those of usedCode, and each contained Medication or
+// Device with its lot.
 //
-// It returns a Procedure's own code only if that is a dm+d product, and nothing of a Condition or an Observation. The
-// permission to recall a product does not allow listing people by operation, diagnosis or result.
+// It returns the activity's own code only if that is a dm+d product. The permission to recall a product does not allow
+// listing people by operation.
 func submitted(rec record.Record) (all []service.Given) {
-	resourceType, organisation, _ := strings.Cut(string(rec.Attributes), "\x00")
-	if resourceType != "Procedure" && resourceType != "Encounter" {
-		return nil
-	}
+	_, organisation, _ := strings.Cut(string(rec.Attributes), "\x00")
 	resource := gjson.Parse(string(rec.Body))
 	switch resource.Get("status").Str {
 	case "not-done", "preparation", "planned", "cancelled", "entered-in-error":

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/storage/record"
 )
 
@@ -32,7 +33,13 @@ func finds(t *testing.T, query string, doses []service.Given) bool {
 }
 
 func activity(resourceType, fields string) []service.Given {
-	return submitted(record.Record{Attributes: []byte(resourceType + "\x00RR8"), Body: []byte("{" + fields + "}")})
+	var rules []visibility.Rule
+	for _, recalled := range []string{"Procedure", "Encounter"} {
+		const path = visibility.Recall
+		rules = append(rules, visibility.Rule{Type: recalled, Unrestricted: path, Restricted: path, VeryRestricted: path})
+	}
+	giving := Node{Policy: visibility.NewPolicy(rules)}.visibleSources()[0].Giving
+	return giving(record.Record{Attributes: []byte(resourceType + "\x00RR8"), Body: []byte("{" + fields + "}")})
 }
 
 func medicationWithLot(lot string) string {
@@ -152,7 +159,7 @@ func TestRecallRejectsLists(t *testing.T) {
 // A node of an earlier release sends a lot that still has punctuation.
 func TestQueryOfEarlierReleaseFindsTheLot(t *testing.T) {
 	t.Parallel()
-	q, err := Sources{}.Service(0).Queries["recall/given"]([]byte("KX/5503\x00\x00\x00"))
+	q, err := Node{}.Service(0).Queries["recall/given"]([]byte("KX/5503\x00\x00\x00"))
 	if err != nil || !q.Matches(documentOf([]service.Given{{Lot: "KX/5503"}})) {
 		t.Errorf("the lot is not found; error %v", err)
 	}

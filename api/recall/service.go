@@ -12,8 +12,10 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -25,15 +27,37 @@ var ErrNotPrepared = errors.New("recall: older records are being prepared")
 type Source struct {
 	Table  record.Table
 	Giving service.Giving
+	// Type is the resource type whose visibility rule covers the records.
+	Type string
 	// Backfill, unless it is empty, names the backfill without which older records do not say all.
 	Backfill string
 }
 
-// Sources are those of other services. Submitted activities are added to them.
-type Sources []Source
+// Node holds what recalls need from the other services.
+type Node struct {
+	// Sources are the tables of other services. Recalls add submitted activity to them.
+	Sources []Source
+	// Policy decides which resource types a recall finds. Changing that requires a new documentFormat.
+	Policy visibility.Policy
+}
 
-func (s Sources) all() Sources {
-	return append(slices.Clip(s), Source{Table: record.Activities, Giving: submitted})
+// visibleSources returns all sources, limited to the records whose visibility rule allows recalls. Both the search index
+// and the response are built from them.
+func (n Node) visibleSources() []Source {
+	all := append(slices.Clone(n.Sources), Source{Table: record.Activities, Giving: submitted})
+	for i, source := range all {
+		all[i].Giving = func(rec record.Record) []service.Given {
+			resourceType := source.Type
+			if source.Table == record.Activities {
+				resourceType = activityType(rec)
+			}
+			if !n.Policy.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
+				return nil
+			}
+			return source.Giving(rec)
+		}
+	}
+	return all
 }
 
 // table: a user's token holds no scope of an application's own, so the scopes of the API stand for recall:read.
@@ -41,9 +65,9 @@ var table = access.Table{{Operation: "FindRecipients", Worker: access.Open, Appl
 	Needs: append(access.APIScopes("recall"), "recall:read")}}
 
 // Service declares recalls. since is the cluster version that brought them.
-func (s Sources) Service(since int) service.Service {
+func (n Node) Service(since int) service.Service {
 	documents := map[record.Table]func(record.Record) index.Document{}
-	for _, source := range s.all() {
+	for _, source := range n.visibleSources() {
 		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Giving(rec)) }
 	}
 	return service.Service{
@@ -65,14 +89,14 @@ func (s Sources) Service(since int) service.Service {
 }
 
 // Serve returns the service's operations.
-func (s Sources) Serve(e service.Edge) vertebrav1.RecallServer {
-	return &server{edge: e, sources: s.all()}
+func (n Node) Serve(e service.Edge) vertebrav1.RecallServer {
+	return &server{edge: e, sources: n.visibleSources()}
 }
 
 type server struct {
 	vertebrav1.UnsafeRecallServer
 	edge    service.Edge
-	sources Sources
+	sources []Source
 	// backfilled is set once all records are known to say all.
 	backfilled atomic.Bool
 }

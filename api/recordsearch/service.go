@@ -15,6 +15,7 @@ import (
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
+	"vertebra/api/visibility"
 	"vertebra/storage/record"
 )
 
@@ -57,18 +58,16 @@ type Section struct {
 // Sections are those of other services. Submitted activities are added to them.
 type Sections []Section
 
-// Serve returns the service's operations.
-func (s Sections) Serve(e service.Edge) vertebrav1.RecordSearchServer {
-	activities := Section{service.Section{Name: "activities", Read: readActivities}, table[0]}
-	return &server{edge: e, sections: append(slices.Clip(s), activities)}
+// Serve returns the service's operations. The policy decides what the search sees of each resource type.
+func (s Sections) Serve(e service.Edge, policy visibility.Policy) vertebrav1.RecordSearchServer {
+	activities := service.Section{Name: "activities", Read: readActivities,
+		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
+	return &server{edge: e, policy: policy, sections: append(slices.Clip(s), Section{activities, table[0]})}
 }
 
-// readActivities reads what providers have submitted. Any of it may tell where a restricted person is treated.
+// readActivities reads the submitted activity under all of the patient's NHS numbers.
 func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 	return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-		if holder.Number == n && holder.Concealed != nil {
-			return words.Forbidden("The activities of a restricted person are not shown")
-		}
 		for rec, err := range r.Scan(record.Subject(holder.Number), record.Activities) {
 			if err == nil {
 				err = found(service.TextOf(rec.Body))
@@ -85,6 +84,7 @@ type server struct {
 	vertebrav1.UnsafeRecordSearchServer
 	edge     service.Edge
 	sections Sections
+	policy   visibility.Policy
 }
 
 type (
@@ -154,7 +154,7 @@ func (s *server) parse(parameters map[string][]string) (content fhir.Content, se
 	return content, sections, nil
 }
 
-// search searches the sections of the person of n, which r is a view of.
+// search searches some sections of the patient with NHS number n. r is a view of the patient's shard.
 func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, content fhir.Content, sections Sections) (result, error) {
 	found := result{Number: n, Hits: []hit{}, NotSearched: []refusal{}}
 	holder, err := people.HolderOf(r, n)
@@ -168,11 +168,11 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 	}
 	concealed, read := holder.Concealed.From(c.Caller()), 0
 	for _, section := range sections {
-		match := func(t service.Text) error {
+		match := func(t service.Text, rule visibility.Rule) error {
 			if read += len(t.JSON); read > mostBytes {
 				return errTooLarge
 			}
-			shown, err := concealed.JSON(t.JSON)
+			shown, err := rule.Show(visibility.RecordSearch, concealed, t.JSON)
 			if err != nil || !content.In(shown) {
 				return cmp.Or(err, ctx.Err())
 			}
@@ -185,13 +185,7 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 			found.Hits = append(found.Hits, hit{section.Name, t.Type, t.ID, t.Date, passages})
 			return nil
 		}
-		var err error
-		switch {
-		case !section.Line.Admits(c.Caller()) || s.edge.Strict() && !section.Line.Within(c.Caller()):
-			err = words.Forbidden("The caller's token or role is not for these records")
-		case section.Enabled == nil || section.Enabled():
-			err = section.Read(ctx, c, r, n, match)
-		}
+		err := s.readVisible(ctx, c, r, n, section, concealed.Security(), match)
 		if issue := new(fhir.Issue); errors.As(err, &issue) {
 			found.NotSearched = append(found.NotSearched, refusal{section.Name, cmp.Or(issue.Diagnostics, issue.Coding.Display, "Refused")})
 		} else if err != nil {
@@ -202,4 +196,44 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 	slices.SortStableFunc(found.Hits, func(a, b hit) int { return cmp.Compare(b.Date, a.Date) })
 	found.Total, found.Hits = len(found.Hits), found.Hits[:min(len(found.Hits), mostHits)]
 	return found, nil
+}
+
+// readVisible calls found for each record of a section that its visibility rule lets the caller search. It returns an
+// *fhir.Issue if the caller may not search the section, whether or not the patient has such records.
+func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section,
+	security people.Security, found func(service.Text, visibility.Rule) error) (err error) {
+	rules := map[string]visibility.Rule{}
+	var pointedTo targets
+	for _, resourceType := range section.Types {
+		rule := s.policy.Rule(resourceType)
+		if !rule.Allows(visibility.RecordSearch, security) {
+			continue
+		}
+		if rules[resourceType] = rule; rule.NeedsPointer && pointedTo == nil {
+			if pointedTo, err = s.pointerTargets(ctx, c, r, n); err != nil {
+				return err
+			}
+		}
+	}
+	if len(rules) == 0 {
+		return words.Forbidden("The " + section.Name + " of a restricted person are not shown")
+	}
+	return s.read(ctx, c, r, n, section, func(t service.Text) error {
+		rule, visible := rules[t.Type]
+		if !visible || rule.NeedsPointer && !pointedTo[targetKey(t.Type, t.ID)] {
+			return nil
+		}
+		return found(t, rule)
+	})
+}
+
+// read calls found for each record of a section, if the caller may use the operation that reads such records.
+func (s *server) read(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section, found func(service.Text) error) error {
+	switch {
+	case !section.Line.Admits(c.Caller()) || s.edge.Strict() && !section.Line.Within(c.Caller()):
+		return words.Forbidden("The caller's token or role is not for these records")
+	case section.Enabled == nil || section.Enabled():
+		return section.Read(ctx, c, r, n, found)
+	}
+	return nil
 }

@@ -1,15 +1,14 @@
 package referrals
 
 import (
-	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
-// Exported is the referrals and bookings with their present status.
+// Exported declares that exports have referrals and bookings, with their current status.
 func Exported() service.Exported {
 	return service.Exported{Table: record.Referrals, Types: []string{referral, appointment},
-		Resources: func(r record.Reader, rec record.Record, concealed *people.Concealment) ([]service.Resource, error) {
+		Resources: func(r record.Reader, rec record.Record) ([]service.Resource, error) {
 			if rec.Key.Rest == "" {
 				return nil, nil
 			}
@@ -21,7 +20,6 @@ func Exported() service.Exported {
 			if err != nil {
 				return nil, err
 			}
-			body, err := concealed.JSON(resource.JSON())
-			return []service.Resource{{Type: s.Kind, ID: s.ID, Body: body}}, err
+			return []service.Resource{{Type: s.Kind, ID: s.ID, Body: resource.JSON()}}, nil
 		}}
 }

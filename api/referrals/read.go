@@ -110,7 +110,7 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 	})
 }
 
-// Sections implements service.Sectioned: a healthcare worker may read every referral and booking by its id.
+// Sections implements service.Sectioned. The visibility rules limit the search to what the caller's pointers lead to.
 func (s *server) Sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
@@ -124,5 +124,5 @@ func (s *server) Sections() []service.Section {
 			return err
 		})
 	}
-	return []service.Section{{Name: "referrals", Operation: "ReadReferral", Read: read, Enabled: s.edge.Enabled}}
+	return []service.Section{{Name: "referrals", Types: []string{referral, appointment}, Operation: "ReadReferral", Read: read, Enabled: s.edge.Enabled}}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"vertebra/api/people"
 	"vertebra/storage/record"
 )
 
@@ -13,8 +12,9 @@ type Exported struct {
 	Table record.Table
 	// Types are the resource types that its records hold.
 	Types []string
-	// Resources returns those of one record, without what is concealed. It is pure, and r is of the record's shard.
-	Resources func(r record.Reader, rec record.Record, concealed *people.Concealment) ([]Resource, error)
+	// Resources returns the resources in one record. The export applies their visibility rules, and drops any type that
+	// has none. The function is pure, and r is a view of the record's shard.
+	Resources func(r record.Reader, rec record.Record) ([]Resource, error)
 }
 
 // Resource is a FHIR resource as an extract has it.

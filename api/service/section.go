@@ -16,6 +16,8 @@ type Sectioned interface{ Sections() []Section }
 type Section struct {
 	// Name is what clients call it.
 	Name string
+	// Types are the resource types of its records. The search applies their visibility rules, and skips any other type.
+	Types []string
 	// Operation is that of the service which shows the same: a caller who may not use it does not search the section.
 	Operation string
 	// Enabled, where it is not nil, reports whether every node knows the section's tables. Until then it has no records.
@@ -46,7 +48,7 @@ func TextOf(resource []byte) Text {
 
 // Section is a kind that has Read, as a search for text reads it: each match of a searchset is a record, and so is a document.
 func (h Held) Section(name string) Section {
-	return Section{Name: name, Operation: h.Operation, Read: func(ctx context.Context, c Call, r record.Reader, n fhir.Number, found func(Text) error) error {
+	return Section{Name: name, Types: []string{h.Rule.Type}, Operation: h.Operation, Read: func(ctx context.Context, c Call, r record.Reader, n fhir.Number, found func(Text) error) error {
 		reading, err := h.Read(ctx, c)
 		if err != nil {
 			return err

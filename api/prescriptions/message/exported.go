@@ -6,30 +6,27 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
-	"vertebra/api/people"
 	"vertebra/api/prescriptions"
 	"vertebra/api/service"
 	"vertebra/storage/record"
 )
 
-// Exported is a MedicationRequest for each item of a prescription, and a MedicationDispense for each item and issue that was
-// handed over. Of a restricted person they name no organisation: a practice and a pharmacy tell where the person is.
+// Exported declares that exports have a MedicationRequest for each item of a prescription, and a MedicationDispense for
+// each item and issue that was handed over.
 func Exported() service.Exported {
 	return service.Exported{Table: record.Prescriptions, Types: []string{"MedicationRequest", "MedicationDispense"},
-		Resources: func(_ record.Reader, rec record.Record, concealed *people.Concealment) ([]service.Resource, error) {
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			p, ordered, err := prescriptions.Stored(rec)
 			if !ordered {
 				return nil, err
 			}
-			return exportedOf(p, concealed == nil), nil
+			return exportedOf(p), nil
 		}}
 }
 
-func exportedOf(p *prescriptions.Prescription, placed bool) (all []service.Resource) {
+// exportedOf returns the resources of a prescription. A resource that was withdrawn or deleted has no body.
+func exportedOf(p *prescriptions.Prescription) (all []service.Resource) {
 	organisation := func(a prescriptions.Actor) *fhir.Value {
-		if !placed {
-			return nil
-		}
 		return identifiedBy(organisationCode, a.Organisation, a.OrganisationName)
 	}
 	subject := field("subject", object(str("reference", "Patient/"+string(p.Person)), field("identifier", identified(nhsNumberSystem, string(p.Person)))))

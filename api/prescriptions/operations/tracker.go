@@ -177,5 +177,5 @@ func (s *server) Sections() []service.Section {
 			return nil
 		})
 	}
-	return []service.Section{{Name: "prescriptions", Operation: "ViewPrescription", Read: read}}
+	return []service.Section{{Name: "prescriptions", Types: []string{"RequestGroup"}, Operation: "ViewPrescription", Read: read}}
 }
