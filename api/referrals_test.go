@@ -58,7 +58,7 @@ func TestReferralMessagesAreChecked(t *testing.T) {
 	r := newBarsRig(t)
 	const category, encounter = msgFocus + "category.0.coding.", "entry.3.resource.status"
 	plan := func(status string) string {
-		return `{"resource":{"resourceType":"CarePlan","status":"` + status + `"}}`
+		return `{"resource":{"resourceType":"CarePlan","status":"` + status + `","intent":"plan","subject":{"display":"The patient"}}}`
 	}
 	for _, c := range []struct {
 		status int
@@ -180,7 +180,7 @@ func TestLargeReferralMessagesAreKeptInParts(t *testing.T) {
 	t.Parallel()
 	r := newBarsRig(t)
 	attachment := strings.Repeat("x", 1000<<10)
-	r.send(referralMessage(self, "entry.4", `{"resource":{"resourceType":"Binary","data":"`+attachment+`"}}`)).is(200)
+	r.send(referralMessage(self, "entry.4", `{"resource":{"resourceType":"Binary","contentType":"application/pdf","data":"`+attachment+`"}}`)).is(200)
 
 	// The parts of a message that is refused in its last step go after a day, and those of the one that was sent stay.
 	id := r.as("X27", centre, "GET", "/ServiceRequest?patient:identifier="+self, "").get("entry.0.resource.id")

@@ -67,8 +67,11 @@ func encounter(id, number, status string) string {
 }
 
 func tracedEncounter(id string, d details) string {
-	return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],"status":"finished","subject":{"reference":"#p"},"contained":[{"resourceType":"Patient","id":"p",`+
+	text := fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],"status":"finished","subject":{"reference":"#p"},"contained":[{"resourceType":"Patient","id":"p",`+
 		`"name":[{"family":%q,"given":[%q]}],"gender":%q,"birthDate":%q,"address":[{"postalCode":%q}]}]}`+"\n", id, d.family, d.given, d.gender, d.birth, d.postcode)
+	// FHIR has no empty strings, so unknown details are omitted.
+	return strings.NewReplacer(`,"name":[{"family":"","given":[""]}]`, "", `,"given":[""]`, "", `,"gender":""`, "", `,"birthDate":""`, "",
+		`,"address":[{"postalCode":""}]`, "").Replace(text)
 }
 
 func TestSubmissions(t *testing.T) {
@@ -151,7 +154,7 @@ func TestSubmissions(t *testing.T) {
 		var ids []string
 		for i := range 2100 {
 			ids = append(ids, fmt.Sprintf("%04d", i))
-			file += encounter(ids[i], harold.number, strings.Repeat("x", 200))
+			file += strings.Repeat(" ", 200) + encounter(ids[i], harold.number, "finished")
 		}
 		s.submit("CLINIC", "l1", file[:1000], file[1000:])
 		reports("l1", "[2100,2100,0,0,0,0,0,[2100,0,0]]")

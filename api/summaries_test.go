@@ -297,7 +297,7 @@ func TestSummaryAlert(t *testing.T) {
 	}
 	body := `{"resourceType":"AuditEvent","id":"1","extension":[{"url":"https://fhir.nhs.uk/StructureDefinition/Extension-SCR-NotificationMessage","valueString":"x"}],` +
 		`"type":{"system":"https://fhir.nhs.uk/CodeSystem/SCR-AlertType","code":"1"},"subtype":[{"system":"https://fhir.nhs.uk/CodeSystem/SCR-AlertReason","code":"1","display":"x"}],` +
-		`"recorded":"2020","entity":[{"what":{"identifier":{"value":"1"}}}],"agent":[` + agent("nhs-number", "") + `,` + agent("ods-organization-code", "") + `,` +
+		`"recorded":"2020-12-14T13:23:10Z","entity":[{"what":{"identifier":{"value":"1"}}}],"agent":[` + agent("nhs-number", "") + `,` + agent("ods-organization-code", "") + `,` +
 		agent("sds-user-id", `,"role":[{"text":"GP"}]`) + `]}`
 	if status, _, text := ask("POST", "/AuditEvent", body, "NHSD-ASID", "200000000115"); status != 201 || text != "" {
 		t.Fatal(status, text)

@@ -54,7 +54,7 @@ func (w *walker) text(e *schema.Element, s string) {
 	switch {
 	case ok:
 	case w.rules.AnyID && e.Name == "id" && w.depth == 2:
-	case w.rules.ShortLastUpdated && e.Name == "lastUpdated" && isShortInstant(s):
+	case w.rules.ShortLastUpdated && e.Name == "lastUpdated" && (isShortInstant(s) || isDate(s)):
 	default:
 		w.invalid("must be " + want)
 	}

@@ -23,7 +23,7 @@ type Rules struct {
 	EmptyStrings bool
 	// AnyID accepts any string as the id of the outermost resource. The service must check or replace it.
 	AnyID bool
-	// ShortLastUpdated accepts a meta.lastUpdated without seconds or without a time zone.
+	// ShortLastUpdated accepts a meta.lastUpdated without a time, without seconds or without a time zone.
 	ShortLastUpdated bool
 	// SeveralNumbers accepts different NHS numbers in one resource.
 	SeveralNumbers bool

@@ -187,6 +187,7 @@ func TestExceptions(t *testing.T) {
 		{Rules{AnyID: true}, patient(`"id":"a_b"`), patient(`"contained":[` + patient(`"id":"a_b"`) + `]`)},
 		{Rules{ShortLastUpdated: true}, patient(`"meta":{"lastUpdated":"2020-02-02T10:00+00:00"}`), observation(`"issued":"2020-02-02T10:00+00:00"`)},
 		{Rules{ShortLastUpdated: true}, patient(`"meta":{"lastUpdated":"2020-02-02T10:00:00"}`), patient(`"meta":{"lastUpdated":"2020-02-30T10:00"}`)},
+		{Rules{ShortLastUpdated: true}, patient(`"meta":{"lastUpdated":"2020-02-02"}`), patient(`"meta":{"lastUpdated":"2020-02-02T10"}`)},
 		{Rules{SeveralNumbers: true}, patient(`"identifier":[` + ada + `,` + bob + `]`), patient(`"identifier":` + ada)},
 		{Rules{Optional: []Field{{Path: "Observation.code", When: isDraft}}}, resource("Observation", `"status":"preliminary"`), resource("Observation", `"status":"final"`)},
 	}
