@@ -1,8 +1,6 @@
 package api_test
 
 import (
-	"crypto/rand"
-	"crypto/rsa"
 	"encoding/base64"
 	"fmt"
 	"net/http/httptest"
@@ -40,7 +38,7 @@ func TestOperateAccess(t *testing.T) {
 	call("POST", "applications", `{"apiKey":"app-9","addKeys":[`+jwk("k")+`]}`, 200)
 	token := r.token(t, "app-9")
 	old := r.key
-	r.key, _ = rsa.GenerateKey(rand.Reader, 2048)
+	r.key = rsaKey(t, "second application key")
 	if got := call("POST", "applications", `{"apiKey":"app-9","addKeys":[`+jwk("k2")+`],"removeKeys":["k"]}`, 200); gjson.Get(got, "keys.#").Int() != 1 || gjson.Get(got, "name").String() != "nine" {
 		t.Error(got)
 	}

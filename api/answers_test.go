@@ -114,7 +114,7 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 		}
 	}
 	held := 0.0
-	for limit := time.Now().Add(10 * time.Second); held < 40_000 && time.Now().Before(limit); { // refusals may overtake the answers
+	for limit := time.Now().Add(patience); held < 40_000 && time.Now().Before(limit); { // refusals may overtake the answers
 		held = r.gauge(t, "vertebra_api_answer_bytes")
 	}
 	if held < 40_000 || held > 100_000 {
@@ -126,7 +126,7 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 		return err
 	}
 	err = read()
-	for limit := time.Now().Add(10 * time.Second); err == nil && time.Now().Before(limit); { // the last of the calls still take their room
+	for limit := time.Now().Add(patience); err == nil && time.Now().Before(limit); { // the last of the calls still take their room
 		err = read()
 	}
 	if status.Code(err) != codes.ResourceExhausted {

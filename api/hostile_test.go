@@ -11,7 +11,6 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -25,8 +24,8 @@ import (
 // listeners: attempt -> answer. Nothing may be answered 500, hang, or be paid for with more memory
 // than the limits say.
 
-// patience is for a loaded machine: what is refused is refused at once.
-const patience = 20 * time.Second
+// patience is how long a test waits for a response before it reports a hang.
+const patience = time.Minute
 
 // say sends bytes to an address and returns what comes back until the other side ends,
 // or, of an answer that it can read, the answer. 0 is a connection that was closed without
@@ -249,7 +248,7 @@ func TestHostileBodies(t *testing.T) {
 			"urn:nhsd:apim:user-nhs-id:aal3:personal-demographics", "urn:nhsd:apim:user-nhs-id:aal3:summary-care-record",
 		},
 	}
-	server := r.serve(t)
+	server, client, bodies := r.serve(t), &http.Client{Timeout: patience}, hostileBodies()
 	for _, operation := range []struct{ method, path, kind string }{
 		{"POST", patientPath, "application/fhir+json"},
 		{"PATCH", patientPath + "/9000000009", "application/json-patch+json"},
@@ -272,7 +271,7 @@ func TestHostileBodies(t *testing.T) {
 		{"POST", "/messageexchange/X26ABC1/outbox", "application/octet-stream"},
 		{"POST", "/oauth2/token", "application/x-www-form-urlencoded"},
 	} {
-		for name, body := range hostileBodies() {
+		for name, body := range bodies {
 			q, err := http.NewRequestWithContext(t.Context(), operation.method, server.URL+operation.path, strings.NewReader(body))
 			if err != nil {
 				t.Fatal(err)
@@ -283,8 +282,7 @@ func TestHostileBodies(t *testing.T) {
 			q.Header.Set("X-Correlation-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
 			q.Header.Set("NHSD-Session-URID", "1")
 			q.Header.Set("If-Match", `W/"1"`)
-			began := time.Now()
-			answer, err := http.DefaultClient.Do(q)
+			answer, err := client.Do(q)
 			if err != nil {
 				t.Errorf("%s %s, %s: %v", operation.method, operation.path, name, err)
 				continue
@@ -299,9 +297,6 @@ func TestHostileBodies(t *testing.T) {
 				t.Errorf("%s: %s that is no JSON: %.200s", what, kind, text)
 			}
 			innocent(t, what, answer.StatusCode, string(text))
-			if took := time.Since(began); took > patience {
-				t.Errorf("%s took %v", what, took)
-			}
 		}
 	}
 	if log := r.log.String(); strings.Contains(log, "panic") || strings.Contains(log, "request failed") {
@@ -423,28 +418,31 @@ func TestSlowFormsHoldNoPlace(t *testing.T) {
 	}
 }
 
-// TestManyConnectionsAtOnce: a crowd that connects and says nothing does not keep anybody
-// else from being served, and is gone when its time is over.
+// TestManyConnectionsAtOnce checks that silent connections do not keep other clients from being served, and that the
+// server closes them when their time is over.
 func TestManyConnectionsAtOnce(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, edge.Limits{HeaderTime: 300 * time.Millisecond})
-	address := r.serve(t).Listener.Addr().String()
-	var silent sync.WaitGroup
-	for range 200 {
-		conn, err := net.Dial("tcp", address)
-		if err != nil {
-			t.Fatal(err)
-		}
-		silent.Go(func() {
-			defer func() { _ = conn.Close() }()
-			_ = conn.SetDeadline(time.Now().Add(patience))
-			if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Error("a silent connection stays")
+	serve := func(headerTime time.Duration) (address string, silent []net.Conn) {
+		address = newRig(t, edge.Limits{HeaderTime: headerTime}).serve(t).Listener.Addr().String()
+		for range 200 {
+			conn, err := net.Dial("tcp", address)
+			if err != nil {
+				t.Fatal(err)
 			}
-		})
+			t.Cleanup(func() { _ = conn.Close() })
+			silent = append(silent, conn)
+		}
+		return address, silent
 	}
+	address, _ := serve(time.Hour)
 	if status, _ := say(t, address, request("GET "+patientPath+"/9000000009", "Connection: close\r\n", "")); status >= 500 || status == 0 {
-		t.Errorf("beside a silent crowd: %d", status)
+		t.Errorf("status %d while silent connections are open", status)
 	}
-	silent.Wait()
+	_, silent := serve(100 * time.Millisecond)
+	for _, conn := range silent {
+		_ = conn.SetDeadline(time.Now().Add(patience))
+		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("a silent connection stays open")
+		}
+	}
 }

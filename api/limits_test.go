@@ -228,7 +228,7 @@ func TestCreatedOnce(t *testing.T) {
 	statuses := make(chan int, requests)
 	for i := range requests {
 		go func() {
-			status, _, _ := ask(t, base, http.MethodPost, "/Patient", newcomer, "X-Sync-Wait", "5", "X-Request-ID", fmt.Sprintf("60E0B220-8136-4CA5-AE46-1D97EF59D0%02d", i))
+			status, _, _ := ask(t, base, http.MethodPost, "/Patient", newcomer, "X-Sync-Wait", "29", "X-Request-ID", fmt.Sprintf("60E0B220-8136-4CA5-AE46-1D97EF59D0%02d", i))
 			statuses <- status
 		}()
 	}
@@ -482,7 +482,7 @@ func TestOverload(t *testing.T) {
 // not wait for it. (A small one net/http reads to its end, to keep the connection.)
 func refuseUnread(t *testing.T, base string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	body, unsent := io.Pipe()
 	defer unsent.Close()

@@ -2,7 +2,10 @@ package api_test
 
 import (
 	"net/http"
+	"runtime/debug"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -11,5 +14,7 @@ func TestMain(m *testing.M) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConns = 0
 	http.DefaultTransport = struct{ http.RoundTripper }{transport}
+	testenv.SetParallel(4)
+	debug.SetGCPercent(400) // as in a node
 	m.Run()
 }

@@ -32,6 +32,7 @@ import (
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -590,9 +591,7 @@ func TestOldMergesAreNoted(t *testing.T) {
 	config.Backfills = api.Backfills("merges")
 	over = start()
 	defer over.Close()
-	for deadline := time.Now().Add(time.Minute); len(noted(over, "c")) < 2 || noted(over, "d") != "c"; <-time.After(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("noted with c: %q, with d: %q", noted(over, "c"), noted(over, "d"))
-		}
-	}
+	testenv.Eventually(t, "the backfill records the old merges", func() bool {
+		return len(noted(over, "c")) >= 2 && noted(over, "d") == "c"
+	})
 }

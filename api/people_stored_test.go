@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/cluster"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -90,11 +91,9 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 		rec, _, err := view.Get(record.Key{Subject: record.Subject(merging["c"]), Table: record.Demographics})
 		return err == nil && demographics.IsWhole(rec)
 	}
-	for deadline := time.Now().Add(time.Minute); found(byPhone) != 1 || found(byOldName) != 0 || found("family=Newsome") != 1 || !repaired(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d by phone, %d by a name that ended, repaired %v", found(byPhone), found(byOldName), repaired())
-		}
-	}
+	testenv.Eventually(t, "the backfill repairs and indexes the people", func() bool {
+		return found(byPhone) == 1 && found(byOldName) == 0 && found("family=Newsome") == 1 && repaired()
+	})
 }
 
 // storedEarlier stores a Patient with the search record of builds that had phone numbers as they are written alone.

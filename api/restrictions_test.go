@@ -22,6 +22,7 @@ import (
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -279,11 +280,9 @@ func TestOldMergesRestrict(t *testing.T) {
 	config.Backfills = api.Backfills("merges", "restrictions")
 	over = start()
 	defer over.Close()
-	for deadline := time.Now().Add(time.Minute); security(over, "b") != people.Restricted; <-time.After(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it is %c", security(over, "b"))
-		}
-	}
+	testenv.Eventually(t, "the backfill restricts the surviving record", func() bool {
+		return security(over, "b") == people.Restricted
+	})
 	if d := security(over, "d"); d != people.Unrestricted {
 		t.Errorf("another is %c", d)
 	}

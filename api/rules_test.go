@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -422,7 +421,7 @@ func TestRulesLocator(t *testing.T) {
 				if right {
 					scopes = append(scopes, apiScopes[mode]+c.api)
 				}
-				ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+r.tokenOf(t, callerOf(mode, scopes...))), 10*time.Second)
+				ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+r.tokenOf(t, callerOf(mode, scopes...))), patience)
 				err := c.call(ctx)
 				cancel()
 				code := status.Code(err)

@@ -25,6 +25,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/mailboxes"
 	"vertebra/cluster"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -170,13 +171,7 @@ func (s *spine) Token(_ context.Context, id string) (access.Caller, bool, error)
 // await waits for a condition.
 func (s *spine) await(what string, holds func() bool) {
 	s.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); <-tick.C {
-		if time.Now().After(deadline) {
-			s.t.Fatal("waited in vain for " + what)
-		}
-	}
+	testenv.Eventually(s.t, what, holds)
 }
 
 // pass moves the clock, and has the timers run.

@@ -130,7 +130,7 @@ func pseudonymiseOver(t *testing.T, address, token string, shown []tls.Certifica
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+token), 10*time.Second)
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+token), patience)
 	defer cancel()
 	_, err = vertebrav1.NewDeidentifyClient(conn).Pseudonymise(ctx, &vertebrav1.PseudonymiseRequest{
 		Body: &httpbody.HttpBody{ContentType: "application/json", Data: []byte(pseudonymiseBody)}})

@@ -39,13 +39,10 @@ func newProvider(t *testing.T, issuer string) *provider {
 	return p
 }
 
-// rotate makes a key, and lets all others go.
+// rotate replaces the provider's keys with a single key that has the given ID.
 func (p *provider) rotate(t *testing.T, kid string) {
 	t.Helper()
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := rsaKey(t, p.issuer+" "+kid)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.keys = map[string]*rsa.PrivateKey{kid: key}

@@ -68,10 +68,8 @@ func newStrictRigBehind(t *testing.T, front func(*apitest.Cluster) edge.Cluster)
 func startStrictRig(t *testing.T, r *strictRig, front func(*apitest.Cluster) edge.Cluster) *strictRig {
 	t.Helper()
 	r.cluster, r.kid = &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, "k"
+	r.key = rsaKey(t, "application")
 	var err error
-	if r.key, err = rsa.GenerateKey(rand.Reader, 2048); err != nil {
-		t.Fatal(err)
-	}
 	r.edge, err = api.New(api.Config{
 		Cluster: front(r.cluster), Random: rand.Reader, Numbers: func() (fhir.Number, error) { return "9990000018", nil },
 		Access:    access.Strict{Tokens: tokens.Store{Cluster: r.cluster, Cache: &tokens.Cache{}}},
@@ -232,7 +230,7 @@ func TestTokenKeysRotate(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
 	before := r.assertion(t, "app-1", "a")
-	r.key, _ = rsa.GenerateKey(rand.Reader, 2048)
+	r.key = rsaKey(t, "second application key")
 	after := r.assertion(t, "app-1", "b")
 	if status, _, _ := r.ask(t, after); status != 400 {
 		t.Error("signed with a key that is not registered:", status)

@@ -376,7 +376,7 @@ func (w *waysOut) call(operation string, h http.Header, r wayOut) (bool, string)
 		in = made(w.T, method.Input())
 		fill(in.ProtoReflect(), proto.GetExtension(method.Options(), annotations.E_Http).(*annotations.HttpRule), r, h.Get("Content-Type"))
 	}
-	ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(w.Context(), patience)
 	defer cancel()
 	for name, values := range h {
 		if name != "Content-Type" {

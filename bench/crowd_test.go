@@ -89,7 +89,7 @@ func TestCrowdObservesStaleness(t *testing.T) {
 		if err := m.Draw(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		m.sent = time.Now()
+		m.sent = time.Unix(0, long).Add(3 * time.Second)
 		answers, err := m.now.send(t.Context())
 		if err != nil {
 			t.Fatal(err)

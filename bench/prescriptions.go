@@ -38,6 +38,9 @@ type Prescribing struct {
 	Clients int
 	// WarmUp passes before anything is counted, Measure is then counted; each operation has both.
 	WarmUp, Measure time.Duration
+
+	// If set, dial opens the connections of a measurement instead of TCP.
+	dial dialFunc
 }
 
 // Prescribed is what was measured of one operation: of right answers. Latencies are in
@@ -96,6 +99,7 @@ func LoadPrescriptions(ctx context.Context, p Prescribing, from int) error {
 // release takes something away from what the node holds, so an operation ends early when nothing is left for it.
 func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed, err error) {
 	c := call.NewClient(prescribing.Caller(), time.Minute)
+	c.DialBy(p.dial)
 	defer c.Close()
 	for _, place := range []int{0, p.Held - 1} {
 		a, err := c.Send(ctx, p.HTTP, call.Request{Method: http.MethodGet, Path: p.Series.At(place).Tracker()})
@@ -140,7 +144,7 @@ const warmUpPart = 5
 
 func (p Prescribing) measure(ctx context.Context, name string, draw drawing, s *stock, orders *street) (row Prescribed, err error) {
 	recorder := outcome.NewRecorder(time.Now())
-	crowd := newCrowd([]Target{{HTTP: p.HTTP}}, CrowdSettings{Mix: Mix{Name: name, Shares: []Share{{name, 1}}}, Clients: p.Clients, People: 1, Seed: orders.series.Seed},
+	crowd := newCrowd([]Target{{HTTP: p.HTTP, dial: p.dial}}, CrowdSettings{Mix: Mix{Name: name, Shares: []Share{{name, 1}}}, Clients: p.Clients, People: 1, Seed: orders.series.Seed},
 		recorder, []drawing{draw})
 	crowd.street = orders
 	defer crowd.Close()

@@ -1,20 +1,35 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/gjson"
+	"google.golang.org/grpc/test/bufconn"
 
 	"vertebra/bench/prescribing"
 )
+
+// serveInBubble serves h on an in-memory network, for a test in simulated time. Each request takes 10 ms.
+func serveInBubble(t *testing.T, h http.Handler) dialFunc {
+	listener := bufconn.Listen(1 << 16)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(10 * time.Millisecond)
+		h.ServeHTTP(w, r)
+	})}
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(func() { _ = server.Shutdown(context.Background()) })
+	return func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+}
 
 // prescriptionNode takes each order once, and refuses all releases.
 type prescriptionNode struct {
@@ -40,14 +55,16 @@ func (n *prescriptionNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // Only right answers are measured, and an order that an earlier run has sent is none.
 func TestPrescriptionsAreMeasuredByRightAnswers(t *testing.T) {
+	synctest.Test(t, testOnlyRightAnswersAreMeasured)
+}
+
+func testOnlyRightAnswersAreMeasured(t *testing.T) {
 	node := &prescriptionNode{ordered: map[string]bool{}}
-	server := httptest.NewServer(node)
-	defer server.Close()
 	signer, err := prescribing.NewSigner(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Prescribing{HTTP: server.Listener.Addr().String(), Signer: signer, Held: 10, Clients: 1, Measure: 20 * time.Millisecond,
+	p := Prescribing{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: 10, Clients: 1, Measure: 50 * time.Millisecond,
 		Series: prescribing.Series{Seed: 1, Patients: 10, Pharmacies: 3}}
 	for range 2 {
 		rows, err := MeasurePrescriptions(t.Context(), p)
@@ -98,18 +115,20 @@ func (n *pharmacyNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // A node that has given all that it held has done nothing wrong: the release ends early and says so.
 func TestPrescriptionsRunOut(t *testing.T) {
+	synctest.Test(t, testPrescriptionsRunOut)
+}
+
+func testPrescriptionsRunOut(t *testing.T) {
 	const held = 50
 	node := &pharmacyNode{held: map[string]bool{}, series: prescribing.Series{Seed: 1, Patients: 10, Pharmacies: 3}}
 	for place := range held {
 		node.held[node.series.At(place).ID] = true
 	}
-	server := httptest.NewServer(node)
-	defer server.Close()
 	signer, err := prescribing.NewSigner(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Prescribing{HTTP: server.Listener.Addr().String(), Signer: signer, Held: held, Clients: 2, WarmUp: 20 * time.Millisecond, Measure: time.Second, Series: node.series}
+	p := Prescribing{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: held, Clients: 2, WarmUp: 20 * time.Millisecond, Measure: time.Second, Series: node.series}
 	rows, err := MeasurePrescriptions(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)

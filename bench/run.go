@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"time"
 
@@ -26,7 +27,12 @@ type Target struct {
 	MaxAge time.Duration
 	// DataCentre is where the node stands, and clients that ask it.
 	DataCentre string
+
+	// If set, dial opens HTTP connections instead of TCP.
+	dial dialFunc
 }
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Settings is how to measure.
 type Settings struct {

@@ -27,6 +27,7 @@ func newHTTPSession(t Target) *httpSession {
 	}
 	s := &httpSession{call.NewClient(who, 0), t}
 	s.Reuse = true
+	s.DialBy(t.dial)
 	return s
 }
 

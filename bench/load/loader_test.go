@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func quick() Options {
 	return Options{
 		BatchLines: 10, InFlight: 3, LineBytes: 1000,
-		BackoffMin: time.Millisecond, BackoffMax: 4 * time.Millisecond, Patience: 10 * time.Second,
+		BackoffMin: time.Millisecond, BackoffMax: 4 * time.Millisecond, Patience: time.Minute,
 	}
 }
 

@@ -1,32 +1,39 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"vertebra/lab/testenv"
 )
 
-// While nodes are away the log of another says so, and hardly anything else, however many shards there are: with one node away,
-// when they all have leaders, and with two, when none has.
+// While nodes are unreachable, the log of another node says so and little else, however many shards there are. With one
+// node down all shards have leaders; with two down none has.
 func TestTheLogIsShortWhileNodesAreAway(t *testing.T) {
 	t.Parallel()
 	binary, nodes := builtBinary(t), threeNodes(t)
-	serveThree(t, binary, nodes, "--shards", "40")
-	log := func() string { return nodes[0].log.String() }
+	// The debug lines only show the test how often the node has tried to connect.
+	serveThree(t, binary, nodes, "--shards", testenv.Size("12", "40"), "--log-level", "debug")
+	log := nodes[0].log.String
 	for _, n := range nodes[1:] {
 		before := len(log())
 		n.kill()
 		awaitLong(t, "the log says that "+n.id+" is away", func() bool {
 			return strings.Contains(log()[before:], `msg="a node is not reached" peer=`+n.id+"@")
 		})
-		const seconds = 4
-		before = len(log())
-		<-time.After(seconds * time.Second) // in which nothing has to happen
-		if lines := log()[before:]; strings.Count(lines, "\n") > 2*seconds {
-			t.Errorf("without %s, in %d s:\n%s", n.id, seconds, lines)
-		} else {
-			t.Logf("without %s: %d lines in %d s", n.id, strings.Count(lines, "\n"), seconds)
+		before, start := len(log()), time.Now()
+		awaitLong(t, "n1 keeps trying to reach "+n.id, func() bool {
+			return strings.Count(log()[before:], `msg="peer not reached" peer=`+n.id+"@") >= testenv.Size(4, 8)
+		})
+		lines := slices.DeleteFunc(slices.Collect(strings.Lines(log()[before:])), func(line string) bool {
+			return strings.Contains(line, " level=DEBUG ")
+		})
+		seconds := max(time.Since(start).Seconds(), 4)
+		if float64(len(lines)) > 2*seconds {
+			t.Errorf("without %s, more than two lines a second:\n%s", n.id, strings.Join(lines, ""))
 		}
+		t.Logf("without %s: %d lines in %v", n.id, len(lines), time.Since(start))
 	}
-	t.Logf("%d lines in all", strings.Count(log(), "\n"))
 }

@@ -90,7 +90,6 @@ func (w *pageWalk) shipped() string {
 	now := time.Now()
 	var r backup.Report
 	awaitLong(w.t, "the log is shipped", func() bool {
-		<-time.After(backupPoll)
 		return json.Unmarshal([]byte(w.must("backup", "status", "--json")), &r) == nil && r.Progress != nil && r.Progress.Restorable.After(now)
 	})
 	return archive.Stamp(r.Progress.Restorable)
@@ -99,14 +98,18 @@ func (w *pageWalk) shipped() string {
 // TestBackupPages runs docs/backup.md and the runbook's section on real processes. In between, a person gets another
 // phone number before the moment that is restored and again after it, and a webhook is told of each change.
 func TestBackupPages(t *testing.T) {
+	_, noWeed := exec.LookPath("weed")
+	if noWeed != nil {
+		t.Parallel() // the bucket's server needs environment variables, which a parallel test cannot set
+	}
 	const pageTime, pageBucket, number = "2026-12-24T06:00:00Z", "s3://backups/spine?endpoint=https://s3.example:8333", "9990000042"
 	dir := t.TempDir()
 	folder, data, people := filepath.Join(dir, "backups"), filepath.Join(dir, "restored"), filepath.Join(dir, "people")
 	w := &pageWalk{t: t, binary: builtBinary(t), names: map[string]string{"/mnt/backups": folder, "/var/lib/vertebra": data}}
-	if _, err := exec.LookPath("weed"); err == nil && !testing.Short() {
+	if noWeed == nil {
 		w.names[pageBucket] = "s3://" + labbucket.Bucket + "/spine?endpoint=" + labbucket.Start(t)
 	} else {
-		t.Log("the command with a bucket is left out: it needs SeaweedFS's weed in PATH, and no -short")
+		t.Log("the command with a bucket is left out: it needs SeaweedFS's weed in PATH")
 	}
 	node := startServe(t, w.binary, filepath.Join(dir, "live"), "--replicas", "2")
 	w.admin = node.admin

@@ -268,12 +268,18 @@ func TestClusterCheckWithoutAnEnd(t *testing.T) {
 	}
 }
 
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+
 // A wait ends when it is interrupted, survives a node that does not answer, and gives
 // up on what cannot be.
 func TestClusterWait(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
+	onPrint := func() {}
 	wait := func(ctx context.Context, goal goal) (string, error) {
 		p := newTestProgram()
+		p.stderr = writerFunc(func(b []byte) (int, error) { onPrint(); return p.err.Write(b) })
 		c := &clusterCommand{operator: operator{program: &p.program}, every: time.Millisecond, timeout: time.Minute, client: newOperatorClient([]string{stage.admin.address()}, underCluster, nil)}
 		defer c.client.close()
 		err := c.waitFor(ctx, goal)
@@ -296,8 +302,9 @@ func TestClusterWait(t *testing.T) {
 		t.Errorf("interrupted: %v", err)
 	}
 	stage.cluster.happen(t, "fails restarting")
-	ctx, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel = context.WithCancel(t.Context())
 	defer cancel()
+	onPrint = cancel
 	text, err = wait(ctx, func(placement.Status) outlook { return outlook{done: true} })
 	if err == nil || text != "no answer: restarting\n" {
 		t.Errorf("without an answer: %v, %q", err, text)

@@ -21,6 +21,7 @@ func startMailboxes(t *testing.T) *transcriptPlayer {
 // Replay gives all messages again: those that are too large to travel with their event, and
 // those that are too large together once they are unpacked.
 func TestLargeMessagesAreReplayed(t *testing.T) {
+	t.Parallel()
 	noise := make([]byte, 100_000) // it cannot be compressed
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	const headers = `
@@ -64,6 +65,7 @@ replayed = 7`+inbox+`14`)
 // A signal that its URL does not take for days is a dead letter, and can be sent again; but not if it is about
 // somebody who has become sensitive.
 func TestSignalsThatNoURLTakesAreDeadLetters(t *testing.T) {
+	t.Parallel()
 	var taken atomic.Int64
 	var open atomic.Bool
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

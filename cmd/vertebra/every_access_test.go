@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
@@ -39,6 +38,7 @@ const accessedPerson = "9995000008"
 // person. The operations are those of the interfaces' descriptors and of message exchange, so a new one fails here until testdata/accesses.txt
 // says how it is asked.
 func TestEveryOperationIsInThePersonsLog(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("testdata", "accesses.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -139,38 +139,25 @@ func (a *accessPlayer) expect(what string) { a.expected[a.request.header.Get("X-
 
 // awaitMessage waits for the event of the person's change of address: it is delivered when its shard's leader gets to it.
 func (a *accessPlayer) awaitMessage(t *testing.T) {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(30 * time.Second); ; {
+	awaitLong(t, "the event is delivered", func() bool {
 		a.goOn(t, "> GET //messageexchange/A83008OT001/inbox\n> Authorization: mailbox A83008OT001\n> Accept: application/vnd.mesh.v2+json\n< 200\n")
-		if message := gjson.GetBytes(a.body, "messages.0"); message.Exists() {
-			a.names["message"] = message.String()
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("no event came")
-		}
-	}
+		a.names["message"] = gjson.GetBytes(a.body, "messages.0").String()
+		return a.names["message"] != ""
+	})
 }
 
-// check asks an auditor's question until the log has all that is expected, which takes about a second.
+// check queries the person's audit log until it has every expected request.
 func (a *accessPlayer) check(t *testing.T) {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(10 * time.Second); len(a.expected) > 0; {
+	defer func() {
+		for _, what := range a.expected {
+			t.Errorf("not in the log of the person: %s", what)
+		}
+	}()
+	awaitLong(t, "the audit log has every request", func() bool {
 		a.goOn(t, "> POST //admin/v1/accesses\n> Authorization: as app:auditor\n| {\"nhsNumber\":\""+accessedPerson+"\"}\n< 200\n")
 		maps.DeleteFunc(a.expected, func(id, _ string) bool { return bytes.Contains(a.body, []byte(id)) })
-		select {
-		case <-tick.C:
-		case <-deadline:
-			for _, what := range a.expected {
-				t.Errorf("not in the log of the person: %s", what)
-			}
-			return
-		}
-	}
+		return len(a.expected) == 0
+	})
 }
 
 // nativeCalls sends requests of transcripts over gRPC.

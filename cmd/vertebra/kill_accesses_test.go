@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -15,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
@@ -23,10 +21,11 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/people"
+	"vertebra/lab/testenv"
 )
 
 // TestAccessesOutliveKill9 kills a real node while people are read, over HTTP and in
-// streams, and created, three times. Every answer that a client got is in the log, once,
+// streams, and created. Every answer that a client got is in the log, once,
 // and soon in the shards, once; verify finds nothing, and then one byte that is changed.
 func TestAccessesOutliveKill9(t *testing.T) {
 	t.Parallel()
@@ -34,9 +33,9 @@ func TestAccessesOutliveKill9(t *testing.T) {
 	answered := &answeredAccesses{http: map[string]bool{}, streams: map[string]int{}}
 	ledger := &killLedger{made: people.New(7), names: rand.New(rand.NewPCG(7, 11))}
 	p := startServe(t, binary, data)
-	for range 2 {
+	for range testenv.Size(1, 2) {
 		load := startAccessLoad(t, p, answered, ledger)
-		load.waitFor(300)
+		load.waitFor(testenv.Size[int64](100, 300))
 		p.kill()
 		load.workers.Wait()
 		p = startServe(t, binary, data)
@@ -158,44 +157,27 @@ func (l *accessLoad) stream(number string) {
 // waitFor waits until some of each kind were answered.
 func (l *accessLoad) waitFor(some int64) {
 	l.t.Helper()
-	limit := time.After(time.Minute)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for l.counts[0].Load() < some || l.counts[1].Load() < some || l.counts[2].Load() < some/20 {
-		select {
-		case <-tick.C:
-		case <-l.process.done:
-			l.t.Fatalf("the node ended by itself: %v\n%s", l.process.err, l.process.log.String())
-		case <-limit:
-			l.t.Fatalf("answered in a minute: %d, %d, %d\n%s", l.counts[0].Load(), l.counts[1].Load(), l.counts[2].Load(), l.process.log.String())
-		}
-	}
+	awaitLong(l.t, "requests of each kind are answered", func() bool {
+		l.process.checkRunning()
+		return l.counts[0].Load() >= some && l.counts[1].Load() >= some && l.counts[2].Load() >= some/20
+	})
 }
 
 // waitShipped asks for all accesses until every answered one is among them, and checks
 // that none is there twice.
 func (a *answeredAccesses) waitShipped(t *testing.T, p *process) []byte {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		export := exportAccesses(t, p)
+	var export []byte
+	awaitLong(t, "every answered request is in the shards' audit log", func() bool {
+		export = exportAccesses(t, p)
 		missing, twice := a.compare(export)
 		if len(twice) > 0 {
 			t.Fatalf("in the shards twice: %v", twice[:min(3, len(twice))])
 		}
-		if len(missing) == 0 {
-			t.Logf("%d calls, %d streams: all are in the shards once", len(a.http), len(a.streams))
-			return export
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("not in the shards: %d, such as %v", len(missing), missing[:min(3, len(missing))])
-		}
-	}
+		return len(missing) == 0
+	})
+	t.Logf("%d calls, %d streams: all are in the shards once", len(a.http), len(a.streams))
+	return export
 }
 
 func exportAccesses(t *testing.T, p *process) []byte {

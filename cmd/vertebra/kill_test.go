@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -22,10 +23,11 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/people"
+	"vertebra/lab/testenv"
 )
 
 var (
-	kills    = flag.Int("kills", 3, "how often TestKill9 kills the node")
+	kills    = flag.Int("kills", 0, "how often TestKill9 kills the node (default 1, or 3 with long tests)")
 	killSeed = flag.Uint64("kill-seed", 1, "what TestKill9 draws people, names and moments from")
 )
 
@@ -45,19 +47,20 @@ func TestKill9(t *testing.T) {
 	p := startServe(t, binary, data)
 	var total killCounts
 	var slowest time.Duration
-	for kill := range *kills {
+	kills := cmp.Or(*kills, testenv.Size(1, 3))
+	for kill := range kills {
 		round := ledger.begin()
 		load := startKillLoad(t, p, ledger)
 		load.waitProven(p)
-		after := time.Duration(moments.IntN(600)) * time.Millisecond
-		<-time.After(after)
+		after := moments.IntN(testenv.Size(500, 3000))
+		load.waitSent(p, after)
 		p.kill()
 		load.wait()
 		began := time.Now()
 		p = startServe(t, binary, data)
 		ready := time.Since(began).Round(time.Millisecond)
 		counts := newKillAuditor(t, p, ledger).audit(round)
-		t.Logf("kill %d, %v into the load: ready after %v; %v", kill+1, after, ready, counts)
+		t.Logf("kill %d after %d more people: ready after %v; %v", kill+1, after, ready, counts)
 		total, slowest = total.plus(counts), max(slowest, ready)
 	}
 	newKillAuditor(t, p, ledger).contents(ledger.people)
@@ -68,7 +71,7 @@ func TestKill9(t *testing.T) {
 	if err != nil || !strings.HasSuffix(strings.TrimSpace(string(out)), ": 0 findings") {
 		t.Errorf("check: %v\n%s", err, out)
 	}
-	t.Logf("%d kills, ready after %v at most; %v; %s", *kills, slowest, total, bytes.TrimSpace(out))
+	t.Logf("%d kills, ready after %v at most; %v; %s", kills, slowest, total, bytes.TrimSpace(out))
 }
 
 // killLedger is what the clients know: whom they sent, and what they were told.
@@ -293,7 +296,7 @@ func (l *killLoad) seen(kind int) { l.first[kind].Do(func() { close(l.proven[kin
 // killed is known to be at work.
 func (l *killLoad) waitProven(p *process) {
 	l.t.Helper()
-	limit := time.After(30 * time.Second)
+	limit := time.After(testenv.HangTimeout)
 	for kind, seen := range l.proven {
 		select {
 		case <-seen:
@@ -306,6 +309,18 @@ func (l *killLoad) waitProven(p *process) {
 			l.t.Fatalf("nothing of kind %d was acknowledged\n%s", kind, p.log.String())
 		}
 	}
+}
+
+// waitSent waits until count more people have been sent.
+func (l *killLoad) waitSent(p *process, count int) {
+	l.t.Helper()
+	sent := func() int {
+		l.ledger.mu.Lock()
+		defer l.ledger.mu.Unlock()
+		return len(l.ledger.people)
+	}
+	want := sent() + count
+	awaitLong(l.t, "more people are sent", func() bool { p.checkRunning(); return sent() >= want })
 }
 
 // load streams people until the node is gone.

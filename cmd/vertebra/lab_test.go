@@ -10,23 +10,14 @@ import (
 	"time"
 
 	"vertebra/cmd/vertebra/logs"
+	"vertebra/lab/testenv"
 	"vertebra/lab/wan"
 )
 
-// awaitLong asks until the condition holds, a minute long.
+// awaitLong waits until the condition holds.
 func awaitLong(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("never: %s", what)
-		}
-	}
+	testenv.Eventually(t, what, holds)
 }
 
 // replaceFile puts a file in place as a whole.

@@ -40,16 +40,14 @@ func startDev(t *testing.T, p *testProgram, args ...string) (end func() int) {
 	ctx, cancel := context.WithCancel(t.Context())
 	status := make(chan int, 1)
 	go func() { status <- p.run(ctx, devPorts(args...)) }()
-	deadline := time.After(20 * time.Second)
-	for tick := time.NewTicker(time.Millisecond); !strings.Contains(p.err.String(), "msg=ready"); {
+	awaitLong(t, "the sandbox is ready", func() bool {
 		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("not ready: %s", p.err.String())
 		case s := <-status:
 			t.Fatalf("ended with status %d: %s", s, p.err.String())
+		default:
 		}
-	}
+		return strings.Contains(p.err.String(), "msg=ready")
+	})
 	return func() int { cancel(); return <-status }
 }
 

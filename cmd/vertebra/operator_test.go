@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -97,44 +98,45 @@ func TestWhoAsksAboutAccesses(t *testing.T) {
 	}
 }
 
-// TestAHungNodeIsPassedOver: every call, also a change, goes to a node that says how it is, and to that one alone, once.
+// roundTripFunc is an http.RoundTripper that needs no network.
+type roundTripFunc func(*http.Request) (*http.Response, error)
+
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// TestAHungNodeIsPassedOver checks that each request goes once to a healthy node, without waiting for a hung one to time
+// out.
 func TestAHungNodeIsPassedOver(t *testing.T) {
-	release := make(chan struct{})
-	var hungHeard, heard lockedBuffer
-	hung := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		fmt.Fprintln(&hungHeard, r.Method)
-		<-release
-	}))
-	defer hung.Close()
-	defer close(release)
-	starting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
-	defer starting.Close()
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
-			fmt.Fprintln(&heard, r.URL.Path)
-		}
-		_, _ = w.Write([]byte(`{"from":"n2"}`))
-	}))
-	defer node.Close()
 	for base, path := range map[string]string{underCluster: "nodes/n1/remove", underServices: "mailboxes"} {
-		client := newOperatorClient([]string{hung.Listener.Addr().String(), starting.Listener.Addr().String(), node.Listener.Addr().String()}, base, nil)
-		client.patience = time.Second
-		began := time.Now()
-		for range 2 { // the second time the silent one is asked last
-			if err := client.call(t.Context(), http.MethodPost, path, struct{}{}, &struct{}{}); err != nil {
-				t.Error(err)
+		synctest.Test(t, func(t *testing.T) {
+			var posted lockedBuffer
+			client := newOperatorClient([]string{"hung", "starting", "healthy"}, base, nil)
+			client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				if r.Method == http.MethodPost {
+					fmt.Fprintln(&posted, r.URL.Host+r.URL.Path)
+				}
+				w := httptest.NewRecorder()
+				switch r.URL.Host {
+				case "hung":
+					<-r.Context().Done()
+					return nil, r.Context().Err()
+				case "starting":
+					w.WriteHeader(http.StatusServiceUnavailable)
+				default:
+					fmt.Fprint(w, `{"from":"n2"}`)
+				}
+				return w.Result(), nil
+			})
+			for _, want := range []time.Duration{client.patience / 5, 0} { // the second request tries the healthy node first
+				start := time.Now()
+				err := client.call(t.Context(), http.MethodPost, path, struct{}{}, &struct{}{})
+				if took := time.Since(start); err != nil || took != want {
+					t.Errorf("the request returned %v after %v, want success after %v", err, took, want)
+				}
 			}
-		}
-		if took := time.Since(began); took > client.patience {
-			t.Errorf("it took %v", took)
-		}
-		if got, want := heard.String(), strings.Repeat(base+path+"\n", 2); !strings.HasSuffix(got, want) || strings.Count(got, path) != 2 {
-			t.Errorf("the node was sent %q, want %q", got, want)
-		}
-		client.close()
-	}
-	if got := hungHeard.String(); strings.Contains(got, http.MethodPost) {
-		t.Errorf("the silent node was sent %q", got)
+			if got, want := posted.String(), strings.Repeat("healthy"+base+path+"\n", 2); got != want {
+				t.Errorf("posted %q, want %q", got, want)
+			}
+		})
 	}
 }
 

@@ -206,10 +206,10 @@ func TestPagesOfASandbox(t *testing.T) {
 		auditor := player.token(t, "app:auditor")
 		v := newVisitor(t, "http://"+node.admin+"/console/audit")
 		// Each question is an access too, and the patient's page below lists no more than 200.
-		for tries, next := 0, time.Tick(400*time.Millisecond); !strings.Contains(v.text, "could not be asked") && tries < 150; tries++ {
-			<-next
+		awaitLong(t, "the audit log has the emergency access", func() bool {
 			v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
-		}
+			return strings.Contains(v.text, "could not be asked")
+		})
 		v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 1 999 500 0008 record view: emergency")
 		v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
 		v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")

@@ -3,42 +3,25 @@ package main
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"vertebra/lab/freeport"
+	"vertebra/lab/testenv"
 )
 
-// built is the program, for all tests that run it. TestMain says where, and removes it.
-var built struct {
-	path string
-	once sync.Once
-	err  error
-}
+// built is the program that tests run as a real process.
+var built testenv.Binary
 
-// builtBinary builds the program once: linking it takes seconds. It is built without the race
-// detector, which has no use for these tests and is run with -short.
+// builtBinary returns the path of the program.
 func builtBinary(t *testing.T) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("real processes are tried without -short")
-	}
-	built.once.Do(func() {
-		if out, err := exec.Command("go", "build", "-o", built.path, ".").CombinedOutput(); err != nil {
-			built.err = fmt.Errorf("build: %w\n%s", err, out)
-		}
-	})
-	if built.err != nil {
-		t.Fatal(built.err)
-	}
-	return built.path
+	return built.Path(t)
 }
 
 // process is a running vertebra. Its addresses are chosen before it starts.
@@ -83,36 +66,51 @@ func (p *process) kill() {
 	<-p.done
 }
 
-// stop sends SIGTERM and returns how long the process took and what it ended with.
+// stop sends SIGTERM and returns how long the process took to exit, and its exit error.
 func (p *process) stop() (time.Duration, error) {
 	began := time.Now()
 	if err := p.command.Process.Signal(syscall.SIGTERM); err != nil {
 		return 0, err
 	}
-	<-p.done
+	p.awaitExit()
 	return time.Since(began), p.err
+}
+
+// awaitExit waits until the process has exited, and fails the test if it hangs.
+func (p *process) awaitExit() {
+	p.t.Helper()
+	select {
+	case <-p.done:
+	case <-time.After(testenv.HangTimeout):
+		p.t.Fatalf("the process does not exit:\n%s", p.log.String())
+	}
 }
 
 func (p *process) base() string { return "http://" + p.http }
 
-// waitReady asks /readyz until it answers 200, the process ends, or a minute passes.
+// waitReady waits until /readyz returns 200, and fails the test if the process exits first.
 func (p *process) waitReady() {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
-	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		select {
-		case <-p.done:
-			p.t.Fatalf("ended before it was ready: %v\n%s", p.err, p.log.String())
-		case <-ctx.Done():
-			p.t.Fatalf("not ready: %v\n%s", ctx.Err(), p.log.String())
-		case <-tick.C:
-			if isReady(ctx, p.base()) {
-				return
-			}
+	ready := false
+	defer func() {
+		if !ready {
+			p.t.Log(p.log.String())
 		}
+	}()
+	testenv.Eventually(p.t, "the process is ready", func() bool {
+		p.checkRunning()
+		ready = isReady(p.t.Context(), p.base())
+		return ready
+	})
+}
+
+// checkRunning fails the test if the process has exited.
+func (p *process) checkRunning() {
+	p.t.Helper()
+	select {
+	case <-p.done:
+		p.t.Fatalf("the process exited: %v\n%s", p.err, p.log.String())
+	default:
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -20,19 +20,17 @@ import (
 	"google.golang.org/grpc"
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/lab/testenv"
 	"vertebra/storage/sealed"
 )
 
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "vertebra-test")
-	if err != nil {
-		panic(err)
-	}
-	built.path = filepath.Join(dir, "vertebra")
+	testenv.SetParallel(6)
+	debug.SetGCPercent(400) // as in the program
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreTopFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreTopFunction("net/http.(*persistConn).writeLoop"),
 		goleak.Cleanup(func(status int) {
-			_ = os.RemoveAll(dir)
+			built.Remove()
 			os.Exit(status)
 		}))
 }

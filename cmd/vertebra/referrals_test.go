@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/base64"
 	"flag"
 	"fmt"
@@ -18,10 +19,12 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 	"github.com/tidwall/sjson"
+
+	"vertebra/lab/testenv"
 )
 
 var (
-	bookingRounds  = flag.Int("booking.rounds", 2, "slots that TestBookingsAndReferralsWhileNodesStop has booked, with a node stopped for each")
+	bookingRounds  = flag.Int("booking.rounds", 0, "slots to book, with a node stopped for each (default 1, or 2 with long tests)")
 	bookingClients = flag.Int("booking.clients", 9, "clients that want each of them")
 )
 
@@ -61,9 +64,6 @@ func (c patientClient) ask(node int, method, path, body string, header func() []
 // gets it, and after its cancellation one gets it again. Meanwhile a referral is made, changed and revoked in messages of which
 // some are large. The receiver's mailbox has each once, and in order. `vertebra bench bookings` is the long run, with kills.
 func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it stops and starts nodes")
-	}
 	t.Parallel()
 	p := startSandbox(t, builtBinary(t), 3, "--patients", "0")
 	c := patientClient{t: t}
@@ -100,7 +100,7 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 	day := time.Now().AddDate(0, 0, 20).Format(time.DateOnly)
 	times := `"start":"` + day + `T10:00:00Z","end":"` + day + `T10:10:00Z"`
 	var sent []string // Bundle ids
-	for round := 0; round < *bookingRounds && !t.Failed(); round++ {
+	for round := 0; round < cmp.Or(*bookingRounds, testenv.Size(1, 2)) && !t.Failed(); round++ {
 		provider, booker, referrer := as("X26", "2000099991"), as("X27", "2000099991"), as("X27", "2000099993")
 		slot := gjson.Get(must(round, "POST", bars+"/Slot", `{"resourceType":"Bundle","type":"collection","entry":[{"resource":{"resourceType":"Slot","status":"free",`+times+`}}]}`, provider), "entry.0.resource.id").Str
 

@@ -19,7 +19,7 @@ func TestAwaitShards(t *testing.T) {
 		want   error
 		took   time.Duration
 	}{
-		"served":  {func(context.Context) error { <-time.After(time.Second); return nil }, nil, time.Second},
+		"served":  {func(context.Context) error { time.Sleep(time.Second); return nil }, nil, time.Second},
 		"not led": {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, nil, shardPatience},
 		"broken":  {func(context.Context) error { return broken }, broken, 0},
 	} {

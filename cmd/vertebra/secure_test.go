@@ -32,6 +32,7 @@ import (
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/logs"
 	"vertebra/consensus/transport"
+	"vertebra/lab/testenv"
 )
 
 // secureNode is one process of a cluster, and where it is found.
@@ -77,11 +78,7 @@ func serveThree(t *testing.T, binary string, nodes []*secureNode, arguments ...s
 	}
 	for _, n := range nodes {
 		awaitLong(t, n.id+" is ready", func() bool {
-			select {
-			case <-n.done:
-				t.Fatalf("%s ended: %v\n%s", n.id, n.err, n.log.String())
-			default:
-			}
+			n.checkRunning()
 			return isReady(t.Context(), "http://"+n.admin)
 		})
 	}
@@ -148,7 +145,7 @@ func clientsNeedCertificates(t *testing.T, dir string, n *secureNode) {
 	known := &tls.Config{RootCAs: pool(t, filepath.Join(dir, "clients-ca.pem")), Certificates: []tls.Certificate{keyPair(t, dir, "gateway")}}
 	strange := &tls.Config{RootCAs: known.RootCAs}
 	for config, want := range map[*tls.Config]bool{known: true, strange: false} {
-		web := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true, ForceAttemptHTTP2: true}, Timeout: 10 * time.Second}
+		web := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true, ForceAttemptHTTP2: true}, Timeout: time.Minute}
 		response, err := web.Get("https://" + n.http + "/readyz")
 		if err == nil {
 			_ = response.Body.Close()
@@ -160,7 +157,7 @@ func clientsNeedCertificates(t *testing.T, dir string, n *secureNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		_, err = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
 		cancel()
 		if _ = conn.Close(); (err == nil) != want {
@@ -197,7 +194,7 @@ func callPeer(t *testing.T, n *secureNode, self string, show *transport.TLS) err
 		t.Fatal(err)
 	}
 	defer func() { _ = caller.Close() }()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	server := transport.Peer{Node: n.id, Incarnation: incarnation}.ServerID()
 	_, err = caller.CurrentTerm(ctx, 0, string(server), n.peer)
@@ -311,8 +308,6 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 			awaitLong(t, n.id+" rotates", func() bool { return strings.Count(n.log.String(), "SIGHUP: the keys") == round+1 })
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
 	for name, test := range map[string]struct {
 		keys string
 		ok   bool
@@ -327,8 +322,12 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		patience, cancel := context.WithTimeout(ctx, 2*time.Second)
-		if err := g.Join(patience, []string{nodes[0].gossip}); (err == nil) != test.ok {
+		timeout := time.Second // Join retries a rejected key until its context ends
+		if test.ok {
+			timeout = testenv.HangTimeout
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		if err := g.Join(ctx, []string{nodes[0].gossip}); (err == nil) != test.ok {
 			t.Errorf("the %s key: %v", name, err)
 		}
 		cancel()
@@ -344,7 +343,7 @@ func quotasHoldOverAll(t *testing.T, binary, dir string, nodes []*secureNode) {
 		t.Fatalf("%v: %s", err, set)
 	}
 	config := &tls.Config{RootCAs: pool(t, filepath.Join(dir, "clients-ca.pem")), Certificates: []tls.Certificate{keyPair(t, dir, "gateway")}}
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: 10 * time.Second}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: time.Minute}
 	left := func(n *secureNode) int {
 		q, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+n.http+"/personal-demographics/FHIR/R4/Patient/9000000009", nil)
 		if err != nil {

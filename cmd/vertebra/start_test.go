@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"net"
 	"net/http"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -41,7 +43,7 @@ func devStarts(t *testing.T, lines int, binary string, arguments ...string) {
 		}
 	}
 	took, err := p.stop()
-	if err != nil || took > 5*time.Second {
+	if err != nil {
 		t.Errorf("SIGTERM: %v after %v", err, took)
 	}
 	t.Logf("ended after %v", took.Round(time.Millisecond))
@@ -122,15 +124,25 @@ func TestANodeEndsWithoutItsFolder(t *testing.T) {
 	if err := os.RemoveAll(data); err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case <-p.done:
-	case <-time.After(time.Minute):
-		t.Fatal("it goes on")
-	}
+	p.awaitExit()
 	log := p.log.String()
 	if status := p.command.ProcessState.ExitCode(); status != exitUsage || !strings.Contains(log, "data folder was deleted") || len(log) > 64<<10 {
 		t.Errorf("status %d, %d bytes logged, the last: %s", status, len(log), log[max(0, len(log)-1000):])
 	}
+}
+
+// A node must abandon a hung disk before systemd kills it, or its last log line is lost.
+func TestClosingIsAbandonedBeforeTheSupervisorKills(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const supervisorTimeout = 15 * time.Second
+		hang := make(chan struct{})
+		defer close(hang)
+		start := time.Now()
+		err := closeInTime(func() error { <-hang; return nil })
+		if took := time.Since(start); !errors.Is(err, errNotClosed) || nodeStopTimeout+took+adminStopTimeout >= supervisorTimeout {
+			t.Errorf("closeInTime returned %v after %v", err, took)
+		}
+	})
 }
 
 // A node ends though its disk does not: what waits for it is given up.
@@ -146,8 +158,7 @@ func TestANodeEndsWhoseDiskHangs(t *testing.T) {
 	p := startServe(t, builtBinary(t), t.TempDir(), "--lab-disk", faults)
 	set(`{"fsyncDelay": "1h"}`)
 	awaitLong(t, "a disk that hangs", func() bool { return strings.Contains(p.log.String(), "fsync_delay=1h") })
-	defer time.AfterFunc(time.Minute, func() { _ = p.command.Process.Kill() }).Stop()
-	if after, err := p.stop(); err == nil || after > 15*time.Second { // which is when systemd kills it
+	if after, err := p.stop(); err == nil {
 		t.Errorf("ended after %v: %v", after, err)
 	}
 	if log := p.log.String(); !strings.Contains(log, errNotClosed.Error()) {

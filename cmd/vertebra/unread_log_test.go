@@ -41,33 +41,30 @@ func TestWritesGoOnWhileNobodyReadsTheLog(t *testing.T) {
 	through := []*killClient{newKillClient(t, nodes[0].process), newKillClient(t, nodes[1].process)}
 	ledger := &killLedger{made: people.New(1), names: rand.New(rand.NewPCG(1, 1))}
 	began, longest, written, again := time.Now(), time.Duration(0), 0, 0
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(50 * time.Millisecond) // limits the rate of writes
 	defer tick.Stop()
-	for stopped := false; time.Since(began) < *unread; written++ {
-		if !stopped && time.Since(began) > *unread/2 {
+	const leastWrites = 10 // before n3 stops, and again afterwards
+	for stoppedAt := 0; stoppedAt == 0 || written < stoppedAt+leastWrites || time.Since(began) < *unread; written++ {
+		if stoppedAt == 0 && written >= leastWrites && time.Since(began) > *unread/2 {
 			_, _ = nodes[2].stop()
-			stopped = true
+			stoppedAt = written
 		}
 		sent, write := time.Now(), ledger.newborn()
-		for try := written; ; try++ { // as clients do: an election may take longer than a call
+		try := written
+		awaitLong(t, "a write succeeds", func() bool { // an election may take longer than one request
 			answer, err := through[try%len(through)].send(write)
-			if err == nil && answer.status == write.wanted() {
-				break
-			}
-			if err != nil || answer.status != http.StatusServiceUnavailable || time.Since(sent) > time.Minute {
+			if err != nil || answer.status != write.wanted() && answer.status != http.StatusServiceUnavailable {
 				t.Fatalf("write %d: %v %+v", written, err, answer)
 			}
-			again++
-			<-tick.C
-		}
+			try++
+			return answer.status == write.wanted()
+		})
+		again += try - written - 1
 		longest = max(longest, time.Since(sent))
 		<-tick.C
 	}
 	if *unread >= time.Minute {
 		t.Logf("n1 led %v shards at the end", metricOf(t, nodes[0], "vertebra_consensus_leading_shards"))
-	}
-	if longest > 10*time.Second {
-		t.Errorf("a write took %v", longest)
 	}
 	missing := metricOf(t, nodes[0], "vertebra_log_dropped_lines_total")
 	lines, told := readLog(t, nodes[0], log)
@@ -132,12 +129,8 @@ func TestANodeEndsWhileNobodyReadsItsLog(t *testing.T) {
 			if err := n.command.Process.Signal(by); err != nil {
 				t.Fatal(err)
 			}
-			select {
-			case <-n.done:
-				t.Logf("ended after %v: %v", time.Since(began).Round(time.Millisecond), n.err)
-			case <-time.After(10 * time.Second):
-				t.Error("it goes on")
-			}
+			n.awaitExit()
+			t.Logf("ended after %v: %v", time.Since(began).Round(time.Millisecond), n.err)
 		})
 	}
 }

@@ -108,7 +108,7 @@ func TestMeter(t *testing.T) {
 					call("Read", "200", 0.005)
 				}
 				call("Search", "404", 0.0005)
-				<-time.After(sampleEvery)
+				time.Sleep(sampleEvery)
 			}
 			synctest.Wait()
 		}
