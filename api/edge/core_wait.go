@@ -25,14 +25,18 @@ func newCoreWait() *coreWait {
 // waitShare is the share of waits that since leaves out as the longest, one in so many.
 const waitShare = 10
 
-// since returns what nine in ten of the waits since the last call of it were under,
-// to the runtime's resolution and rounded down; 0 when there were none.
+// since returns the 90th percentile of the waits since its last call, rounded down to the runtime's resolution. It
+// returns 0 if there were none.
 func (w *coreWait) since() time.Duration {
 	runtimemetrics.Read(w.sample)
 	if w.sample[0].Value.Kind() != runtimemetrics.KindFloat64Histogram {
 		return 0 // a runtime that does not count: the limit stays where it is set
 	}
-	h := w.sample[0].Value.Float64Histogram()
+	return w.observe(w.sample[0].Value.Float64Histogram())
+}
+
+// observe returns the long wait among the samples that were added to the cumulative histogram h since the last call.
+func (w *coreWait) observe(h *runtimemetrics.Float64Histogram) time.Duration {
 	counts := slices.Clone(h.Counts)
 	for i := range min(len(w.before), len(counts)) {
 		counts[i] -= w.before[i]

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"runtime"
+	runtimemetrics "runtime/metrics"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -281,11 +282,11 @@ func TestCoreWait(t *testing.T) {
 	if busy := w.since(); busy < time.Millisecond {
 		t.Errorf("a crowd waits %v", busy)
 	}
-	for range 200 {
-		runtime.Gosched()
-	}
-	if idle := w.since(); idle > 5*time.Millisecond {
-		t.Errorf("nobody waits %v", idle)
+	var fresh coreWait
+	buckets := []float64{0, .001, .01, .1, 1}
+	fresh.observe(&runtimemetrics.Float64Histogram{Counts: []uint64{0, 0, 0, 100}, Buckets: buckets})
+	if idle := fresh.observe(&runtimemetrics.Float64Histogram{Counts: []uint64{10, 0, 0, 100}, Buckets: buckets}); idle != 0 {
+		t.Errorf("earlier waits are counted again: %v", idle)
 	}
 	if got := longWait([]uint64{0, 90, 9, 1}, []float64{0, .001, .01, .1, 1}); got != time.Millisecond {
 		t.Error("nine in ten are under", got)

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/backend"
 	"vertebra/cluster"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -28,11 +29,7 @@ func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 	defer node.Close()
 	until := func(done func() bool) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !done(); <-time.After(20 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("the node does not get on")
-			}
-		}
+		testenv.Eventually(t, "the node makes progress", done)
 	}
 	over, log := backend.Node{Node: node}, apitest.OpenLog(t, apitest.Files{}, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: log, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)}

@@ -92,7 +92,7 @@ func startRig(t *testing.T, model bool) *rig {
 
 // pass lets simulated time pass.
 func pass(d time.Duration) {
-	<-time.After(d)
+	time.Sleep(d)
 	synctest.Wait()
 }
 
