@@ -118,7 +118,7 @@ var forbidden = []struct {
 	}},
 	{"only cluster gossips", func(i imports) bool {
 		// gossipwan and the simulated network are transports that memberlist sends over.
-		return within(i.to, "github.com/hashicorp/memberlist") && !within(i.from, "cluster", "lab/gossipwan", "lab/simulation")
+		return within(i.to, "github.com/hashicorp/memberlist") && !within(i.from, "cluster", "lab/gossipwan", "lab/simnet")
 	}},
 	{"transfer carries a shard over a connection that it is given: of the house it knows storage, and in tests the lab", func(i imports) bool {
 		return i.own && within(i.from, "cluster/transfer") && !within(i.to, "storage") && !(i.test && within(i.to, "lab"))

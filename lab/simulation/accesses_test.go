@@ -43,7 +43,7 @@ const (
 func (w *world) noteLoss(m *machine, lately time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.losses = append(w.losses, loss{m.name, w.bus.now() - lately, w.bus.now() + time.Second}) // an answer may be on its way
+	w.losses = append(w.losses, loss{m.name, w.bus.Now() - lately, w.bus.Now() + time.Second}) // an answer may be on its way
 }
 
 func (a *accesses) work(w *world, ready func()) {
@@ -56,7 +56,7 @@ func (a *accesses) work(w *world, ready func()) {
 	ready()
 	for c.rest(4 * time.Second) {
 		if r := oneOf(c.dice, people...).read(); c.expect(http.StatusOK, "a read", c.send(httpPort, r)) {
-			a.Answered = append(a.Answered, answered{r.ID, c.last.name, w.bus.now()})
+			a.Answered = append(a.Answered, answered{r.ID, c.last.name, w.bus.Now()})
 		}
 	}
 	w.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/simnet"
 )
 
 // These are not drawn with the other faults: -backups puts them in front of some.
@@ -53,12 +54,12 @@ func backupFaults() []faultKind {
 		{name: cutDelayed, longest: rushLasts, strike: func(b blow) bool {
 			far := []*machine{oneOf(b.dice, b.w.others(b.m)...)}
 			b.w.hurry()
-			return b.hold(b.worsen(far, false, true, conditions{delay: 100*time.Millisecond + upTo(b.dice, 250*time.Millisecond)}))
+			return b.hold(b.worsen(far, false, true, simnet.Conditions{Delay: 100*time.Millisecond + upTo(b.dice, 250*time.Millisecond)}))
 		}},
 		// The run goes on, and a copy of the disk waits for its end: for that copy, all that the others do from now on is lost.
 		{name: majorityLost, longest: 10 * time.Second, strike: func(b blow) bool {
 			if b.dice.IntN(2) == 0 { // it falls behind first
-				defer b.worsen(b.w.others(b.m), true, true, conditions{cut: true})()
+				defer b.worsen(b.w.others(b.m), true, true, simnet.Conditions{Cut: true})()
 				b.hold()
 			}
 			b.w.check(b.w.atOnce("a disk is copied", func() (err error) {
@@ -108,7 +109,7 @@ func withBackups(seed uint64, s shape, faults []fault) []fault {
 // atOnce does something while all other goroutines wait.
 func (w *world) atOnce(what string, do func() error) error {
 	done := make(chan error, 1)
-	w.bus.after(0, 0, "world", what, func() { done <- do() })
+	w.bus.After(0, 0, "world", what, func() { done <- do() })
 	return <-done
 }
 

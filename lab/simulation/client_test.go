@@ -86,7 +86,7 @@ func (w *world) client(name string, who http.Header) *client {
 
 // dial connects a client.
 func (w *world) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	return w.net.host("127.0.1.1").dial(ctx, address)
+	return w.net.Host("127.0.1.1").Dial(ctx, address)
 }
 
 // clinician is a healthcare worker, as a gateway names one.
@@ -109,13 +109,13 @@ func (w *world) hurry() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	close(w.rush)
-	w.rush, w.rushes = make(chan struct{}), w.bus.now()+rushLasts
+	w.rush, w.rushes = make(chan struct{}), w.bus.Now()+rushLasts
 }
 
 // rest lets the time between two operations pass, which is usually about so long. It reports false once the cluster is healed.
 func (w *world) rest(dice *rand.Rand, usual time.Duration) bool {
 	w.mu.Lock()
-	rush, hurries := w.rush, w.bus.now() < w.rushes
+	rush, hurries := w.rush, w.bus.Now() < w.rushes
 	w.mu.Unlock()
 	if !hurries {
 		select {
@@ -144,9 +144,9 @@ func (c *client) until(what string, try func(*machine) error) bool {
 			return true
 		}
 		if healed == 0 && isOver(c.w.healed) {
-			healed = c.w.bus.now()
+			healed = c.w.bus.Now()
 		}
-		if healed > 0 && c.w.bus.now() > healed+servedWithin {
+		if healed > 0 && c.w.bus.Now() > healed+servedWithin {
 			c.w.find("not served", "%s: %s at %s: %v", c.name, what, c.last.name, err)
 			return false
 		}
@@ -278,4 +278,14 @@ func (p patient) resource(practice string) string {
 // read is the request for the person's record.
 func (p patient) read() call.Request {
 	return call.New(http.MethodGet, call.Demographics+"/Patient/"+p.number())
+}
+
+// isOver reports whether a channel is closed.
+func isOver(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }

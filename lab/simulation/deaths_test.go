@@ -44,7 +44,7 @@ func (d *deaths) work(w *world, ready func()) {
 				return
 			}
 			d.Looks = append(d.Looks, deathLook{
-				w.bus.now(), gjson.GetBytes(told.Body, "status").Str,
+				w.bus.Now(), gjson.GetBytes(told.Body, "status").Str,
 				gjson.GetBytes(record.Body, "deceasedDateTime").Exists(), gjson.GetBytes(issues.Body, "issues.0").Exists(),
 			})
 		}

@@ -11,5 +11,6 @@
 //     may differ, since Go's scheduler and raft's timeouts draw numbers of their own.
 //   - Clients keep a history of what they were told. It is judged after the run, and can be judged again from a file.
 //
-// Everything is in tests, since a bubble exists in tests alone. docs/testing.md has the commands.
+// Package simnet provides the bus, the network and the clocks. Everything else is in test files, because only a test can
+// start a bubble. docs/testing.md has the commands.
 package simulation

@@ -63,7 +63,7 @@ func (e *extracts) work(w *world, ready func()) {
 			return
 		}
 		if got, at := e.fetch(c, begun.Header.Get("Content-Location")); got != nil {
-			if e.Jobs = append(e.Jobs, extractJob{w.bus.now(), want, got}); !calls {
+			if e.Jobs = append(e.Jobs, extractJob{w.bus.Now(), want, got}); !calls {
 				changed, since = map[string]uint64{}, "&_since="+at
 			}
 		}

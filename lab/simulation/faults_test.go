@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/simnet"
 )
 
 // machineFaults are those of power, processes and clocks.
@@ -62,9 +63,9 @@ func machineFaults() []faultKind {
 				return false
 			}
 			thaw := make(chan struct{})
-			b.m.clock.stalls(func() { <-thaw })
-			return b.hold(b.worsen(b.w.others(b.m), true, true, conditions{cut: true}), b.breakDisk(labdisk.Faults{Hangs: true, ReadsHang: true}), func() {
-				b.m.clock.stalls(nil)
+			b.m.clock.OnRead(func() { <-thaw })
+			return b.hold(b.worsen(b.w.others(b.m), true, true, simnet.Conditions{Cut: true}), b.breakDisk(labdisk.Faults{Hangs: true, ReadsHang: true}), func() {
+				b.m.clock.OnRead(nil)
 				close(thaw)
 			})
 		}},
@@ -77,8 +78,8 @@ func machineFaults() []faultKind {
 			b.w.hurry()
 			b.w.pass(upTo(b.dice, 500*time.Millisecond))
 			first := b.dice.IntN(len(others))
-			mendFirst := b.worsen(others[first:first+1], true, true, conditions{cut: true})
-			mendRest := b.worsen(slices.Concat(others[:first], others[first+1:]), true, true, conditions{cut: true})
+			mendFirst := b.worsen(others[first:first+1], true, true, simnet.Conditions{Cut: true})
+			mendRest := b.worsen(slices.Concat(others[:first], others[first+1:]), true, true, simnet.Conditions{Cut: true})
 			b.w.pass(2*time.Second + upTo(b.dice, 4*time.Second))
 			mendFirst()
 			return b.hold(mendRest, mendDisk)
@@ -89,7 +90,7 @@ func machineFaults() []faultKind {
 			}
 			var mu sync.Mutex
 			oneIn, longest := oneOf(b.dice, 3, 30), oneOf(b.dice, 3*time.Millisecond, 50*time.Millisecond, time.Second)
-			b.m.clock.stalls(func() {
+			b.m.clock.OnRead(func() {
 				mu.Lock()
 				stalls, lasts := b.dice.IntN(oneIn) == 0, upTo(b.dice, upTo(b.dice, longest))
 				mu.Unlock()
@@ -97,20 +98,20 @@ func machineFaults() []faultKind {
 					b.w.pass(lasts)
 				}
 			})
-			return b.hold(func() { b.m.clock.stalls(nil) })
+			return b.hold(func() { b.m.clock.OnRead(nil) })
 		}},
 		{name: "clock set", weight: 2, longest: time.Minute, strike: func(b blow) bool {
 			most := oneOf(b.dice, 2*time.Second, time.Minute, 90*time.Minute)
 			by := upTo(b.dice, 2*most) - most
 			b.w.say("the clock of %s is set by %v", b.m.name, by)
 			b.w.noteSkew(b.Lasts, by)
-			b.m.clock.set(by)
-			return b.hold(func() { b.m.clock.set(-by) })
+			b.m.clock.Shift(by)
+			return b.hold(func() { b.m.clock.Shift(-by) })
 		}},
 		{name: "clock fast", weight: 1, longest: time.Minute, strike: func(b blow) bool {
 			by := 0.4 * b.dice.Float64() // read leases allow for a half
 			b.w.noteSkew(b.Lasts, time.Duration(by*float64(b.Lasts)))
-			return b.hold(b.m.clock.hurry(by))
+			return b.hold(b.m.clock.RunFast(by))
 		}},
 	}
 }
@@ -123,11 +124,11 @@ func (b blow) losePower() bool {
 
 // networkFaults are those of the links between machines. Clients reach every machine.
 func networkFaults() []faultKind {
-	cut := conditions{cut: true}
-	around := func(in, out bool, c func(blow) conditions) func(blow) bool {
+	cut := simnet.Conditions{Cut: true}
+	around := func(in, out bool, c func(blow) simnet.Conditions) func(blow) bool {
 		return func(b blow) bool { return b.hold(b.worsen(b.w.others(b.m), in, out, c(b))) }
 	}
-	isCut := func(blow) conditions { return cut }
+	isCut := func(blow) simnet.Conditions { return cut }
 	return []faultKind{
 		{name: "cut off", weight: 3, longest: 20 * time.Second, strike: around(true, true, isCut)},
 		{name: "deaf", weight: 2, longest: 20 * time.Second, strike: around(true, false, isCut)},
@@ -145,29 +146,29 @@ func networkFaults() []faultKind {
 			return b.hold(mends...)
 		}},
 		{name: "flapping", weight: 2, longest: 20 * time.Second, strike: func(b blow) bool {
-			for until := b.w.bus.now() + b.Lasts; b.w.bus.now() <= until; b.w.pass(upTo(b.dice, time.Second)) {
+			for until := b.w.bus.Now() + b.Lasts; b.w.bus.Now() <= until; b.w.pass(upTo(b.dice, time.Second)) {
 				mend := b.worsen(b.w.others(b.m), true, true, cut)
 				b.w.pass(upTo(b.dice, 2*time.Second))
 				mend()
 			}
 			return true
 		}},
-		{name: "far away", weight: 2, longest: 40 * time.Second, strike: around(true, true, func(b blow) conditions {
+		{name: "far away", weight: 2, longest: 40 * time.Second, strike: around(true, true, func(b blow) simnet.Conditions {
 			delay := upTo(b.dice, oneOf(b.dice, 30*time.Millisecond, 250*time.Millisecond))
-			return conditions{delay: delay, jitter: delay}
+			return simnet.Conditions{Delay: delay, Jitter: delay}
 		})},
-		{name: "packets lost", weight: 2, longest: 40 * time.Second, strike: around(true, true, func(b blow) conditions {
-			return conditions{loss: b.dice.Float64() / 3}
+		{name: "packets lost", weight: 2, longest: 40 * time.Second, strike: around(true, true, func(b blow) simnet.Conditions {
+			return simnet.Conditions{Loss: b.dice.Float64() / 3}
 		})},
 		{name: "duplicates", weight: 1, longest: 30 * time.Second, strike: func(b blow) bool {
-			mend := b.worsen(b.w.others(b.m), true, true, conditions{echo: true})
-			b.m.host.reset() // so that connections are made
+			mend := b.worsen(b.w.others(b.m), true, true, simnet.Conditions{Echo: true})
+			b.m.host.Reset() // so that connections are made
 			return b.hold(mend)
 		}},
-		{name: "connections forgotten", weight: 1, strike: func(b blow) bool { return b.hold(b.m.host.forget) }},
+		{name: "connections forgotten", weight: 1, strike: func(b blow) bool { return b.hold(b.m.host.Forget) }},
 		{name: "connections reset", weight: 2, longest: 3 * time.Second, strike: func(b blow) bool {
-			for until := b.w.bus.now() + b.Lasts; b.w.bus.now() <= until; b.w.pass(upTo(b.dice, 500*time.Millisecond)) {
-				b.m.host.reset()
+			for until := b.w.bus.Now() + b.Lasts; b.w.bus.Now() <= until; b.w.pass(upTo(b.dice, 500*time.Millisecond)) {
+				b.m.host.Reset()
 			}
 			return true
 		}},
@@ -175,14 +176,14 @@ func networkFaults() []faultKind {
 }
 
 // worsen changes the links of the machine with others, of one direction or both.
-func (b blow) worsen(others []*machine, in, out bool, c conditions) (mend func()) {
+func (b blow) worsen(others []*machine, in, out bool, c simnet.Conditions) (mend func()) {
 	var mends []func()
 	for _, other := range others {
 		if in {
-			mends = append(mends, other.host.to(b.m.host).worsen(c))
+			mends = append(mends, other.host.To(b.m.host).Degrade(c))
 		}
 		if out {
-			mends = append(mends, b.m.host.to(other.host).worsen(c))
+			mends = append(mends, b.m.host.To(other.host).Degrade(c))
 		}
 	}
 	return func() {

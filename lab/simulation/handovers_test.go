@@ -42,7 +42,7 @@ func (h *handovers) work(w *world, ready func()) {
 		}
 		if a, err := search(); err == nil && c.expect(http.StatusOK, "a search", a) {
 			_, found := call.Found(a.Body, p.number())
-			h.Searches = append(h.Searches, handover{w.bus.now(), m.name, found})
+			h.Searches = append(h.Searches, handover{w.bus.Now(), m.name, found})
 		}
 	}
 }

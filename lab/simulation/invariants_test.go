@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/lab/simnet"
 )
 
 // inspectEvery is how often the replicas are looked into.
@@ -59,7 +60,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	for _, r := range replicas {
 		// The holder of a lease has all that any replica shows.
 		held := r.Lease.Held.Load()
-		if held != nil && held.Lasts(r.Clock.Base.(*clock).read()) {
+		if held != nil && held.Lasts(r.Clock.Base.(*simnet.Clock).Peek()) {
 			if has := max(r.Group().LastIndex(), r.Fed.Load()); has < shown {
 				in.find("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
 			}
@@ -120,7 +121,7 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		if given == nil || given.Until.IsZero() || holder == r || holder.Group().Term() != term {
 			continue
 		}
-		if over := r.Clock.Base.(*clock).read().Sub(given.Until); over > 0 && holder.Lease.Held.Load().Lasts(holder.Clock.Base.(*clock).read()) {
+		if over := r.Clock.Base.(*simnet.Clock).Peek().Sub(given.Until); over > 0 && holder.Lease.Held.Load().Lasts(holder.Clock.Base.(*simnet.Clock).Peek()) {
 			in.find("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s", r.ID, holder.Server, over, r.Server)
 		}
 	}

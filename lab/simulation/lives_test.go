@@ -45,7 +45,7 @@ func (l *lives) work(w *world, ready func()) {
 			line = fmt.Sprintf(`{"resource":%s,"pds":{"supersededBy":%q}}`, line, patient{Place: into}.number())
 		}
 		loaded := c.load(line)
-		l.Steps = append(l.Steps, lifeStep{At: w.bus.now(), Node: c.last.name, Loaded: &p, Into: into})
+		l.Steps = append(l.Steps, lifeStep{At: w.bus.Now(), Node: c.last.name, Loaded: &p, Into: into})
 		return loaded
 	}
 	var pair [2]patient
@@ -79,7 +79,7 @@ func (l *lives) look(c *client, asked patient) bool {
 	if !c.expect(http.StatusOK, "a read", a) {
 		return false
 	}
-	step, got := lifeStep{At: c.w.bus.now(), Node: c.last.name, Asked: asked.Place}, gjson.ParseBytes(a.Body)
+	step, got := lifeStep{At: c.w.bus.Now(), Node: c.last.name, Asked: asked.Place}, gjson.ParseBytes(a.Body)
 	saw := sight{patient{0, got.Get("meta.security.0.code").Str == "R", got.Get("deceasedDateTime").Exists()}, got.Get("address.0").Exists(), false}
 	for place := asked.Place; place <= asked.Place+1; place++ {
 		if (patient{Place: place}).number() == got.Get("id").Str {

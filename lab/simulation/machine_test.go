@@ -13,6 +13,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/simnet"
 )
 
 // machine is one of the cluster. Its disk and its clock outlive its node. One goroutine at a time switches it on and off,
@@ -21,9 +22,9 @@ type machine struct {
 	world  *world
 	number int // from 1
 	name   string
-	host   *host
+	host   *simnet.Host
 	dir    string // the search index is there on the real disk
-	clock  *clock
+	clock  *simnet.Clock
 	struck chan struct{} // holds one while a fault has the machine
 	settings
 	// joins: its node founds no cluster.
@@ -72,7 +73,7 @@ const fsyncTakes = time.Millisecond
 func ipOf(number int) string { return fmt.Sprint("127.0.0.", number) }
 
 // address is that of a port of the machine.
-func (m *machine) address(port int) string { return fmt.Sprint(m.host.ip, ":", port) }
+func (m *machine) address(port int) string { return fmt.Sprint(m.host.IP(), ":", port) }
 
 // insert gives the machine a disk.
 func (m *machine) insert(disk *labdisk.Volatile) {
@@ -81,7 +82,7 @@ func (m *machine) insert(disk *labdisk.Volatile) {
 		if told := m.onSync.Load(); told != nil {
 			(*told)()
 		}
-		m.world.bus.pause(d, uint64(m.number), m.name, "sync")
+		m.world.bus.Pause(d, uint64(m.number), m.name, "sync")
 	})
 	m.breakDisk(labdisk.Faults{})
 }
@@ -96,7 +97,7 @@ func (m *machine) breakDisk(f labdisk.Faults) {
 
 // running returns the machine's node, nil while it has none or no power.
 func (m *machine) running() *cluster.Node {
-	if m.host.off.Load() {
+	if m.host.IsOff() {
 		return nil
 	}
 	return m.node.Load()
@@ -107,13 +108,13 @@ func (m *machine) on() {
 	ctx, end := context.WithCancel(context.Background())
 	l := &life{end: end, done: make(chan struct{})}
 	m.life = l
-	m.host.forget()
-	m.host.off.Store(false)
+	m.host.Forget()
+	m.host.SetOff(false)
 	go func() {
 		defer close(l.done)
 		for ctx.Err() == nil {
 			why := m.run(ctx)
-			if ctx.Err() != nil || m.host.off.Load() {
+			if ctx.Err() != nil || m.host.IsOff() {
 				return
 			}
 			m.world.say("%s ended by itself: %v", m.name, why)
@@ -144,14 +145,14 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	index, kept := m.indexPath(), m.dir+".off"
 	lost := make(chan error, 1)
 	var disk *labdisk.Volatile
-	m.world.bus.after(0, 0, m.name, "loses power", func() {
+	m.world.bus.After(0, 0, m.name, "loses power", func() {
 		var err error
 		disk, err = m.disk.AfterCrash(unsyncedPercent, seed)
 		err = errors.Join(err, os.RemoveAll(kept), m.copyIndex(kept))
 		if killed {
-			m.host.reset()
+			m.host.Reset()
 		}
-		m.host.off.Store(true)
+		m.host.SetOff(true)
 		lost <- err
 	})
 	m.world.check(<-lost)

@@ -41,11 +41,11 @@ const (
 func (m *machine) run(ctx context.Context) error {
 	w, s := m.world, m.world.plan.Shape
 	log := slog.New(slog.NewTextHandler(nodeLog{m}, &slog.HandlerOptions{Level: w.level}))
-	peer, gossip := m.host.listen(peerPort), m.host.listen(gossipPort)
+	peer, gossip := m.host.Listen(peerPort), m.host.Listen(gossipPort)
 	defer peer.Close()
 	defer gossip.Close()
 	network := &cluster.Network{
-		Cluster: "simulated", Peer: peer, PeerAddress: m.address(peerPort), Dial: m.host.dial, GossipTransport: gossip,
+		Cluster: "simulated", Peer: peer, PeerAddress: m.address(peerPort), Dial: m.host.Dial, GossipTransport: gossip,
 		Expect: s.Nodes, HTTP: m.address(httpPort), GRPC: m.address(grpcPort),
 	}
 	if m.joins {
@@ -84,7 +84,7 @@ func (m *machine) run(ctx context.Context) error {
 	m.mu.Lock()
 	m.node.Store(nil)
 	m.mu.Unlock()
-	if err := node.Close(); err != nil && ctx.Err() != nil && !m.host.off.Load() {
+	if err := node.Close(); err != nil && ctx.Err() != nil && !m.host.IsOff() {
 		w.find("not closed", "%s: %v", m.name, err)
 	}
 	return context.Cause(serving)
@@ -117,9 +117,9 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
 	}
 	var work sync.WaitGroup
-	work.Go(func() { _ = web.Serve(m.host.listen(httpPort)) })
-	work.Go(func() { _ = admin.Serve(m.host.listen(adminPort)) })
-	work.Go(func() { _ = rpc.Serve(m.host.listen(grpcPort)) })
+	work.Go(func() { _ = web.Serve(m.host.Listen(httpPort)) })
+	work.Go(func() { _ = admin.Serve(m.host.Listen(adminPort)) })
+	work.Go(func() { _ = rpc.Serve(m.host.Listen(grpcPort)) })
 	shipper.Run(ctx)
 	_, _ = web.Close(), admin.Close() // clients ask again
 	rpc.Stop()

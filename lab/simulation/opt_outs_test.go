@@ -46,7 +46,7 @@ func (o *optOuts) work(w *world, ready func()) {
 				return
 			}
 			if a := c.send(httpPort, call.New(http.MethodGet, consents+"?patient="+url.QueryEscape(reference))); c.expect(http.StatusOK, "a search for an opt-out", a) {
-				o.Reads = append(o.Reads, optOutRead{w.bus.now(), p.Restricted, bytes.Contains(a.Body, []byte("LS1 4AP"))})
+				o.Reads = append(o.Reads, optOutRead{w.bus.Now(), p.Restricted, bytes.Contains(a.Body, []byte("LS1 4AP"))})
 			}
 		}
 	}

@@ -40,7 +40,7 @@ func (r *recalls) work(w *world, ready func()) {
 			}
 			after = gjson.GetBytes(a.Body, "next").Str
 		}
-		one.At = w.bus.now()
+		one.At = w.bus.Now()
 		r.Recalls = append(r.Recalls, one)
 		return true
 	}

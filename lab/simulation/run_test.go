@@ -113,7 +113,7 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 		w.suffer()
 		close(w.healed)
 		working.Wait()
-		r.Simulated = w.bus.now()
+		r.Simulated = w.bus.Now()
 		w.checkStores()
 		if p.Shape.Backups {
 			history["backups"].(*backups).succeed(w)

@@ -128,12 +128,12 @@ func (w *world) suffer() {
 
 // operate has some node carry out an operator's call, and reports whether one did in time.
 func (b blow) operate(patience time.Duration, call func(context.Context, *cluster.Node) error) bool {
-	for limit := b.w.bus.now() + patience; ; b.w.pass(time.Second) {
+	for limit := b.w.bus.Now() + patience; ; b.w.pass(time.Second) {
 		err := oneOf(b.dice, b.w.machines...).ask(call)
 		if err == nil {
 			return true
 		}
-		if b.w.bus.now() >= limit {
+		if b.w.bus.Now() >= limit {
 			b.w.say("%s: %v", b.Kind, err)
 			return false
 		}

@@ -57,7 +57,7 @@ func (s *submissions) work(w *world, ready func()) {
 		if !s.fetch(c, &round) || !s.read(c, &round) {
 			return
 		}
-		round.At, round.Due = w.bus.now(), slices.Sorted(maps.Values(model))
+		round.At, round.Due = w.bus.Now(), slices.Sorted(maps.Values(model))
 		s.Rounds = append(s.Rounds, round)
 	}
 }

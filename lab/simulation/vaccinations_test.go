@@ -49,7 +49,7 @@ func (v *vaccinations) work(w *world, ready func()) {
 		for _, found := range gjson.GetBytes(a.Body, `entry.#(resource.resourceType=="Immunization")#.resource`).Array() {
 			got[found.Get("id").Str] = int(found.Get("meta.versionId").Int())
 		}
-		v.Searches = append(v.Searches, vaccinationSearch{w.bus.now(), maps.Clone(held[i]), got})
+		v.Searches = append(v.Searches, vaccinationSearch{w.bus.Now(), maps.Clone(held[i]), got})
 		return true
 	}
 	ready()

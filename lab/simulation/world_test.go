@@ -20,14 +20,15 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/simnet"
 )
 
 // world is a cluster in a bubble.
 type world struct {
 	ctx      context.Context
 	plan     plan
-	bus      *bus
-	net      *network
+	bus      *simnet.Bus
+	net      *simnet.Network
 	machines []*machine
 	log      io.Writer  // of faults, findings and what the nodes log
 	level    slog.Level // of the nodes' logs
@@ -85,23 +86,23 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	}()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today)) // a bubble begins in 2000
-		w := &world{ctx: t.Context(), plan: p, bus: newBus(nil), log: log, healed: make(chan struct{}), suffered: map[string]int{}, rush: make(chan struct{})}
+		w := &world{ctx: t.Context(), plan: p, bus: simnet.NewBus(nil), log: log, healed: make(chan struct{}), suffered: map[string]int{}, rush: make(chan struct{})}
 		w.archive, w.asked = filepath.Join(dir, "archive"), map[string]time.Duration{}
 		if *traced {
-			w.bus.trace, w.level = log, slog.LevelDebug
+			w.bus, w.level = simnet.NewBus(log), slog.LevelDebug
 		}
-		go w.bus.run()
-		defer w.bus.close()
+		go w.bus.Run()
+		defer w.bus.Close()
 		go func() {
-			for w.passUnless(time.Second, w.bus.ended) {
+			for w.passUnless(time.Second, w.bus.Done()) {
 				reached.Add(1)
 			}
 		}()
-		w.net = newNetwork(w.bus, p.Seed)
+		w.net = simnet.NewNetwork(w.bus, p.Seed)
 		for number := 1; number <= p.Shape.Nodes; number++ {
 			name := fmt.Sprint("n", number)
 			m := &machine{
-				world: w, number: number, name: name, host: w.net.host(ipOf(number)), dir: filepath.Join(dir, name), clock: newClock(),
+				world: w, number: number, name: name, host: w.net.Host(ipOf(number)), dir: filepath.Join(dir, name), clock: simnet.NewClock(),
 				struck: make(chan struct{}, 1), settings: p.Shape.settings,
 			}
 			m.insert(labdisk.NewVolatile())
@@ -110,7 +111,7 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 		for _, m := range w.machines {
 			for _, other := range w.others(m) {
 				if p.Shape.centreOf(m.number) != p.Shape.centreOf(other.number) {
-					m.host.to(other.host).worsen(conditions{delay: p.Shape.Distance})
+					m.host.To(other.host).Degrade(simnet.Conditions{Delay: p.Shape.Distance})
 				}
 			}
 			m.on()
@@ -141,7 +142,7 @@ func (w *world) others(m *machine) []*machine {
 
 // say writes a line into the log.
 func (w *world) say(format string, arguments ...any) {
-	_, _ = fmt.Fprintf(w.log, "%v %s\n", w.bus.now(), fmt.Sprintf(format, arguments...))
+	_, _ = fmt.Fprintf(w.log, "%v %s\n", w.bus.Now(), fmt.Sprintf(format, arguments...))
 }
 
 // mostFindings of a kind are kept: the rest are seldom news.
@@ -149,7 +150,7 @@ const mostFindings = 5
 
 // find notes what must not be.
 func (w *world) find(kind, format string, arguments ...any) {
-	f := finding{kind, fmt.Sprintf("at %v: ", w.bus.now()) + fmt.Sprintf(format, arguments...)}
+	f := finding{kind, fmt.Sprintf("at %v: ", w.bus.Now()) + fmt.Sprintf(format, arguments...)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if before := len(w.findings); before < mostFindings || w.findings[before-mostFindings].Kind != kind {
@@ -194,7 +195,7 @@ var nhsNumber = regexp.MustCompile(`[^0-9a-f.]999[0-9]{7}[^0-9a-f]`)
 
 // Write implements io.Writer for one line.
 func (l nodeLog) Write(line []byte) (int, error) {
-	if l.host.off.Load() {
+	if l.host.IsOff() {
 		return len(line), nil
 	}
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
@@ -213,7 +214,7 @@ const lookEvery = 500 * time.Millisecond
 
 // await returns when all nodes run and are as wanted, or an error when they are not after a time.
 func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context.Context) error) error {
-	for limit := w.bus.now() + patience; ; w.pass(lookEvery) {
+	for limit := w.bus.Now() + patience; ; w.pass(lookEvery) {
 		var err error
 		for _, m := range w.machines {
 			if err = m.ask(func(ctx context.Context, node *cluster.Node) error { return wanted(node, ctx) }); err != nil {
@@ -221,7 +222,7 @@ func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context
 				break
 			}
 		}
-		if err == nil || w.bus.now() > limit {
+		if err == nil || w.bus.Now() > limit {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package simulation
+package simnet
 
 import (
 	"errors"
@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// What is sent over a link that is cut arrives when it is whole, in order; and a machine that was switched off knows of
-// no earlier connection.
+// Data sent over a cut link arrives in order when the link is restored, and a host that was switched off has forgotten
+// its connections.
 func TestStreamsAreThoseOfTCP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBus(nil)
-		go b.run()
-		defer b.close()
-		n := newNetwork(b, 1)
-		here, there := n.host("127.0.0.1"), n.host("127.0.0.2")
-		listener := there.listen(1)
-		near, err := here.dial(t.Context(), listener.Addr().String())
+		b := NewBus(nil)
+		go b.Run()
+		defer b.Close()
+		n := NewNetwork(b, 1)
+		here, there := n.Host("127.0.0.1"), n.Host("127.0.0.2")
+		listener := there.Listen(1)
+		near, err := here.Dial(t.Context(), listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -28,24 +28,24 @@ func TestStreamsAreThoseOfTCP(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		mend, mendLoss := here.to(there).worsen(conditions{cut: true}), here.to(there).worsen(conditions{loss: 0.5})
+		restore, endLoss := here.To(there).Degrade(Conditions{Cut: true}), here.To(there).Degrade(Conditions{Loss: 0.5})
 		for _, piece := range []string{"one", "two", "three"} {
 			if _, err := near.Write([]byte(piece)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		mendLoss() // the other fault stays
+		endLoss() // the other fault stays
 		got := make([]byte, len("onetwothree"))
 		_ = far.SetReadDeadline(time.Now().Add(time.Second))
 		if _, err := far.Read(got); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("over a link that is cut comes %q: %v", got, err)
 		}
-		mend()
+		restore()
 		_ = far.SetReadDeadline(time.Time{})
 		if _, err := io.ReadFull(far, got); err != nil || string(got) != "onetwothree" {
 			t.Errorf("%q: %v", got, err)
 		}
-		there.forget()
+		there.Forget()
 		for range 2 {
 			_, err = near.Write([]byte("four"))
 			time.Sleep(time.Second)
@@ -53,12 +53,22 @@ func TestStreamsAreThoseOfTCP(t *testing.T) {
 		if !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("to a machine that was switched off: %v", err)
 		}
-		there.off.Store(true)
+		there.SetOff(true)
 		if _, err := far.Write([]byte("five")); err == nil {
 			t.Error("a machine without power sends")
 		}
-		if _, err := there.dial(t.Context(), here.listen(1).Addr().String()); err == nil {
+		if _, err := there.Dial(t.Context(), here.Listen(1).Addr().String()); err == nil {
 			t.Error("a machine without power dials")
 		}
 	})
+}
+
+func TestListenChoosesUnusedPorts(t *testing.T) {
+	host := NewNetwork(NewBus(nil), 1).Host("127.0.0.1")
+	first, second := host.Listen(0), host.Listen(0)
+	for _, p := range []*Port{first, second} {
+		if host.port(p.Addr().String()) != p {
+			t.Errorf("%s belongs to another port", p.Addr())
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package simulation
+package simnet
 
 import (
 	"bytes"
@@ -11,29 +11,29 @@ import (
 	"time"
 )
 
-// stream is one direction of a connection. For each piece that is sent there is an event, which brings the first of those
-// that are under way: so none overtakes another.
+// stream is one direction of a connection. Each write schedules one event, and each event delivers the oldest piece in
+// flight, so data arrives in order whatever the delays are.
 type stream struct {
-	link     *link
+	link     *Link
 	from, to *conn
-	// readable and writable hold one when the reader, or the writer, has something new to look at.
+	// readable and writable wake a blocked reader and a blocked writer.
 	readable, writable chan struct{}
 
 	mu       sync.Mutex
 	arrived  bytes.Buffer
 	underway []piece
 	unread   int   // bytes that are under way or have arrived
-	ended    error // the reader's, behind what has arrived
-	broken   error // the writer's
+	ended    error // returned by Read once arrived is empty
+	broken   error // returned by Write
 }
 
-// piece is what one Write sent; end is set on the last.
+// piece is the data of one Write. The last piece of a stream has end set instead.
 type piece struct {
 	data []byte
 	end  error
 }
 
-// window is how much a connection may have on its way and unread.
+// window is the number of unread bytes at which Write blocks.
 const window = 1 << 20
 
 func signal(c chan struct{}) {
@@ -45,8 +45,8 @@ func signal(c chan struct{}) {
 
 // conn is one end of a connection.
 type conn struct {
-	host          *host
-	epoch         int64 // the host's when the connection was made
+	host          *Host
+	epoch         int64 // the host's epoch when the connection was made
 	in, out       *stream
 	local, remote address
 	reads, writes deadline
@@ -60,12 +60,12 @@ func (address) Network() string { return "simulated" }
 // String implements net.Addr.
 func (a address) String() string { return string(a) }
 
-// pair makes both ends of a connection from the host to an address of another.
-func (h *host) pair(there *host, to string) (near, far *conn) {
+// pair creates both ends of a connection from the host to an address of another host.
+func (h *Host) pair(there *Host, to string) (near, far *conn) {
 	near = &conn{host: h, epoch: h.epoch.Load(), local: address(h.ip + ":0"), remote: address(to)}
 	far = &conn{host: there, epoch: there.epoch.Load(), local: near.remote, remote: near.local}
 	for from, to := range map[*conn]*conn{near: far, far: near} {
-		s := &stream{link: from.host.to(to.host), from: from, to: to, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
+		s := &stream{link: from.host.To(to.host), from: from, to: to, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 		from.out, to.in = s, s
 	}
 	for _, c := range []*conn{near, far} {
@@ -76,10 +76,10 @@ func (h *host) pair(there *host, to string) (near, far *conn) {
 	return near, far
 }
 
-// isForgotten reports whether the host knows nothing of the connection any more.
-func (c *conn) isForgotten() bool { return c.host.off.Load() || c.host.epoch.Load() != c.epoch }
+// isForgotten reports whether the host has lost its state for the connection.
+func (c *conn) isForgotten() bool { return c.host.IsOff() || c.host.epoch.Load() != c.epoch }
 
-// send puts a piece on its way. The lock is held.
+// send transmits a piece. The caller holds s.mu.
 func (s *stream) send(p piece) {
 	s.underway, s.unread = append(s.underway, p), s.unread+len(p.data)
 	s.link.carry("stream", true, s.arrive)
@@ -96,7 +96,7 @@ func (s *stream) arrive() {
 		signal(s.readable)
 	}
 	s.mu.Unlock()
-	if refused && first.end == nil && !s.to.host.off.Load() {
+	if refused && first.end == nil && !s.to.host.IsOff() {
 		s.to.out.link.carry("reset", true, func() { s.from.end(syscall.ECONNRESET, nil) })
 	}
 }
@@ -155,7 +155,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 }
 
-// Close implements net.Conn. What was written still arrives.
+// Close implements net.Conn. Data that was already written still arrives.
 func (c *conn) Close() error {
 	c.end(net.ErrClosed, io.EOF)
 	c.in.mu.Lock()
@@ -164,7 +164,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// end ends the connection: with one error here, and with another at the other side, which is not told if that is nil.
+// end ends the connection. This end fails with here. The peer fails with there, or is not told if there is nil.
 func (c *conn) end(here, there error) {
 	c.host.mu.Lock()
 	delete(c.host.conns, c)
@@ -207,7 +207,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline closes a channel at a moment that can be changed.
+// deadline closes a channel at a time that can be changed.
 type deadline struct {
 	mu    sync.Mutex
 	timer *time.Timer
@@ -230,7 +230,7 @@ func (d *deadline) set(at time.Time) {
 		<-d.over // it is about to be closed
 	}
 	d.timer = nil
-	if d.over == nil || isOver(d.over) {
+	if d.over == nil || isClosed(d.over) {
 		d.over = make(chan struct{})
 	}
 	if at.IsZero() {
@@ -244,7 +244,7 @@ func (d *deadline) set(at time.Time) {
 	close(d.over)
 }
 
-func isOver(c chan struct{}) bool {
+func isClosed(c chan struct{}) bool {
 	select {
 	case <-c:
 		return true

@@ -1,4 +1,4 @@
-package simulation
+package simnet
 
 import (
 	"testing"
@@ -9,10 +9,10 @@ import (
 // Setting a clock changes what it shows, and no duration.
 func TestClocksAreSetAsOnMachines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClock()
+		c := NewClock()
 		for _, ahead := range []time.Duration{time.Hour, -time.Hour} {
 			before := c.Now()
-			c.set(ahead)
+			c.Shift(ahead)
 			time.Sleep(time.Second)
 			after := c.Now()
 			if passed := after.Sub(before); passed != time.Second {
@@ -28,13 +28,13 @@ func TestClocksAreSetAsOnMachines(t *testing.T) {
 // A fast clock measures more time than has passed, and its timers end early. Afterwards it shows the right time again.
 func TestAFastClockGainsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClock()
-		mend, before, began := c.hurry(0.25), c.Now(), time.Now()
+		c := NewClock()
+		restore, before, began := c.RunFast(0.25), c.Now(), time.Now()
 		<-c.After(5 * time.Second)
 		if measured, passed := c.Now().Sub(before), time.Since(began); measured != 5*time.Second || passed != 4*time.Second {
 			t.Errorf("%v were measured in %v", measured, passed)
 		}
-		mend()
+		restore()
 		if measured, wrong := c.Now().Sub(before), c.Now().UnixNano()-time.Now().UnixNano(); measured != 5*time.Second || wrong != 0 {
 			t.Errorf("mended, it has measured %v and is wrong by %v", measured, wrong)
 		}
