@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -195,12 +196,12 @@ func TestNotificationOfEveryState(t *testing.T) {
 		id := inState(t, s, status, items).ID
 		for to := NoStatus; to < endOfStatuses; to++ {
 			for _, sent := range every {
-				trials++
-				s.notifyTrial(id, status, items, to, sent)
+				if trials++; trials%testenv.Size(7, 1) == 0 { // 7 is coprime with the number of pairs
+					s.notifyTrial(id, status, items, to, sent)
+				}
 			}
 		}
 	})
-	t.Logf("%d trials", trials)
 }
 
 func (s *shelf) notifyTrial(id ID, status Status, items []ItemStatus, to Status, sent []ItemStatus) {

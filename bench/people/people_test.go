@@ -14,6 +14,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/bench/people"
+	"vertebra/lab/testenv"
 )
 
 // TestGolden holds a seed to its people: benchmarks of two builds must load the same.
@@ -105,7 +106,7 @@ func check(t interface{ Fatalf(string, ...any) }, p people.Person) {
 
 // TestRates holds the mix to what the package says of it.
 func TestRates(t *testing.T) {
-	const n = 60_000
+	n := testenv.Size(20_000, 60_000)
 	g := people.New(1)
 	counts := map[string]int{}
 	families := map[string]int{}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/bench/outcome"
+	"vertebra/lab/testenv"
 )
 
 // The distributions, against tables: Wilcoxon's n=10 has P(T<=3) = 5/1024 and P(T<=8) =
@@ -138,15 +139,15 @@ func TestPlantedDifferencesAreTold(t *testing.T) {
 		factor float64
 		want   Verdict
 	}{{1, CannotTell}, {1.15, Slower}, {1 / 1.15, Faster}} {
-		right := 0
-		for range 200 {
+		right, trials := 0, testenv.Size(40, 200)
+		for range trials {
 			old, new := machine(dice, c.factor)
 			if Compare(old, new, Sensible(true)).Verdict == c.want {
 				right++
 			}
 		}
-		if right < 180 {
-			t.Errorf("a build of %.2f times the cost is %q in %d of 200", c.factor, c.want, right)
+		if right < trials*9/10 {
+			t.Errorf("a build of %.2f times the cost is %q in %d of %d", c.factor, c.want, right, trials)
 		}
 	}
 }
