@@ -106,12 +106,12 @@ func TestBatchTrace(t *testing.T) {
 				"+44 1422 496000,07700900101,'=cmd@mail.example,N,,00," + winifred.number + ",1,100.00" + unscored},
 			{"b,, ormerod ,HAROLD,,1,19440315", "b," + ormerod + "N,,00," + harold.number + ",3,100.00" + unscored},
 			{"c,,Ormerod,Harold,,1,19440315,,,,,,,,N1 1AA", "c," + ormerod + "N,,00," + harold.number + ",4,93.26,100.00,100.00,100.00,100.00,0.00"},
-			{"d,,Noone,Albert,,1,19310131", "d," + nothing + "N,,00,,4,0.00" + unscored},
+			{"d,,Noone,Albert,,1,19310131", "d," + nothing + "N,,98,0000000000,4,0.00" + unscored},
 			{"e," + old.number + ",,,,,19440315", "e," + old.number + ormerod + "N,,90," + harold.number + ",1,100.00" + unscored},
-			{"f," + gone.number + ",,,,,19440315", "f," + gone.number + nothing + "N,,91,,0,0.00" + unscored},
+			{"f," + gone.number + ",,,,,19440315", "f," + gone.number + nothing + "N,,91,0000000000,0,0.00" + unscored},
 			{"g,,Sutcliffe,Paul,,1,19680912", "g," + nothing + "S,,92,,0,0.00" + unscored},
 			{"h,,Ormerod,Harold,,9,19440315", "h," + nothing + "N,,96,,0,0.00" + unscored},
-			{"i,,Pickles,George,,1,19410120", "i," + nothing + "N,,97,,4,0.00" + unscored},
+			{"i,,Pickles,George,,1,19410120", "i," + nothing + "N,,97,9999999999,4,0.00" + unscored},
 			{",,Ormerod,Harold,,1,19440315", "," + nothing + "N,,10,,0,0.00" + unscored},
 		}
 		var sent []string
@@ -143,6 +143,31 @@ func TestBatchTrace(t *testing.T) {
 		if n := s.measured("vertebra_batchtrace_rows_total"); n != 10 {
 			t.Errorf("%v rows are counted", n)
 		}
+	})
+	run("the current form, as a spreadsheet saves it", func(t *testing.T) {
+		s.load(george.plain(), georgeII.line("U", `,"generalPractitioner":[{"identifier":{"value":"A83008","period":{"start":"1998-01-10"}}}]`, ""))
+		s.sendTrace("\ufeffUNIQUE REFERENCE;NHS_NO;FAMILY_NAME;GIVEN_NAME;OTHER_GIVEN_NAME;GENDER;DATE_OF_BIRTH;POSTCODE\r\n;;;;;;;\r\n"+
+			"a;;Pickles;George;;1;19410120;BD9 4RT;;;;;;;;;;;;local;internal\r\n;;;;;;;\r\nb;;Noone;Albert;;1;19310131;\r\n\r\n", "mex-WorkflowID", "SPINE_PDS_MESH_V1")
+		const unscored = ",0.00,0.00,0.00,0.00,0.00\n"
+		want := ",SPINE_MPT_RESPONSE,2,00\n" +
+			"a,,Pickles,George,,1,19410120,,7 Mill Row,Halifax,,,,BD9 4RT,A83008,19980110,,,local,internal,,,,N,,00," + georgeII.number + ",3,100.00" + unscored +
+			"b" + strings.Repeat(",", 23) + "N,,98,0000000000,4,0.00" + unscored
+		got, _ := s.traceReply()
+		if _, err := time.Parse("MPTREQ_20060102150405", got[:21]); err != nil || got[21:] != want {
+			t.Errorf("%v: %s", err, got)
+		}
+	})
+	run("a file that an older release has begun starts again", func(t *testing.T) {
+		s.older.Store(true)
+		id := s.expect(s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", traceFile("r0", "r1")+",,\n", "mex-to", "X26HC037",
+			"mex-WorkflowID", "SPINE_MPTPHASE4_TRACE", "mex-LocalID", "l1", "mex-Subject", "s1"), 202).Get("message_id").Str
+		s.change("trace/CLINIC", func(record.Reader) (record.Mutation, error) {
+			return record.Mutation{Subject: "trace/CLINIC", Writes: []record.Write{{Key: record.Key{Subject: "trace/CLINIC", Table: record.Traces}, Version: 1,
+				Body: fmt.Appendf(nil, `{"message":%q,"code":"00","rows":3,"offset":61}`, id)}}}, nil
+		})
+		s.older.Store(false)
+		reply, _ := s.traceReply()
+		inOrder(t, reply, 2)
 	})
 	run("a faulty file is answered with a header, and a message without a local id not at all", func(t *testing.T) {
 		s.sendTrace(traceFile("a"), "mex-LocalID", "")

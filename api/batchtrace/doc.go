@@ -1,5 +1,8 @@
-// Package batchtrace answers files of people with their NHS numbers (contract deaths-and-data-quality.md, section 3). A file
-// arrives as a message in the mailbox X26HC037, package matching answers each row, and the reply goes to the sender's mailbox.
+// Package batchtrace finds the NHS numbers for a file of people. The file arrives as a message in the mailbox X26HC037,
+// package matching matches each row, and the reply goes to the sender's mailbox.
+//
+// The message's workflow selects the form of the file. The original form has a header with a reference and a row count.
+// The current form has a line of column names instead, another column order, and the date of GP registration.
 //
 // A file of 500,000 rows takes minutes, and a node may lose its shard meanwhile. So the work is done in turns of a few seconds,
 // and all that a turn has done is stored:

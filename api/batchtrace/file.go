@@ -10,12 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"vertebra/api/service"
+	"vertebra/api/textlines"
 )
 
 // The codes of a file.
@@ -30,124 +27,124 @@ const (
 	fileBadTime      = "09"
 )
 
-// The limits of a file. A row of 23 full fields has less than 10 KB.
+// The limits of a file.
 const (
 	maxRows      = 500_000
 	maxFileBytes = 512 << 20
-	maxRowBytes  = 64 << 10
 )
 
-// errNoCSV: the file is not CSV in UTF-8, or a row of it does not end.
-var errNoCSV = errors.New("batchtrace: not CSV")
+const (
+	referencePrefix = "MPTREQ_"
+	timeLayout      = "20060102150405"
+)
 
-// rows reads the rows of a file.
-type rows struct {
-	csv *csv.Reader
-	// budget is renewed for each row: the CSV reader holds a whole row, and a quote that is never closed makes one of the whole file.
-	budget  *io.LimitedReader
-	skipped int64
-}
-
-// openRows begins at an offset that rows.offset has returned. A byte order mark is skipped, and makes UTF-16 readable.
-func openRows(file io.Reader, offset int64) (*rows, error) {
-	text := transform.NewReader(file, unicode.BOMOverride(transform.Nop))
-	if _, err := io.CopyN(io.Discard, text, offset); err != nil {
-		return nil, err
-	}
-	r := &rows{budget: &io.LimitedReader{R: text}, skipped: offset}
-	r.csv = csv.NewReader(r.budget)
-	r.csv.FieldsPerRecord = -1
-	return r, nil
-}
-
-// offset is where the next row begins.
-func (r *rows) offset() int64 { return r.skipped + r.csv.InputOffset() }
-
-// next returns the next row that is not blank, io.EOF behind the last, errNoCSV, or the error of the file itself.
-func (r *rows) next() ([]string, error) {
-	// The reader looks ahead, by another amount after each openRows. So a row is judged by its length, and the budget is wider.
-	r.budget.N = 2 * maxRowBytes
-	for from := r.offset(); ; {
-		row, err := r.csv.Read()
-		invalid := slices.ContainsFunc(row, func(field string) bool { return !utf8.ValidString(field) || strings.Contains(field, "\x00") })
-		switch {
-		case err != nil && err != io.EOF && !service.Is[*csv.ParseError](err) && !service.CannotUnpack(err):
-			return nil, err
-		case err != nil && err != io.EOF, invalid, r.offset()-from > maxRowBytes:
-			return nil, errNoCSV
-		case err != nil, len(row) > 1, strings.TrimSpace(row[0]) != "":
-			return row, err
-		}
-	}
-}
-
-// survey is what is known of a file before its rows are answered.
+// survey is what is known about a file before its rows are matched.
 type survey struct {
 	Reference string `json:"reference"`
 	Code      string `json:"code"`
-	// Rows is how many will be answered, and Offset where the first of those begins that are not answered yet.
-	Rows   int   `json:"rows"`
-	Offset int64 `json:"offset"`
+	// Rows is the number of rows in the reply, and Offset is where the first row without a result begins.
+	Rows   int    `json:"rows"`
+	Offset int64  `json:"offset"`
+	Layout layout `json:"layout,omitempty"`
+	// SkipsEmptyRows is false in a survey by an older release, which counted rows that have only separators.
+	SkipsEmptyRows bool `json:"skipsEmptyRows,omitempty"`
 }
 
-// surveyFile reads a whole file, unless it has a code other than fileAnswered before that.
-func surveyFile(file io.Reader) (s survey, err error) {
-	refuse := func(code string) (survey, error) { return survey{Reference: s.Reference, Code: code}, nil }
-	in, err := openRows(file, 0)
-	if err != nil {
-		return s, err
+// surveyFile reads a file until its end or its first fault. It returns an error only if reading it again may succeed.
+func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, err error) {
+	if workflow == currentWorkflow {
+		s.Reference = referencePrefix + received.UTC().Format(timeLayout)
 	}
-	header, err := in.next()
-	if err == io.EOF || errors.Is(err, errNoCSV) || err == nil && len(header) < 4 {
-		return refuse(fileNoCSV)
-	}
-	if err != nil {
-		return s, err
-	}
-	s.Reference, s.Offset = clip(strings.TrimSpace(header[0])), in.offset()
-	digits, prefixed := strings.CutPrefix(s.Reference, "MPTREQ_")
-	count, badCount := strconv.ParseUint(strings.TrimSpace(header[3]), 10, 63)
+	code, err := s.read(textlines.NewRows(file, maxFileBytes), workflow)
 	switch {
-	case !prefixed || len(digits) != 14 || !isDigits(digits):
-		return refuse(fileBadReference)
-	case strings.TrimSpace(header[1]) != requestWorkflow:
-		return refuse(fileBadWorkflow)
-	case !isTime(strings.TrimSpace(header[2]), "20060102150405"):
-		return refuse(fileBadTime)
-	case badCount == nil && count > maxRows:
-		return refuse(fileTooLong)
+	case err == io.EOF, errors.Is(err, textlines.ErrNotCSV), service.CannotUnpack(err):
+		code = fileNoCSV
+	case errors.Is(err, textlines.ErrTooLarge):
+		code = fileTooLong
+	case err != nil:
+		return survey{}, err
 	}
-	var references [][16]byte
-	if badCount == nil {
-		references = make([][16]byte, 0, count)
+	if code != fileAnswered {
+		s = survey{Reference: s.Reference}
 	}
+	s.Code, s.SkipsEmptyRows = code, true
+	return s, nil
+}
+
+// read checks the header, counts the rows and returns the file's code. It returns io.EOF for an empty file.
+func (s *survey) read(in *textlines.Rows, workflow string) (code string, err error) {
+	header, err := in.Next()
+	if err != nil {
+		return "", err
+	}
+	s.Offset = in.Offset()
+	declared := -1
+	if workflow == originalWorkflow {
+		declared, code = s.readHeader(header)
+	} else {
+		code = s.readColumnNames(header)
+	}
+	if code != fileAnswered {
+		return code, nil
+	}
+	references := make([][16]byte, 0, max(declared, 0))
 	for {
-		row, err := in.next()
+		row, err := in.Next()
 		if err == io.EOF {
 			break
+		} else if err != nil {
+			return "", err
 		}
-		switch s.Rows++; {
-		case errors.Is(err, errNoCSV):
-			return refuse(fileNoCSV)
-		case err != nil:
-			return s, err
-		case s.Rows > maxRows, in.offset() > maxFileBytes:
-			return refuse(fileTooLong)
+		if s.Rows++; s.Rows > maxRows {
+			return fileTooLong, nil
 		}
-		if reference := strings.TrimSpace(row[0]); reference != "" {
+		if reference := strings.TrimSpace(request{row, s.Layout}.field(inReference)); reference != "" {
 			sum := sha256.Sum256([]byte(reference))
 			references = append(references, [16]byte(sum[:]))
 		}
 	}
 	slices.SortFunc(references, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	switch {
-	case badCount != nil || count != uint64(s.Rows):
-		return refuse(fileBadCount)
+	case workflow == originalWorkflow && declared != s.Rows:
+		return fileBadCount, nil
 	case len(slices.Compact(references)) != len(references):
-		return refuse(fileRepeats)
+		return fileRepeats, nil
 	}
-	s.Code = fileAnswered
-	return s, nil
+	return fileAnswered, nil
+}
+
+// readHeader checks the header of the original form. It returns the declared number of rows, or -1 if that is no number.
+func (s *survey) readHeader(header []string) (declared int, code string) {
+	if len(header) < 4 {
+		return -1, fileNoCSV
+	}
+	s.Reference = clip(strings.TrimSpace(header[0]))
+	digits, prefixed := strings.CutPrefix(s.Reference, referencePrefix)
+	count, err := strconv.ParseUint(strings.TrimSpace(header[3]), 10, 63)
+	switch {
+	case !prefixed || len(digits) != len(timeLayout) || !isDigits(digits):
+		return -1, fileBadReference
+	case strings.TrimSpace(header[1]) != originalWorkflow:
+		return -1, fileBadWorkflow
+	case !isTime(strings.TrimSpace(header[2]), timeLayout):
+		return -1, fileBadTime
+	case err != nil:
+		return -1, fileAnswered
+	case count > maxRows:
+		return -1, fileTooLong
+	}
+	return int(count), fileAnswered
+}
+
+// readColumnNames checks the first line of the current form.
+func (s *survey) readColumnNames(header []string) (code string) {
+	switch s.Layout = parseLayout(header); {
+	case s.Layout != nil:
+		return fileAnswered
+	case len(header) > 1 && strings.TrimSpace(header[1]) == originalWorkflow:
+		return fileBadWorkflow
+	}
+	return fileNoCSV
 }
 
 func isDigits(text string) bool { return strings.Trim(text, "0123456789") == "" }

@@ -6,21 +6,14 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 	"vertebra/api/matching"
 	"vertebra/api/people"
 )
 
-// The columns of a request that are read, and how many it has.
-const (
-	inReference, inNumber, inFamily, inGiven = 0, 1, 2, 3
-	inGender, inBirth, inDeath               = 5, 6, 7
-	inAddressDate, inPostcode                = 13, 14
-	inAsAt, inLocalID, inInternalID          = 17, 18, 19
-	inColumns                                = 23
-)
-
-// The columns of a reply. Those that are not named stay empty.
+// The columns of a reply in the original form. The columns that are not named stay empty.
 const (
 	outReference, outNumber, outFamily, outGiven, outOtherGiven = 0, 1, 2, 3, 4
 	outGender, outBirth, outDeath, outLines                     = 5, 6, 7, 8
@@ -43,6 +36,13 @@ const (
 	rowRestricted     = "92"
 	rowTooLittle      = "96"
 	rowSeveral        = "97"
+	rowNoMatch        = "98"
+)
+
+// The placeholders for the matched NHS number.
+const (
+	numberOfNone    = "0000000000"
+	numberOfSeveral = "9999999999"
 )
 
 const maxFieldCharacters = 100
@@ -55,34 +55,27 @@ func clip(field string) string {
 	return string([]rune(field)[:maxFieldCharacters])
 }
 
-// column is a field of a row, whose trailing empty ones may be left out.
-func column(row []string, i int) string {
-	if i < len(row) {
-		return row[i]
-	}
-	return ""
-}
-
-// parseRow returns the details of a row, or the code of what is wrong with it.
-func parseRow(row []string) (d matching.Details, fault string) {
-	field := func(i int) string { return strings.TrimSpace(column(row, i)) }
+// parse returns the details in a row, or the code of the row's fault.
+func (r request) parse() (d matching.Details, fault string) {
+	field := func(i int) string { return strings.TrimSpace(r.field(i)) }
 	number, valid := fhir.ReadNumber(field(inNumber))
-	badDate := slices.ContainsFunc([]int{inBirth, inDeath, inAddressDate, inAsAt}, func(i int) bool {
+	badDate := slices.ContainsFunc([]int{inBirth, inDeath, inAddressDate, inAsAt, inRegistrationDate}, func(i int) bool {
 		return field(i) != "" && !isTime(field(i), "20060102")
 	})
 	switch {
-	case len(row) > inColumns:
+	case r.hasExtraColumns():
 		return d, rowTooManyColumns
 	case field(inReference) == "":
 		return d, rowNoReference
-	case slices.ContainsFunc(row, func(f string) bool { return utf8.RuneCountInString(f) > maxFieldCharacters }):
+	case slices.ContainsFunc(r.row, func(f string) bool { return utf8.RuneCountInString(f) > maxFieldCharacters }):
 		return d, rowLongField
 	case !slices.Contains([]string{"", "0", "1", "2", "9"}, field(inGender)):
 		return d, rowBadGender
 	case badDate, !valid && field(inNumber) != "":
 		return d, rowMalformed
 	}
-	d = matching.Details{Number: number, Names: []matching.Name{{Family: field(inFamily), Given: field(inGiven)}}, Postcode: field(inPostcode)}
+	name := matching.Name{Family: field(inFamily), Given: field(inGiven), Further: field(inOtherGiven)}
+	d = matching.Details{Number: number, Names: []matching.Name{name}, Postcode: field(inPostcode)}
 	if birth := field(inBirth); birth != "" {
 		d.Birth = birth[:4] + "-" + birth[4:6] + "-" + birth[6:]
 	}
@@ -95,23 +88,26 @@ func parseRow(row []string) (d matching.Details, fault string) {
 	return d, ""
 }
 
-// replyRow answers a row that has a fault, or else a result. found is the person that the answer tells of; empty for none.
-func replyRow(row []string, fault string, result matching.Result) (out []string, found fhir.Number) {
-	out = make([]string, outColumns)
-	out[outReference], out[outNumber] = clip(column(row, inReference)), clip(column(row, inNumber))
-	out[outLocalID], out[outInternalID] = clip(column(row, inLocalID)), clip(column(row, inInternalID))
+// reply returns the reply row for a fault, or else for the result of matching. found is the NHS number of the person
+// that the row reports on, if any.
+func (r request) reply(fault string, result matching.Result) (out []string, found fhir.Number) {
+	out = make([]string, outColumns, outColumns+1)
+	out[outReference], out[outNumber] = clip(r.field(inReference)), clip(r.field(inNumber))
+	out[outLocalID], out[outInternalID] = clip(r.field(inLocalID)), clip(r.field(inInternalID))
 	out[outSensitive], out[outCode], out[outIndicator] = "N", rowAnswered, strconv.Itoa(int(result.Step))
 	var fit matching.Fit
+	var registered string
 	switch person := result.Person; {
 	case fault != "":
 		out[outCode] = fault
 	case result.Number == people.Invalidated:
-		out[outCode], out[outIndicator] = rowInvalidated, "0"
+		out[outCode], out[outMatched], out[outIndicator] = rowInvalidated, numberOfNone, "0"
 	case result.Outcome == matching.TooLittle:
 		out[outCode] = rowTooLittle
 	case result.Outcome == matching.Several:
-		out[outCode] = rowSeveral
+		out[outCode], out[outMatched] = rowSeveral, numberOfSeveral
 	case result.Outcome == matching.None:
+		out[outCode], out[outMatched] = rowNoMatch, numberOfNone
 	case person.Security != people.Unrestricted:
 		// Not how well it fits either: that would tell a hidden name letter by letter.
 		out[outCode], out[outSensitive], out[outIndicator], found = rowRestricted, "S", "0", person.Number
@@ -134,9 +130,15 @@ func replyRow(row []string, fault string, result matching.Result) (out []string,
 		out[outPostcode], out[outPractice] = inert(p.Postcode), inert(p.Practice)
 		out[outLandline], out[outMobile], out[outEmail] = inert(p.Landline), inert(p.Mobile), inert(p.Email)
 		out[outMatched], fit, found = string(person.Number), person.Fit, person.Number
+		if r.layout != nil {
+			registered, _, _ = strings.Cut(gjson.GetBytes(person.Patient, "generalPractitioner.0.identifier.period.start").Str, "T")
+		}
 	}
 	for i, part := range [...]float64{fit.Score, fit.Family, fit.Given, fit.Birth, fit.Gender, fit.Postcode} {
 		out[outPercentages+i] = strconv.FormatFloat(100*part, 'f', 2, 64)
+	}
+	if r.layout != nil {
+		out = slices.Insert(out, outPractice+1, inert(strings.ReplaceAll(registered, "-", "")))
 	}
 	return out, found
 }

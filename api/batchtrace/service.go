@@ -14,14 +14,16 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/matching"
 	"vertebra/api/service"
+	"vertebra/api/textlines"
 	"vertebra/storage/record"
 )
 
-// The mailbox that is read, and the workflows of request and reply.
+// The service's mailbox, the workflows of the two forms of request, and the workflow of the reply.
 const (
-	mailbox         = "X26HC037"
-	requestWorkflow = "SPINE_MPTPHASE4_TRACE"
-	replyWorkflow   = "SPINE_MPT_RESPONSE"
+	mailbox          = "X26HC037"
+	originalWorkflow = "SPINE_MPTPHASE4_TRACE"
+	currentWorkflow  = "SPINE_PDS_MESH_V1"
+	replyWorkflow    = "SPINE_MPT_RESPONSE"
 )
 
 const (
@@ -67,10 +69,10 @@ type server struct {
 // Metrics implements service.Measured.
 func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.rows} }
 
-// Inbox implements service.Recipient. A message of another workflow, without a subject or without a local id is not answered.
+// Inbox implements service.Recipient. A message with another workflow, no subject or no local id gets no reply.
 func (s *server) Inbox() service.Inbox {
 	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
-		if l.Workflow != requestWorkflow || l.Subject == "" || l.LocalID == "" {
+		if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
 			return nil
 		}
 		err := s.turn(ctx, l)
@@ -82,7 +84,7 @@ func (s *server) Inbox() service.Inbox {
 	}}
 }
 
-// turn does the next of the steps in the package's comment.
+// turn performs the next of the steps that the package comment lists.
 func (s *server) turn(ctx context.Context, l service.Letter) error {
 	var p progress
 	key := record.Key{Subject: record.Subject("trace/" + l.From.Application), Table: record.Traces}
@@ -99,9 +101,10 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	case p.key != key, p.version != 0 && p.Message != l.ID && !p.Replied: // it waits for an upgrade, or for another file
 		l.Later(min(time.Second/4+s.edge.Now().Sub(l.Arrived).Abs()/8, 30*time.Second))
 		return nil
-	case p.Message != l.ID:
+	case p.Message != l.ID, !p.SkipsEmptyRows && p.Answered < p.Rows: // a new file, or one that an older release has begun
+		dropped := p.dropParts()
 		p = progress{Message: l.ID, key: key, version: p.version}
-		if err := s.save(ctx, &p); err != nil {
+		if err := s.save(ctx, &p, dropped...); err != nil {
 			return err
 		}
 	}
@@ -110,15 +113,16 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 		return nil
 	case p.Code == "":
 		var err error
-		if p.survey, err = surveyFile(l.Body); err != nil {
+		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived); err != nil {
 			return err
 		}
 		l.Later(0)
 		return s.save(ctx, &p)
 	case p.Answered < p.Rows:
-		in, err := openRows(l.Body, p.Offset)
+		in := textlines.NewRows(l.Body, maxFileBytes)
+		err := in.Skip(p.Offset)
 		for began := time.Now(); err == nil && p.Answered < p.Rows && time.Since(began) < turnTime; {
-			if in.offset() != p.Offset { // a part has ended early
+			if in.Offset() != p.Offset { // a part has ended early
 				break
 			}
 			err = s.answerPart(ctx, l, in, &p)
@@ -143,24 +147,25 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	return s.save(ctx, &p, dropped...)
 }
 
-// answerPart answers the next rows and stores them.
-func (s *server) answerPart(ctx context.Context, l service.Letter, in *rows, p *progress) error {
+// answerPart matches the next rows, and stores their results as one part.
+func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines.Rows, p *progress) error {
 	type line struct {
 		row   []string
 		end   int64
 		found fhir.Number
 	}
 	var lines []line
-	for len(lines) < min(partRows, p.Rows-p.Answered) && in.offset()-p.Offset < partBytes {
-		row, err := in.next()
+	for len(lines) < min(partRows, p.Rows-p.Answered) && in.Offset()-p.Offset < partBytes {
+		row, err := in.Next()
 		if err != nil {
 			return err
 		}
-		lines = append(lines, line{row: row, end: in.offset()})
+		lines = append(lines, line{row: row, end: in.Offset()})
 	}
 	err := s.edge.Each(ctx, len(lines), rowsAtOnce, func(ctx context.Context, i int) (err error) {
 		var result matching.Result
-		details, fault := parseRow(lines[i].row)
+		sent := request{lines[i].row, p.Layout}
+		details, fault := sent.parse()
 		if err := service.Pause(ctx, s.reserve(rowInterval)); err != nil {
 			return err
 		}
@@ -168,7 +173,7 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *rows, p *
 			result, err = s.matcher.Match(ctx, details)
 			s.reserve(time.Duration(max(0, result.Step-matching.Alphanumeric+1)) * searchInterval)
 		}
-		lines[i].row, lines[i].found = replyRow(lines[i].row, fault, result)
+		lines[i].row, lines[i].found = sent.reply(fault, result)
 		return err
 	})
 	if err != nil {

@@ -37,7 +37,7 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 			{ID: "X26ABC3", Name: "TESTMB3", BillingEntity: "England", ODS: "X27", Organisation: "X27", Receives: []string{"TEST_WORKFLOW_ACK", "TEST_WORKFLOW2", "CPIS_ALERT"}},
 			{ID: "A83008OT001", Name: "The Simple Pharmacy", BillingEntity: "England", ODS: "A83008", Organisation: "A83008", Receives: []string{anyWorkflow}},
 			{ID: "X26HC036", Name: "National data opt-out", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"SPINE_NTT_UPHOLDING"}, Service: true},
-			{ID: "X26HC037", Name: "Batch trace", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"SPINE_MPTPHASE4_TRACE"}, Service: true},
+			{ID: "X26HC037", Name: "Batch trace", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"SPINE_MPTPHASE4_TRACE", "SPINE_PDS_MESH_V1"}, Service: true},
 			{ID: "X26HC038", Name: "Submissions", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"DSP_SUBMISSION"}, Service: true},
 		}
 	case text[0] != '[':
