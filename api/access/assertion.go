@@ -1,12 +1,14 @@
 package access
 
 import (
+	"slices"
 	"time"
+
+	"github.com/go-jose/go-jose/v4"
 )
 
-// What a signed assertion has to be (contract section 6).
+// The type and limits of a client assertion.
 const (
-	algorithm         = "RS512"
 	assertionType     = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 	maxAssertionBytes = 16 << 10
 	assertionLife     = 5*time.Minute + clocksDiffer
@@ -48,19 +50,28 @@ type Assertion struct {
 	keyID string
 	// APIKey is who says to have signed it, ID the jti.
 	APIKey, ID string
-	audience   string
 	// Expires is when it ends.
 	Expires time.Time
 	token   signedToken
+	// smart is set for an assertion that was sent to a SMART token endpoint.
+	smart bool
 }
 
-// ParseAssertion reads a signed assertion and makes the checks that need nothing but
-// the assertion and the time, in the order of the contract.
+// ParseAssertion parses a client assertion for the platform's token endpoint, which accepts RS512 only. It makes the
+// checks that need only the assertion and the time. Clients rely on their order and on their error texts.
 //
-// It is our own, and strict: the one algorithm, the one form, no member twice, nothing
-// in the header that says where a key is to be found or that is to be understood
-// (jwk, jku, x5c, crit): the kid names a registered key or nothing.
+// The kid must name a registered key. Keys and key URLs in the header are never used, and crit is rejected.
 func ParseAssertion(text string, now time.Time) (Assertion, error) {
+	return parseAssertion(text, now, false)
+}
+
+// ParseSMARTAssertion is ParseAssertion for a SMART Backend Services token endpoint, which also accepts RS384 and ES384.
+// Verify rejects such an assertion if its jku header differs from the application's registered JWKS URL.
+func ParseSMARTAssertion(text string, now time.Time) (Assertion, error) {
+	return parseAssertion(text, now, true)
+}
+
+func parseAssertion(text string, now time.Time, smart bool) (Assertion, error) {
 	token, ok := parseSigned(text)
 	if !ok {
 		return Assertion{}, malformedAssertion()
@@ -68,7 +79,9 @@ func ParseAssertion(text string, now time.Time) (Assertion, error) {
 	header, claims := token.header, token.claims
 	expires, state := expiry(claims.Get("exp"))
 	switch {
-	case header.Get("alg").Str() != algorithm:
+	case smart && !slices.Contains(applicationAlgorithms(), token.algorithm()):
+		return Assertion{}, invalidRequest("Invalid 'alg' header in client_assertion JWT - unsupported JWT algorithm - must be 'RS384', 'ES384' or 'RS512'")
+	case !smart && token.algorithm() != jose.RS512:
 		return Assertion{}, invalidRequest("Invalid 'alg' header in client_assertion JWT - unsupported JWT algorithm - must be 'RS512'")
 	case state == isInteger && !expires.After(now):
 		return Assertion{}, invalidRequest("Invalid 'exp' claim in client_assertion JWT - JWT has expired")
@@ -82,7 +95,7 @@ func ParseAssertion(text string, now time.Time) (Assertion, error) {
 		return Assertion{}, invalidRequest("Invalid 'exp' claim in client_assertion JWT - must be an integer")
 	}
 	a := Assertion{APIKey: claims.Get("iss").Str(), ID: claims.Get("jti").Str(), Expires: expires,
-		keyID: header.Get("kid").Str(), audience: claims.Get("aud").Str(), token: token}
+		keyID: header.Get("kid").Str(), token: token, smart: smart}
 	switch {
 	case a.APIKey == "" || claims.Get("sub").Str() != a.APIKey:
 		return Assertion{}, invalidRequest("Missing or non-matching 'iss'/'sub' claims in client_assertion JWT")
@@ -99,8 +112,8 @@ func ParseAssertion(text string, now time.Time) (Assertion, error) {
 	return a, nil
 }
 
-// Verify checks that the application signed the assertion, and for this cluster; found is
-// false for one that is not registered. audiences are the URLs of the token endpoint.
+// Verify checks that the application signed the assertion for this cluster. found is false if the application is not
+// registered. audiences reports whether a URL is that of the token endpoint.
 func (a Assertion) Verify(app Client, found bool, audiences func(url string) bool) error {
 	if !found {
 		return unauthorised("Invalid 'iss'/'sub' claims in client_assertion JWT")
@@ -112,14 +125,21 @@ func (a Assertion) Verify(app Client, found bool, audiences func(url string) boo
 		return &TokenRefusal{403, codeNoKeys,
 			"You need to register a public key to use this authentication method - please contact support to configure"}
 	}
-	key, known := findKey(app.Keys, a.keyID, algorithm)
+	if jku := a.token.header.Get("jku"); a.smart && jku != nil && (app.KeysURL == "" || jku.Str() != app.KeysURL) {
+		return unauthorised("Invalid 'jku' header in client_assertion JWT - must be the registered JWKS URL")
+	}
+	algorithms := []jose.SignatureAlgorithm{a.token.algorithm()}
+	if a.smart && a.token.algorithm() != jose.ES384 {
+		algorithms = []jose.SignatureAlgorithm{jose.RS384, jose.RS512} // an RSA key that names either may sign both
+	}
+	key, known := findKey(app.Keys, a.keyID, algorithms...)
 	if !known {
 		return unauthorised("Invalid 'kid' header in client_assertion JWT - no matching public key")
 	}
 	if !a.token.signedBy(key) {
 		return malformedAssertion()
 	}
-	if !audiences(a.audience) {
+	if !a.token.hasAudience(audiences) {
 		return unauthorised("Missing or invalid 'aud' claim in client_assertion JWT")
 	}
 	return nil

@@ -146,7 +146,9 @@ func TestAssertionChecks(t *testing.T) {
 		{"no aud", header(nil), claims(object{"aud": nil, "exp": far}), "401 invalid_request: Missing or invalid 'aud' claim" + of},
 		{"aud of elsewhere", header(nil), claims(object{"aud": "https://example.org/token"}), "401 invalid_request: Missing or invalid 'aud' claim" + of},
 		{"aud with a slash", header(nil), claims(object{"aud": tokenURL + "/"}), "401 invalid_request: Missing or invalid 'aud' claim" + of},
-		{"aud in a list", header(nil), claims(object{"aud": []string{tokenURL}}), "401 invalid_request: Missing or invalid 'aud' claim" + of},
+		{"aud in a list", header(nil), claims(object{"aud": []any{7, "other", tokenURL}}), "<nil>"},
+		{"aud not in a list", header(nil), claims(object{"aud": []any{"other", []string{tokenURL}}}), "401 invalid_request: Missing or invalid 'aud' claim" + of},
+		{"aud an empty list", header(nil), claims(object{"aud": []string{}}), "401 invalid_request: Missing or invalid 'aud' claim" + of},
 		{"far", header(nil), claims(object{"exp": at.Unix() + 311}), "400 invalid_request: Invalid 'exp' claim" + of + " - more than 5 minutes in future"},
 		{"farther than clocks go", header(nil), claims(object{"exp": json.Number("99999999999999999999999")}), "400 invalid_request: Invalid 'exp' claim" + of + " - more than 5 minutes in future"},
 	} {

@@ -44,6 +44,8 @@ type Caller struct {
 	// Certificate is the one over which alone the token is good, as Client.Over was told of it;
 	// empty for any connection.
 	Certificate string `json:"certificate,omitempty"`
+	// If set, SMART restricts the token to reading some resource types of one service.
+	SMART *SMARTGrant `json:"smart,omitempty"`
 	// Ends is the number of the newest end of anybody's sessions when this user's began: a later one of the user's
 	// ends them.
 	Ends int64 `json:"ends,omitempty"`

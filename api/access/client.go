@@ -46,7 +46,7 @@ type Client struct {
 	certificate string
 }
 
-// Check says why an application cannot be registered, or nothing.
+// Check returns an error if the application cannot be registered.
 func (a Client) Check() error {
 	reason := ""
 	switch {
@@ -59,7 +59,7 @@ func (a Client) Check() error {
 	case len(a.Attributes) > maxListed || !a.Attributes.known():
 		reason = "attributes are " + string(ConfidentialRemovals) + " and " + string(SharingConsent)
 	}
-	if err := checkKeys(a.Keys, algorithm); err != nil {
+	if err := checkKeys(a.Keys, applicationAlgorithms()...); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadClient, err)
 	}
 	if reason == "" {

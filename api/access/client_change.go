@@ -26,8 +26,8 @@ type ClientChange struct {
 	AddKeys []json.RawMessage `json:"addKeys,omitempty"`
 }
 
-// Changed is the application with the change made: a new one of a Client that is zero.
-// Errors: ErrBadClient.
+// Changed returns the application with the change applied. On the zero Client it creates an application. Its error wraps
+// ErrBadClient.
 func (a Client) Changed(c ClientChange) (Client, error) {
 	a.APIKey = c.APIKey
 	if c.Name != nil {
@@ -53,13 +53,13 @@ func (a Client) Changed(c ClientChange) (Client, error) {
 	}
 	gone := slices.Clone(c.RemoveKeys)
 	for _, key := range c.AddKeys {
-		if k, err := parseKey(key, algorithm); err == nil { // Check says what is wrong with the others
-			gone = append(gone, k.id)
+		if k, err := parseKey(key, applicationAlgorithms()...); err == nil { // Check says what is wrong with the others
+			gone = append(gone, k.KeyID)
 		}
 	}
 	a.Keys = slices.DeleteFunc(slices.Clone(a.Keys), func(key json.RawMessage) bool {
-		k, err := parseKey(key, algorithm)
-		return err != nil || slices.Contains(gone, k.id)
+		k, err := parseKey(key, applicationAlgorithms()...)
+		return err != nil || slices.Contains(gone, k.KeyID)
 	})
 	a.Keys = append(a.Keys, c.AddKeys...)
 	return a, a.Check()

@@ -45,7 +45,7 @@ type Issuer struct {
 	RolesURL string `json:"rolesUrl,omitempty"`
 }
 
-// Check says why an issuer cannot be registered, or nothing.
+// Check returns an error if the issuer cannot be registered.
 func (i Issuer) Check() error {
 	reason := ""
 	switch {
@@ -63,7 +63,7 @@ func (i Issuer) Check() error {
 	if reason != "" {
 		return fmt.Errorf("%w: %s", ErrBadIssuer, reason)
 	}
-	if err := checkKeys(i.Keys, algorithm, algorithmRS256); err != nil {
+	if err := checkKeys(i.Keys, providerAlgorithms()...); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadIssuer, err)
 	}
 	return nil
@@ -119,9 +119,9 @@ func ParseIdentity(text string, now time.Time) (Identity, error) {
 	}
 	header, claims := token.header, token.claims
 	expires, state := expiry(claims.Get("exp"))
-	alg, typ := header.Get("alg").Str(), header.Get("typ")
+	typ := header.Get("typ")
 	switch {
-	case alg != algorithm && alg != algorithmRS256:
+	case !slices.Contains(providerAlgorithms(), token.algorithm()):
 		return Identity{}, invalidRequest("Invalid 'alg' header in subject_token JWT - unsupported JWT algorithm - must be 'RS256' or 'RS512'")
 	case state == isInteger && !expires.After(now):
 		return Identity{}, invalidSubject("exp", "JWT has expired")
@@ -144,8 +144,7 @@ func ParseIdentity(text string, now time.Time) (Identity, error) {
 	return Identity{Issuer: claims.Get("iss").Str(), KeyID: header.Get("kid").Str(), token: token}, nil
 }
 
-// Verify checks that the issuer signed the token, and for the application; found is false
-// for one that is not registered.
+// Verify checks that the issuer signed the token for the application. found is false if the issuer is not registered.
 func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 	if !found {
 		return subjectRefusal(401, "Missing or non-matching 'iss' claim")
@@ -153,7 +152,7 @@ func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 	if len(issuer.Keys) == 0 {
 		return noKeys("subject_token")
 	}
-	key, known := findKey(issuer.Keys, i.KeyID, i.token.header.Get("alg").Str())
+	key, known := findKey(issuer.Keys, i.KeyID, i.token.algorithm())
 	if !known {
 		return &TokenRefusal{401, "invalid_request", "Invalid 'kid' header in subject_token JWT - no matching public key"}
 	}
@@ -164,11 +163,7 @@ func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 	if len(meant) == 0 {
 		meant = []string{app.APIKey}
 	}
-	audiences := []*fhir.Value{i.token.claims.Get("aud")} // a text, or a list of them
-	if claim := audiences[0]; claim != nil && claim.Kind == fhir.KindArray {
-		audiences = claim.Items
-	}
-	if !slices.ContainsFunc(audiences, func(aud *fhir.Value) bool { return slices.Contains(meant, aud.Str()) }) {
+	if !i.token.hasAudience(func(aud string) bool { return slices.Contains(meant, aud) }) {
 		return subjectRefusal(401, "Missing or invalid 'aud' claim")
 	}
 	return nil

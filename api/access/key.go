@@ -1,95 +1,128 @@
 package access
 
 import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
 	"crypto/rsa"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"math/big"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/go-jose/go-jose/v4"
 )
 
-// Shorter RSA keys can be broken, longer ones make a check a burden.
+// Shorter RSA keys can be broken, and longer ones make verification expensive.
 const minKeyBits, maxKeyBits = 2048, 8192
 
-// algorithmRS256 is what identity providers sign with, beside RS512.
-const algorithmRS256 = "RS256"
-
-// publicKey is a key that was read.
-type publicKey struct {
-	id  string
-	rsa *rsa.PublicKey
+// applicationAlgorithms returns the algorithms that an application's keys may be registered for.
+func applicationAlgorithms() []jose.SignatureAlgorithm {
+	return []jose.SignatureAlgorithm{jose.RS384, jose.ES384, jose.RS512}
 }
 
-var errBadKey = errors.New("a key is {kty: RSA, kid, n, e} of 2048 to 8192 bits, of the algorithm that is signed with and use sig where it has them")
+// providerAlgorithms returns the algorithms that identity providers may sign with.
+func providerAlgorithms() []jose.SignatureAlgorithm {
+	return []jose.SignatureAlgorithm{jose.RS256, jose.RS512}
+}
 
-// parseKey reads a JSON Web Key (RFC 7517). Only RSA is a key here, for one of the
-// algorithms: one that says that it is for anything else is refused and not put to that use.
-func parseKey(raw []byte, algorithms ...string) (publicKey, error) {
+// allAlgorithms returns every algorithm that a key may be used with.
+func allAlgorithms() []jose.SignatureAlgorithm { return append(applicationAlgorithms(), jose.RS256) }
+
+var errBadKey = errors.New("a key is {kty: RSA, kid, n, e} of 2048 to 8192 bits, of the algorithm that is signed with and use sig where it has them" +
+	"; an application may also have a key {kty: EC, crv: P-384, kid, x, y}")
+
+// parseKey parses a public JSON Web Key (RFC 7517) that can verify signatures of at least one of the algorithms. It
+// rejects a private key, and a key that is declared for another algorithm or use.
+func parseKey(raw []byte, algorithms ...jose.SignatureAlgorithm) (jose.JSONWebKey, error) {
+	var key jose.JSONWebKey
+	public, ok := publicFields(raw)
+	if !ok || key.UnmarshalJSON(public) != nil {
+		return key, errBadKey
+	}
+	usable := slices.ContainsFunc(algorithms, func(alg jose.SignatureAlgorithm) bool {
+		return (key.Algorithm == "" || key.Algorithm == string(alg)) && keyFits(key.Key, alg)
+	})
+	if !usable || key.KeyID == "" || len(key.KeyID) > maxNameBytes || key.Use != "" && key.Use != "sig" {
+		return key, errBadKey
+	}
+	return key, nil
+}
+
+// publicFields returns a JWK with only the fields that define a public key, and without base64 padding. Registered keys
+// may have padding or a malformed certificate chain, both of which go-jose rejects. It returns false for a private key.
+func publicFields(raw []byte) ([]byte, bool) {
 	var jwk struct {
-		Type string `json:"kty"`
-		ID   string `json:"kid"`
-		Alg  string `json:"alg"`
-		Use  string `json:"use"`
-		N    string `json:"n"`
-		E    string `json:"e"`
-		// D is there in a private key, which is no business of ours.
-		D string `json:"d"`
+		Type      string `json:"kty"`
+		ID        string `json:"kid"`
+		Algorithm string `json:"alg,omitempty"`
+		Use       string `json:"use,omitempty"`
+		N         string `json:"n,omitempty"`
+		E         string `json:"e,omitempty"`
+		Curve     string `json:"crv,omitempty"`
+		X         string `json:"x,omitempty"`
+		Y         string `json:"y,omitempty"`
+		Private   string `json:"d,omitempty"`
 	}
-	if json.Unmarshal(raw, &jwk) != nil || jwk.Type != "RSA" || jwk.ID == "" || len(jwk.ID) > maxNameBytes || jwk.D != "" ||
-		jwk.Alg != "" && !slices.Contains(algorithms, jwk.Alg) || jwk.Use != "" && jwk.Use != "sig" {
-		return publicKey{}, errBadKey
+	if json.Unmarshal(raw, &jwk) != nil || jwk.Private != "" {
+		return nil, false
 	}
-	n, errN := base64.RawURLEncoding.DecodeString(strings.TrimRight(jwk.N, "="))
-	e, errE := base64.RawURLEncoding.DecodeString(strings.TrimRight(jwk.E, "="))
-	if errN != nil || errE != nil || len(e) == 0 || len(e) > 4 {
-		return publicKey{}, errBadKey
+	for _, number := range []*string{&jwk.N, &jwk.E, &jwk.X, &jwk.Y} {
+		*number = strings.TrimRight(*number, "=")
 	}
-	key := &rsa.PublicKey{N: new(big.Int).SetBytes(n), E: int(new(big.Int).SetBytes(e).Int64())}
-	if bits := key.N.BitLen(); bits < minKeyBits || bits > maxKeyBits || key.E < 3 || key.E%2 == 0 || key.E > 1<<31-1 {
-		return publicKey{}, errBadKey
-	}
-	return publicKey{jwk.ID, key}, nil
+	public, err := json.Marshal(jwk)
+	return public, err == nil
 }
 
-// checkKeys says why keys cannot be registered, or nothing.
-func checkKeys(keys []json.RawMessage, algorithms ...string) error {
+// keyFits reports whether a public key has the type and strength that the algorithm requires.
+func keyFits(key crypto.PublicKey, alg jose.SignatureAlgorithm) bool {
+	switch key := key.(type) {
+	case *ecdsa.PublicKey:
+		return alg == jose.ES384 && key.Curve == elliptic.P384()
+	case *rsa.PublicKey:
+		bits := key.N.BitLen()
+		return alg != jose.ES384 && bits >= minKeyBits && bits <= maxKeyBits && key.E >= 3 && key.E%2 == 1 && key.E < 1<<31
+	}
+	return false
+}
+
+// checkKeys returns an error if the keys cannot be registered for the algorithms.
+func checkKeys(keys []json.RawMessage, algorithms ...jose.SignatureAlgorithm) error {
 	seen := map[string]bool{}
 	for _, raw := range keys {
 		key, err := parseKey(raw, algorithms...)
 		if err != nil {
 			return err
 		}
-		if seen[key.id] {
+		if seen[key.KeyID] {
 			return errors.New("two keys with one kid")
 		}
-		seen[key.id] = true
+		seen[key.KeyID] = true
 	}
 	return nil
 }
 
-// findKey returns the key of an id that is for the algorithm, or false.
-func findKey(keys []json.RawMessage, id, algorithm string) (*rsa.PublicKey, bool) {
+// findKey returns the first key that has the id and can be used with one of the algorithms.
+func findKey(keys []json.RawMessage, id string, algorithms ...jose.SignatureAlgorithm) (crypto.PublicKey, bool) {
 	for _, raw := range keys {
-		if k, err := parseKey(raw, algorithm); err == nil && k.id == id {
-			return k.rsa, true
+		if key, err := parseKey(raw, algorithms...); err == nil && key.KeyID == id {
+			return key.Key, true
 		}
 	}
 	return nil, false
 }
 
-// ErrBadKeySet is returned for what was published and is no JSON Web Key Set with a key
+// ErrBadKeySet is returned for a published document that is not a JSON Web Key Set with a key
 // that can be used.
 var ErrBadKeySet = errors.New("access: no set of keys")
 
-// maxPublishedKeys bounds a set of keys that somebody else publishes.
+// maxPublishedKeys limits the size of a published key set.
 const maxPublishedKeys = 100
 
-// ParseKeySet reads a published JSON Web Key Set. Keys that are for something else, as
-// providers publish beside those that sign, are left out; of two with one kid the second.
+// ParseKeySet parses a published JSON Web Key Set and omits the keys that cannot verify a supported signature. Keys of
+// different types may share a kid (RFC 7517, section 4.5); the first that fits a token's algorithm verifies it.
 func ParseKeySet(text []byte) ([]json.RawMessage, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -97,11 +130,19 @@ func ParseKeySet(text []byte) ([]json.RawMessage, error) {
 	if json.Unmarshal(text, &set) != nil || len(set.Keys) > maxPublishedKeys {
 		return nil, ErrBadKeySet
 	}
+	// A key is kept if it is the first with its kid in one of these groups.
+	groups := [][]jose.SignatureAlgorithm{providerAlgorithms(), {jose.RS384, jose.RS512}, {jose.ES384}}
+	seen := []map[string]bool{{}, {}, {}}
 	var keys []json.RawMessage
-	seen := map[string]bool{}
 	for _, raw := range set.Keys {
-		if key, err := parseKey(raw, algorithm, algorithmRS256); err == nil && !seen[key.id] {
-			seen[key.id], keys = true, append(keys, raw)
+		first := false
+		for i, algorithms := range groups {
+			if key, err := parseKey(raw, algorithms...); err == nil && !seen[i][key.KeyID] {
+				seen[i][key.KeyID], first = true, true
+			}
+		}
+		if first {
+			keys = append(keys, raw)
 		}
 	}
 	if keys == nil {
@@ -112,10 +153,8 @@ func ParseKeySet(text []byte) ([]json.RawMessage, error) {
 
 // HasKey reports whether one of the keys has the id.
 func HasKey(keys []json.RawMessage, id string) bool {
-	return slices.ContainsFunc(keys, func(raw json.RawMessage) bool {
-		key, err := parseKey(raw, algorithm, algorithmRS256)
-		return err == nil && key.id == id
-	})
+	_, found := findKey(keys, id, allAlgorithms()...)
+	return found
 }
 
 // IsKeysURL reports whether keys may be fetched from a URL: over TLS, or on this machine.

@@ -4,45 +4,39 @@ import (
 	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/sha256"
-	"crypto/sha512"
-	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
-	"math/big"
 	"net/url"
 	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// PublicJWK returns the JSON Web Key that registers a key, and its kid: half of the key's thumbprint (RFC 7638), so that the holder of
-// the private key need not remember one.
+// PublicJWK returns the JSON Web Key that registers a key, and its kid. The kid is the first half of the key's thumbprint
+// (RFC 7638), so the owner of the private key does not have to remember it.
 func PublicJWK(key *rsa.PublicKey) (jwk json.RawMessage, kid string) {
-	encode := base64.RawURLEncoding.EncodeToString
-	members := fmt.Sprintf(`"e":%q,"kty":"RSA","n":%q`, encode(big.NewInt(int64(key.E)).Bytes()), encode(key.N.Bytes()))
-	sum := sha256.Sum256([]byte("{" + members + "}"))
-	kid = hex.EncodeToString(sum[:16]) // in base64 it could begin with a dash, and be taken for a flag
-	return fmt.Appendf(nil, `{"alg":%q,"kid":%q,%s,"use":"sig"}`, algorithm, kid, members), kid
+	public := jose.JSONWebKey{Key: key, Algorithm: string(jose.RS512), Use: "sig"}
+	sum, _ := public.Thumbprint(crypto.SHA256)  // fails only for an unsupported key type
+	public.KeyID = hex.EncodeToString(sum[:16]) // in base64 it could start with a dash and look like a flag
+	jwk, _ = public.MarshalJSON()               // likewise
+	return jwk, public.KeyID
 }
 
-// SignTokenRequest returns the form with which an application asks the token endpoint at a URL for a token of its own.
+// SignTokenRequest returns the form with which an application requests a token from the token endpoint at a URL.
 func SignTokenRequest(key *rsa.PrivateKey, kid, apiKey, endpoint string, now time.Time) (url.Values, error) {
-	const life = 3 * time.Minute // of five that are allowed: the clocks may differ either way
-	header, err := json.Marshal(map[string]string{"alg": algorithm, "typ": "JWT", "kid": kid})
+	const life = 3 * time.Minute // five are allowed, and the clocks may differ in either direction
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS512, Key: key},
+		new(jose.SignerOptions).WithType("JWT").WithHeader("kid", kid))
 	if err != nil {
 		return nil, err
 	}
-	claims, err := json.Marshal(map[string]any{"iss": apiKey, "sub": apiKey, "aud": endpoint, "jti": rand.Text(), "exp": now.Add(life).Unix()})
-	if err != nil {
-		return nil, err
-	}
-	encode := base64.RawURLEncoding.EncodeToString
-	signed := encode(header) + "." + encode(claims)
-	sum := sha512.Sum512([]byte(signed))
-	signature, err := rsa.SignPKCS1v15(nil, key, crypto.SHA512, sum[:])
+	assertion, err := jwt.Signed(signer).Claims(jwt.Claims{
+		Issuer: apiKey, Subject: apiKey, Audience: jwt.Audience{endpoint}, ID: rand.Text(), Expiry: jwt.NewNumericDate(now.Add(life)),
+	}).Serialize()
 	return url.Values{
-		"grant_type":            {"client_credentials"},
-		"client_assertion_type": {"urn:ietf:params:oauth:client-assertion-type:jwt-bearer"},
-		"client_assertion":      {signed + "." + encode(signature)},
+		"grant_type":            {string(GrantCredentials)},
+		"client_assertion_type": {assertionType},
+		"client_assertion":      {assertion},
 	}, err
 }

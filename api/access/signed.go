@@ -2,30 +2,30 @@ package access
 
 import (
 	"crypto"
-	"crypto/rsa"
-	"crypto/sha256"
-	"crypto/sha512"
 	"encoding/base64"
 	"errors"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+
 	"vertebra/api/fhir"
 )
 
-// signedToken is a JWT (RFC 7519) whose form is right. Whether its signature is, signedBy
-// says; until then nothing in it is true.
+// signedToken is a well-formed JWT (RFC 7519). Its header and claims are untrusted until signedBy has returned true.
 type signedToken struct {
+	text           string
 	header, claims *fhir.Value
-	signed         string
-	signature      []byte
 }
 
-// parseSigned takes a JWT apart: three parts in base64url without padding, the first two
-// JSON objects with no member twice. Whoever reads the header decides which algorithm it
-// may name; where a key is to be found (jwk, jku, x5c, x5u) is never read.
+// parseSigned decodes the header and the claims of a JWT without verifying it. Both must be JSON objects without
+// duplicate fields, and all three parts must be canonical base64url.
+//
+// The token endpoint names the first wrong field in a fixed order, before it knows the key. go-jose rejects a token with
+// a wrong header as a whole, so the fields are decoded here and go-jose only runs in signedBy.
 func parseSigned(text string) (signedToken, bool) {
 	parts := strings.Split(text, ".")
 	if len(text) > maxAssertionBytes || len(parts) != 3 {
@@ -43,21 +43,30 @@ func parseSigned(text string) (signedToken, bool) {
 	if errHeader != nil || errClaims != nil || header.Kind != fhir.KindObject || claims.Kind != fhir.KindObject {
 		return signedToken{}, false
 	}
-	return signedToken{header, claims, parts[0] + "." + parts[1], decoded[2]}, true
+	return signedToken{text, header, claims}, true
 }
 
-// signedBy reports whether the token was signed with the key, by the algorithm that its
-// header names. An algorithm that is none of ours signs nothing.
-func (t signedToken) signedBy(key *rsa.PublicKey) bool {
-	switch t.header.Get("alg").Str() {
-	case algorithmRS256:
-		sum := sha256.Sum256([]byte(t.signed))
-		return rsa.VerifyPKCS1v15(key, crypto.SHA256, sum[:], t.signature) == nil
-	case algorithm:
-		sum := sha512.Sum512([]byte(t.signed))
-		return rsa.VerifyPKCS1v15(key, crypto.SHA512, sum[:], t.signature) == nil
+// algorithm returns the algorithm that the token's header names.
+func (t signedToken) algorithm() jose.SignatureAlgorithm {
+	return jose.SignatureAlgorithm(t.header.Get("alg").Str())
+}
+
+// signedBy reports whether the token was signed with the key. A key in the token's own header is never used.
+func (t signedToken) signedBy(key crypto.PublicKey) bool {
+	signature, err := jose.ParseSignedCompact(t.text, allAlgorithms())
+	if err == nil {
+		_, err = signature.Verify(key)
 	}
-	return false
+	return err == nil
+}
+
+// hasAudience reports whether accept returns true for the aud claim, or for one of its values if it is a list.
+func (t signedToken) hasAudience(accept func(string) bool) bool {
+	audiences := []*fhir.Value{t.claims.Get("aud")}
+	if claim := audiences[0]; claim != nil && claim.Kind == fhir.KindArray {
+		audiences = claim.Items
+	}
+	return slices.ContainsFunc(audiences, func(aud *fhir.Value) bool { return accept(aud.Str()) })
 }
 
 // claimState says what a claim is.
