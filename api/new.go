@@ -111,7 +111,7 @@ func New(c Config) (*Edge, error) {
 		if c.FetchKeys == nil {
 			c.FetchKeys = published.OverHTTP()
 		}
-		offer.Pages = edge.TokenPages(e.Edge, tokens.NewEndpoint(e.cluster, c.Random, c.Audiences, c.FetchKeys))
+		offer.Pages = edge.TokenPages(e.Edge, tokens.NewEndpoint(e.cluster, c.Random, c.Audiences, c.FetchKeys), e.services)
 	}
 	err := e.Serves(offer, c.Metrics)
 	if c.Metrics != nil {

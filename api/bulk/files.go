@@ -111,6 +111,8 @@ func (s *server) readFile(ctx context.Context, c call) error {
 		return notFound("file")
 	case !slices.Contains(c.caller.Scopes, o.scope()):
 		return words.Forbidden("This file takes the scope " + o.scope())
+	case !o.fileCovered(files[n], c.caller.SMART):
+		return words.Forbidden("The token's SMART scopes do not cover the resource types in this file")
 	}
 	done, err := c.Download()
 	if err != nil {

@@ -127,6 +127,9 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 		}
 		o.Cohort = &g.cohort
 	}
+	if err := o.restrictTypes(c.caller.SMART); err != nil {
+		return err
+	}
 	if err := o.permit(c.caller); err != nil {
 		return err
 	}

@@ -45,6 +45,9 @@ type order struct {
 	Audience string `json:"audience"`
 	// Last is the application's extract whose time Since is; nil where there is none.
 	Last *extract `json:"last,omitempty"`
+
+	// defaultTypes is set during the kick-off if the request has no _type parameter.
+	defaultTypes bool
 }
 
 // parseExport reads the parameters of a kick-off. body is nil for a GET.
@@ -75,7 +78,7 @@ func parseExport(query map[string][]string, body *fhir.Value, lenient bool) (o o
 			}
 		}
 	}
-	if given["_type"] == nil {
+	if o.defaultTypes = given["_type"] == nil; o.defaultTypes {
 		o.Types = slices.Collect(maps.Keys(parameters))
 	}
 	o.Types = slices.Compact(slices.Sorted(slices.Values(o.Types)))

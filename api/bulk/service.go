@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
 	"vertebra/api/people"
 	"vertebra/api/service"
 	"vertebra/api/visibility"
@@ -74,12 +76,13 @@ func (o Others) Service(since int) service.Service {
 		line("CreateGroup", groupScope), line("ReadGroup", groupScope), line("SearchGroups", groupScope), line("DeleteGroup", groupScope),
 	}
 	return service.Service{
-		Name: "bulk", Since: since, Prefix: prefix, Words: words, Types: []string{fhirJSON, "application/json"}, Access: table, Metadata: capabilities(),
+		Name: "bulk", Since: since, Prefix: prefix, Words: words, Types: []string{fhirJSON, "application/json"}, Access: table,
+		Capability: capabilities(), PlainStatus: true, SMARTTypes: slices.Sorted(maps.Keys(parameters)),
 		Allow: func(operation string, caller access.Caller) error {
 			if l := table.Line(operation); !l.Admits(caller) {
 				return words.Forbidden("This takes an application with the scope " + l.Needs[0])
 			}
-			return nil
+			return allowSMART(operation, caller.SMART)
 		},
 		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 			if allowed == nil {
@@ -222,16 +225,16 @@ func encoded(value any) []byte {
 	return body
 }
 
-// capabilities is the CapabilityStatement.
-func capabilities() []byte {
-	operation := func(name, definition string) *fhir.Value {
-		return fhir.Array(fhir.Object("name", name, "definition", "http://hl7.org/fhir/uv/bulkdata/OperationDefinition/"+definition))
+// capabilities returns the parts of the CapabilityStatement that the routes do not determine.
+func capabilities() capability.Details {
+	const standard = "http://hl7.org/fhir/uv/bulkdata/"
+	return capability.Details{
+		Name: "BulkData", Description: "Vertebra bulk data", Instantiates: standard + "CapabilityStatement/bulk-data",
+		Parameters: map[string][]string{"Group": {"name"}},
+		Definitions: map[string]string{
+			"$export":         standard + "OperationDefinition/export",
+			"Patient/$export": standard + "OperationDefinition/patient-export",
+			"Group/*/$export": standard + "OperationDefinition/group-export",
+		},
 	}
-	group := fhir.Object("type", "Group", "operation", operation("export", "group-export"), "interaction", fhir.Array(
-		fhir.Object("code", "create"), fhir.Object("code", "read"), fhir.Object("code", "search-type"), fhir.Object("code", "delete")))
-	return fhir.Object("resourceType", "CapabilityStatement", "name", "BulkData", "status", "active", "date", "2026-12-26", "kind", "instance",
-		"instantiates", fhir.Array(fhir.NewString("http://hl7.org/fhir/uv/bulkdata/CapabilityStatement/bulk-data")),
-		"implementation", fhir.Object("description", "Vertebra bulk data"), "fhirVersion", "4.0.1", "format", fhir.Array(fhir.NewString("json")),
-		"rest", fhir.Array(fhir.Object("mode", "server", "operation", operation("export", "export"),
-			"resource", fhir.Array(fhir.Object("type", "Patient", "operation", operation("export", "patient-export")), group)))).JSON()
 }

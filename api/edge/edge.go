@@ -216,11 +216,12 @@ type call struct {
 	shared *sharedView
 }
 
-// whoCalls identifies the caller of the context's exchange. A token that is bound to a client
-// certificate is none over any other connection.
+// whoCalls identifies the caller of the context's exchange. It rejects a certificate-bound token on a connection with
+// another certificate, and a SMART token outside its service.
 func whoCalls(ctx context.Context, who access.Authenticator, header access.Headers) (access.Caller, error) {
 	caller, err := who.Identify(ctx, header)
-	if err == nil && caller.Certificate != "" && caller.Certificate != exchangeOf(ctx).certificate() {
+	if err == nil && (caller.Certificate != "" && caller.Certificate != exchangeOf(ctx).certificate() ||
+		caller.SMART != nil && !caller.SMART.CoversPath(exchangeOf(ctx).path)) {
 		return access.Caller{}, access.InvalidToken()
 	}
 	return caller, err

@@ -159,8 +159,8 @@ func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *
 		g.ping(ctx, w, r, x)
 	case s == nil:
 		g.refuse(ctx, w, x, noSuchPath())
-	case isOpen(&s.Service, rest):
-		g.tellOfItself(ctx, w, r, s, rest)
+	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.PlainStatus:
+		g.describeService(ctx, w, r, s, rest)
 	case rest == "/_status" && s.Keyed && r.Header.Get("apikey") == "":
 		g.refuse(ctx, w, x, issues.Unauthorised("Missing apikey header")) // contract 1.1
 	case rest == "/_ping" || rest == "/_status":
@@ -171,9 +171,9 @@ func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *
 	return true
 }
 
-// tellOfItself answers what a service can, and whether the node can answer its calls, which takes the control group: permissions
-// are there. No header is looked at.
-func (g *gateway) tellOfItself(ctx context.Context, w http.ResponseWriter, r *http.Request, s *Mounted, rest string) {
+// describeService serves a service's CapabilityStatement or its plain status, neither of which needs a token. The status
+// is OK if the node can read the control group, which holds the permissions.
+func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r *http.Request, s *Mounted, rest string) {
 	x := exchangeOf(ctx)
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		g.refuse(ctx, w, x, s.Unrouted(ctx, x, rest))
@@ -181,9 +181,8 @@ func (g *gateway) tellOfItself(ctx context.Context, w http.ResponseWriter, r *ht
 	}
 	x.mirror()
 	w.Header().Set(headerCacheControl, "no-store")
-	if rest == "/metadata" {
-		w.Header().Set(headerContentType, contentTypeFHIR)
-		_, _ = w.Write(s.Metadata)
+	if rest == metadataPath {
+		g.edge.writeStatement(w, r, x, s)
 		return
 	}
 	w.Header().Set(headerContentType, "text/plain")

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
+	"vertebra/api/fhir/capability"
 	"vertebra/api/service"
 	"vertebra/storage/record"
 )
@@ -24,10 +25,12 @@ type Mounted struct {
 	Unrouted func(ctx context.Context, x *Exchange, rest string) error
 	// streams, where it is not nil, answers all requests within the prefix but those about its health: their bodies are not read
 	// whole.
-	streams http.Handler
+	streams *streamed
 	// path is how a service with several prefixes answers under this one, and base is its first.
 	path service.Path
 	base string
+	// statement returns the parts of its CapabilityStatement that never change. It is nil if the edge serves none.
+	statement func() capability.Statement
 	// Keyed: its /_status is for clients that send an apikey.
 	Keyed bool
 	// Held is how its records about a person are read and loaded.
@@ -68,7 +71,7 @@ func (m Mounted) has(server any) Mounted {
 	return m
 }
 
-// Mount is a service with what its .proto file generates.
+// Mount mounts a service whose gRPC methods and HTTP routes are generated from a .proto file.
 func Mount[S any](e *Edge, s service.Service, serve func(service.Edge) S, calls func(grpc.ServiceRegistrar, S), routes func(context.Context, *runtime.ServeMux, S) error) Mounted {
 	on := e.on(s)
 	server := serve(on)
@@ -77,7 +80,7 @@ func Mount[S any](e *Edge, s service.Service, serve func(service.Edge) S, calls 
 		Routes: func(ctx context.Context, mux *runtime.ServeMux) error { return routes(ctx, mux, server) },
 		Unrouted: func(ctx context.Context, x *Exchange, rest string) error {
 			methods := methodsAt(s.Prefix + rest)
-			if isOpen(&s, rest) {
+			if s.PlainStatus && rest == "/_status" || rest == metadataPath && capability.VersionOf(s.Prefix) != "" {
 				methods = []string{http.MethodGet}
 			}
 			return on.unrouted(ctx, x, rest, methods)
@@ -95,18 +98,17 @@ func MountInbox(e *Edge, s service.Service, serve func(service.Edge) service.Rec
 	return Mounted{Service: s, Calls: func(grpc.ServiceRegistrar) {}}.has(serve(e.on(s)))
 }
 
-// MountHTTP is a service that answers HTTP itself.
+// MountHTTP mounts a service that handles its HTTP requests itself.
 func MountHTTP(e *Edge, s service.Service, serve func(service.Edge) service.HTTPServer) Mounted {
 	on := e.on(s)
 	server := serve(on)
 	streams := &streamed{on, server, server.Routes(), newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
 	return Mounted{Service: s, streams: streams, Calls: func(grpc.ServiceRegistrar) {},
-		Routes: func(context.Context, *runtime.ServeMux) error { return nil }}.has(server)
-}
-
-// isOpen reports whether a path behind the service's prefix is one at which the service tells anybody of itself.
-func isOpen(s *service.Service, rest string) bool {
-	return s.Metadata != nil && (rest == "/_status" || rest == "/metadata")
+		Routes: func(context.Context, *runtime.ServeMux) error { return nil },
+		// Only /metadata and /_status get here, with a method other than GET. All other paths go to streams.
+		Unrouted: func(ctx context.Context, x *Exchange, rest string) error {
+			return on.unrouted(ctx, x, rest, []string{http.MethodGet})
+		}}.has(server)
 }
 
 // Services is the services of a node. It is a value that nobody changes.
@@ -116,6 +118,7 @@ type Services []Mounted
 func (e *Edge) List(mounted ...Mounted) (all Services) {
 	for _, m := range mounted {
 		if m.Paths == nil {
+			m.statement = statementOf(m.Service, m.Prefix, m.streams)
 			all = append(all, m)
 		}
 		on := &served{m.Service, e}
@@ -124,9 +127,15 @@ func (e *Edge) List(mounted ...Mounted) (all Services) {
 				m = Mounted{Service: service.Service{Prefix: path.Prefix}, Calls: func(grpc.ServiceRegistrar) {},
 					Routes: func(context.Context, *runtime.ServeMux) error { return nil }}
 			}
-			m.path, m.base = path, on.Prefix
+			m.path, m.base, m.statement = path, on.Prefix, nil
+			if _, own := path.Methods(metadataPath); !own {
+				m.statement = statementOf(on.Service, path.Prefix, nil)
+			}
 			m.Unrouted = func(ctx context.Context, x *Exchange, rest string) error {
 				methods, _ := path.Methods(strings.TrimSuffix(rest, "/"))
+				if rest == metadataPath {
+					methods = []string{http.MethodGet}
+				}
 				return on.unrouted(ctx, x, rest, methods)
 			}
 			all = append(all, m)

@@ -232,15 +232,7 @@ func (c *streamedCall) Query() url.Values { return c.r.URL.Query() }
 func (c *streamedCall) RawQuery() string { return c.r.URL.RawQuery }
 
 // Origin implements service.HTTPCall.
-func (c *streamedCall) Origin() string {
-	switch {
-	case c.on.edge.public || c.r.Host == "":
-		return c.on.edge.links()
-	case c.r.TLS != nil:
-		return "https://" + c.r.Host
-	}
-	return "http://" + c.r.Host
-}
+func (c *streamedCall) Origin() string { return c.on.edge.origin(c.r) }
 
 // Admitted implements service.HTTPCall.
 func (c *streamedCall) Admitted(ctx context.Context) (caller access.Caller, err error) {

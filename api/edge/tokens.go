@@ -15,6 +15,7 @@ type tokenCall struct {
 	x         *Exchange
 	operation operation
 	in        place
+	origin    string
 }
 
 // Run implements tokens.Call.
@@ -62,14 +63,28 @@ func (c *tokenCall) Caller(ctx context.Context) (access.Caller, error) {
 	return caller, c.Count(ctx, caller.Application)
 }
 
-// TokenPages are the paths of the token endpoint.
-func TokenPages(e *Edge, t *tokens.Endpoint) map[string]Page {
+// Origin implements tokens.Call.
+func (c *tokenCall) Origin() string { return c.origin }
+
+// TokenPages returns the token endpoints and their discovery documents by path: those of the platform, and those of
+// each service that supports SMART Backend Services.
+func TokenPages(e *Edge, t *tokens.Endpoint, services Services) map[string]Page {
 	type serve func(context.Context, http.ResponseWriter, *http.Request, tokens.Call)
 	at := func(serve serve, pinged bool) Page {
 		return Page{Pinged: pinged, Serve: func(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) {
 			x.mirror()
-			serve(ctx, w, r, &tokenCall{edge: e, x: x})
+			serve(ctx, w, r, &tokenCall{edge: e, x: x, origin: e.origin(r)})
 		}}
 	}
-	return map[string]Page{tokens.Path: at(t.ServeToken, true), tokens.UserPath: at(t.ServeUser, false)}
+	pages := map[string]Page{
+		tokens.Path: at(t.ServeToken, true), tokens.UserPath: at(t.ServeUser, false), tokens.MetadataPath: at(t.ServeMetadata, false),
+	}
+	for _, s := range services {
+		if s.SMARTTypes != nil {
+			smart := tokens.SMART{Endpoint: t, Prefix: s.Prefix, Types: s.SMARTTypes}
+			pages[s.Prefix+tokens.SMARTPath] = at(smart.ServeToken, false)
+			pages[s.Prefix+tokens.SMARTConfigurationPath] = at(smart.ServeConfiguration, false)
+		}
+	}
+	return pages
 }

@@ -91,6 +91,7 @@ func describe(generated string, files fs.FS) (Documents, error) {
 	if err != nil {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}
+	d.addMetadataRoutes()
 	d.tags = slices.DeleteFunc(d.tags, func(tag object) bool { // a service that is gRPC alone
 		return !slices.ContainsFunc(d.routes, func(r *route) bool { return r.tag == tag["name"] })
 	})

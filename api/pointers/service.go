@@ -13,6 +13,7 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/alias"
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
@@ -22,8 +23,9 @@ import (
 // Service declares the interface of one audience.
 func Service(a Audience) service.Service {
 	s := service.Service{
-		Name: "pointers", Prefix: "/record-locator/consumer/FHIR/R4", Uncorrelated: true, Access: table, Metadata: Capability(a),
-		Say: func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
+		Name: "pointers", Prefix: "/record-locator/consumer/FHIR/R4", Uncorrelated: true, Access: table, PlainStatus: true,
+		Capability: capability.Details{Description: "Record locator, consumer"},
+		Say:        func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
 		Unrouted: func(_, path string, allowed []string, _ func() (access.Caller, error)) error {
 			if len(allowed) == 0 || strings.HasSuffix(path, "/") { // behind which there is no id
 				return UnknownPath()
@@ -32,6 +34,7 @@ func Service(a Audience) service.Service {
 		},
 	}
 	if a == Producer {
+		s.Capability.Description = "Record locator, producer"
 		s.Prefix, s.Seed = "/record-locator/producer/FHIR/R4", seedPermissions
 		s.Protections = map[record.Table]service.Protection{record.PointerPermissions: service.Narrowed(narrowPermission)}
 		s.Errors = []service.Row{

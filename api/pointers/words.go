@@ -48,21 +48,3 @@ func CheckContentType(header string) error {
 	}
 	return nil
 }
-
-// Capability is the CapabilityStatement of an audience (contract 2.1).
-func Capability(a Audience) []byte {
-	if a == Producer {
-		return []byte(capabilityHead + "producer" + producerCapability)
-	}
-	return []byte(capabilityHead + "consumer" + consumerCapability)
-}
-
-const (
-	capabilityHead = `{"resourceType":"CapabilityStatement","status":"active","date":"2024-10-01","kind":"instance",` +
-		`"fhirVersion":"4.0.1","format":["json"],"implementation":{"description":"Record locator, `
-	capabilityType     = `"},"rest":[{"mode":"server","resource":[{"type":"DocumentReference","interaction":[`
-	producerCapability = capabilityType + `{"code":"create"},{"code":"read"},{"code":"update"},{"code":"delete"},{"code":"search-type"}],` +
-		`"updateCreate":true,"searchParam":[{"name":"subject:identifier","type":"token"},{"name":"type","type":"token"}]}]}]}`
-	consumerCapability = capabilityType + `{"code":"read"},{"code":"search-type"}],"searchParam":[{"name":"subject:identifier","type":"token"},` +
-		`{"name":"custodian:identifier","type":"token"},{"name":"type","type":"token"}]}]}]}`
-)

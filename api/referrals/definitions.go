@@ -7,6 +7,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/service"
 )
@@ -58,33 +59,10 @@ func (s *server) SearchMessageDefinitions(ctx context.Context, r *vertebrav1.Sea
 	})
 }
 
-// capabilities is the CapabilityStatement.
-func capabilities() []byte {
-	resources := fhir.Array()
-	for _, r := range [...]struct{ kind, interactions, parameters string }{
-		{referral, "read search-type", "patient:identifier"},
-		{appointment, "read search-type create update", "patient:identifier"},
-		{"Slot", "search-type create delete", "status start Schedule.actor:HealthcareService"},
-		{"Encounter", "search-type create", "patient:identifier date"},
-		{"MessageDefinition", "search-type", "context"},
-		{services.kind, "read search-type create update delete", "HealthcareService.identifier HealthcareService.providedBy"},
-		{endpoints.kind, "read search-type create update delete", "Endpoint.identifier _has:HealthcareService.Identifier"},
-	} {
-		interactions, parameters := fhir.Array(), fhir.Array()
-		for code := range strings.FieldsSeq(r.interactions) {
-			interactions.Items = append(interactions.Items, fhir.Object("code", code))
-		}
-		for name := range strings.FieldsSeq(r.parameters) {
-			kind := "token"
-			if name == "start" || name == "date" {
-				kind = "date"
-			}
-			parameters.Items = append(parameters.Items, fhir.Object("name", name, "type", kind))
-		}
-		resources.Items = append(resources.Items, fhir.Object("type", r.kind, "interaction", interactions, "searchParam", parameters))
+// capabilities returns the parts of the CapabilityStatement that the routes do not determine.
+func capabilities() capability.Details {
+	return capability.Details{
+		Name: "BookingAndReferral", Description: "Vertebra: referrals and bookings", Formats: []string{contentType},
+		Definitions: map[string]string{"$process-message": "http://hl7.org/fhir/OperationDefinition/MessageHeader-process-message"},
 	}
-	process := fhir.Object("name", "process-message", "definition", "http://hl7.org/fhir/OperationDefinition/MessageHeader-process-message")
-	return fhir.Object("resourceType", "CapabilityStatement", "name", "BookingAndReferral", "status", "active", "date", "2026-12-25", "kind", "instance",
-		"implementation", fhir.Object("description", "Vertebra: referrals and bookings"), "fhirVersion", "4.0.1", "format", fhir.Array(fhir.NewString(contentType)),
-		"rest", fhir.Array(fhir.Object("mode", "server", "resource", resources, "operation", fhir.Array(process)))).JSON()
 }

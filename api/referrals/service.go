@@ -36,7 +36,7 @@ type Node struct {
 func Service(since int, n Node) service.Service {
 	return service.Service{
 		Name: "referrals", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{contentType, "application/json"},
-		Access: table, Metadata: capabilities(), Seed: seedFixtures,
+		Access: table, Capability: capabilities(), PlainStatus: true, Seed: seedFixtures,
 		Errors:  []service.Row{service.Corrupt("referrals.ErrCorrupt", ErrCorrupt)},
 		Stored:  service.Stored{Queries: map[string]index.QueryMaker{openQuery: openAt}},
 		Notices: workflow, Told: told, Follow: n.endAtDeath,

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/access"
 	"vertebra/api/alias"
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
 	"vertebra/api/people"
 	"vertebra/api/visibility"
 	"vertebra/index"
@@ -62,9 +63,13 @@ type Service struct {
 	// operation, in the service's words; nil where that takes more of the request than its headers.
 	Access access.Table
 	Allow  func(operation string, caller access.Caller) error
-	// Metadata, where it is not nil, is the CapabilityStatement that anybody gets at /metadata. At /_status such a service says
-	// whether the node can answer.
-	Metadata []byte
+	// Capability adds to the CapabilityStatement of a FHIR service what its routes do not show.
+	Capability capability.Details
+	// If PlainStatus is set, /_status reports in plain text whether the node can serve requests.
+	PlainStatus bool
+	// If set, the service has a SMART Backend Services token endpoint, whose scopes may name these resource types. The
+	// service must enforce access.Caller.SMART.
+	SMARTTypes []string
 	// Errors are its errors that are no *fhir.Issue.
 	Errors []Row
 	// Stored says how its records are searched, checked and brought up to date.

@@ -51,6 +51,8 @@ type Call interface {
 	// Run runs work as the operation of that name: it has a place among the node's calls and a deadline, and is written down.
 	// work returns the status that is answered, 0 for 200. What goes wrong is returned as the edge answers it; nil for nothing.
 	Run(ctx context.Context, operation string, writes bool, work func(context.Context) (status int, err error)) *Failure
+	// Origin returns the scheme and host at which the client reaches the cluster.
+	Origin() string
 	// Certificate names the certificate that the client showed, as tokens have it; "" for none.
 	Certificate() string
 	// Identified notes the caller for the access log.
@@ -90,14 +92,19 @@ type noToken struct {
 	MessageID   string `json:"message_id"`
 }
 
-// ServeToken answers POST /oauth2/token.
+// ServeToken serves POST /oauth2/token.
 func (e *Endpoint) ServeToken(ctx context.Context, w http.ResponseWriter, r *http.Request, c Call) {
-	var given answer
+	e.serveForm(ctx, w, r, c, func(ctx context.Context, form url.Values) (any, error) { return e.issue(ctx, form, c) })
+}
+
+// serveForm reads the form of a token request, passes it to issue, and writes the token or the OAuth error.
+func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http.Request, c Call, issue func(context.Context, url.Values) (any, error)) {
+	var given any
 	var refusal *access.TokenRefusal
 	form, unread := readForm(w, r) // before there is a place for the call: a client that sends slowly has none
 	failure := c.Run(ctx, "IssueToken", true, func(ctx context.Context) (status int, err error) {
 		if err = unread; err == nil {
-			given, err = e.issue(ctx, form, c)
+			given, err = issue(ctx, form)
 		}
 		if errors.As(err, &refusal) { // which is an answer, in words of its own
 			return refusal.Status, nil

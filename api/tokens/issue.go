@@ -17,8 +17,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// issue gives out a token for a signed assertion: of its own, or with it for a user for whom an identity provider vouches. The
-// application that signed is counted and written down as the caller, and the user once that one is known.
+// issue returns a token for the application that signed the assertion, or for a user of that application. The audit
+// entry names the application, and the user once the user is known.
 func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, error) {
 	q, err := access.ParseTokenRequest(form)
 	if err != nil {
@@ -29,24 +29,11 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, 
 	if err != nil {
 		return answer{}, err
 	}
-	client, found, err := e.registry.Application(ctx, assertion.APIKey)
-	if err == nil && client.KeysURL != "" {
-		client.Keys, err = e.keys.Of(ctx, published.Source{URL: client.KeysURL}, assertion.KeyID())
-	}
+	client, err := e.authenticate(ctx, assertion, e.audiences, c)
 	if err != nil {
 		return answer{}, err
 	}
-	if err := assertion.Verify(client, found, e.audiences); err != nil {
-		return answer{}, err
-	}
-	if client, err = client.Over(c.Certificate()); err != nil {
-		return answer{}, err
-	}
 	caller := client.Grant(now)
-	c.Identified(&caller)
-	if err := c.Count(ctx, client.APIKey); err != nil {
-		return answer{}, err
-	}
 	var session access.Session
 	var stated *access.StatedRoles
 	if q.Grant == access.GrantExchange { // before the assertion is used up: what is wrong can be put right
@@ -70,6 +57,27 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, 
 	}
 	err = Store{Cluster: e.cluster}.PutToken(ctx, access.TokenID(token), caller)
 	return answer{AccessToken: token, ExpiresIn: seconds(caller.Expires.Sub(now)), TokenType: "Bearer"}, err
+}
+
+// authenticate verifies an assertion and returns the application that signed it. It counts the request against that
+// application's rate limit, but does not use up the assertion.
+func (e *Endpoint) authenticate(ctx context.Context, assertion access.Assertion, audiences func(string) bool, c Call) (access.Client, error) {
+	client, found, err := e.registry.Application(ctx, assertion.APIKey)
+	if err == nil && client.KeysURL != "" {
+		client.Keys, err = e.keys.Of(ctx, published.Source{URL: client.KeysURL}, assertion.KeyID())
+	}
+	if err != nil {
+		return client, err
+	}
+	if err := assertion.Verify(client, found, audiences); err != nil {
+		return client, err
+	}
+	if client, err = client.Over(c.Certificate()); err != nil {
+		return client, err
+	}
+	caller := client.Grant(e.cluster.Now())
+	c.Identified(&caller)
+	return client, c.Count(ctx, client.APIKey)
 }
 
 // seconds is a time as OAuth's answers here have it: a text.

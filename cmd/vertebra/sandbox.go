@@ -93,7 +93,8 @@ type sandboxRecords struct{ cluster edge.Cluster }
 
 // PutApplication implements sandbox.Applications.
 func (s sandboxRecords) PutApplication(ctx context.Context, a sandbox.Application) error {
-	return registry.Registry{Cluster: s.cluster}.PutApplication(ctx, access.Client{APIKey: a.APIKey, Name: a.Name, Keys: a.Keys, Scopes: api.ServiceScopes()})
+	scopes := append(api.ServiceScopes(), "bulk:export", "bulk:group")
+	return registry.Registry{Cluster: s.cluster}.PutApplication(ctx, access.Client{APIKey: a.APIKey, Name: a.Name, Keys: a.Keys, Scopes: scopes})
 }
 
 // seededPeople is where the numbers are for which a seed had people made up.

@@ -14,6 +14,7 @@ import (
 	"vertebra/api/events"
 	"vertebra/api/events/fact"
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/people"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -41,8 +42,8 @@ func Messages() service.Service {
 		Access:   events.Rules(),
 		Unrouted: withoutID(fhir.SpineWordsSTU3), Seed: seedSystems,
 		Timers: map[record.Table]service.Timer{record.EventParts: events.DuePart, record.EventStages: events.DueTestSignal},
-		Form:   inFormAskedFor,
-		Large:  map[string]int{publishPath: events.MaxMessageBytes},
+		Form:   inFormAskedFor, Capability: capability.Details{Formats: []string{"json", "xml"}},
+		Large: map[string]int{publishPath: events.MaxMessageBytes},
 		Errors: []service.Row{
 			service.Corrupt("events.ErrCorrupt", events.ErrCorrupt),
 			service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),

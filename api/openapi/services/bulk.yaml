@@ -51,7 +51,37 @@ operations:
     parameters: [{name: name, in: query, example: everybody}]
   ReadGroup: {route: "GET /bulk-data/FHIR/R4/Group/{group}", summary: Read a group.}
   DeleteGroup: {route: "DELETE /bulk-data/FHIR/R4/Group/{group}", summary: Delete a group., reads: *begun, answers: *begun}
+  SMARTConfiguration:
+    route: GET /bulk-data/FHIR/R4/.well-known/smart-configuration
+    summary: Read the SMART configuration, which names the token endpoint and the scopes.
+    security: none
+    answers: {schema: Discovery, types: [application/json]}
+    refuses: &oauth {schema: TokenError, types: [application/json]}
+  IssueSMARTToken:
+    route: POST /bulk-data/FHIR/R4/auth/token
+    summary: Exchange a signed assertion for a token that can read bulk data (SMART Backend Services).
+    description: The assertion is like that of /oauth2/token, but its alg is RS384, ES384 or RS512, and its aud is this URL.
+    security: none
+    reads: {schema: SMARTTokenRequest, types: [application/x-www-form-urlencoded]}
+    answers: {schema: SMARTToken, types: [application/json]}
+    refuses: *oauth
 schemas:
+  SMARTTokenRequest:
+    type: object
+    required: [grant_type, scope, client_assertion_type, client_assertion]
+    properties:
+      grant_type: {type: string, enum: [client_credentials]}
+      scope: {type: string, description: "Scopes such as system/*.read or system/Patient.rs, separated by spaces."}
+      client_assertion_type: {type: string}
+      client_assertion: {type: string}
+  SMARTToken:
+    type: object
+    required: [access_token, token_type, expires_in, scope]
+    properties:
+      access_token: {type: string}
+      token_type: {type: string}
+      expires_in: {type: integer, description: Seconds.}
+      scope: {type: string, description: The granted scopes.}
   Manifest:
     type: object
     required: [transactionTime, request, requiresAccessToken, output]
@@ -64,6 +94,13 @@ schemas:
       outcome: *files
       error: *files
 examples:
+  - {name: smart-configuration, summary: The token endpoint, operation: SMARTConfiguration}
+  - name: issue-smart-token
+    summary: For all resource types. Put in an assertion of your own
+    operation: IssueSMARTToken
+    as: assertion
+    body: |
+      {"grant_type": "client_credentials", "scope": "system/*.read", "client_assertion_type": "urn:ietf:params:oauth:client-assertion-type:jwt-bearer", "client_assertion": "THE-ASSERTION"}
   - {name: export, summary: All people, operation: Export, as: "app:bulk", status: 202, gives: {"fedcba9876543210fedcba9876543210": "header:Content-Location"}}
   - {name: read-job, summary: Its manifest, operation: ReadJob, as: "app:bulk"}
   - {name: read-file, summary: Its first file, operation: ReadFile, as: "app:bulk"}

@@ -2,6 +2,10 @@ tags: {Prescriptions: Prescriptions}
 defaults:
   reads: {types: [application/fhir+json, application/json]}
 operations:
+  DescribeTracker:
+    route: GET /clinical-prescription-tracker/metadata
+    summary: Read the clinical tracker's CapabilityStatement.
+    security: none
   DescribePrescriptions: {security: none}
   FindPrescriptions: &tracker
     parameters:
@@ -9,6 +13,7 @@ operations:
       - {name: nhsd-session-jobrole, in: header, required: true, example: "S8000:G8000:R8000", description: The user's job role.}
   ViewPrescription: *tracker
 examples:
+  - {name: describe-tracker, summary: The CapabilityStatement, operation: DescribeTracker}
   - {name: describe-prescriptions, summary: The CapabilityStatement, operation: DescribePrescriptions}
   - name: order
     summary: Order amoxicillin. The sandbox takes any signature

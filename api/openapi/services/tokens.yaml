@@ -8,7 +8,8 @@ operations:
     summary: Exchange a signed assertion for a token.
     description: >-
       The assertion is a JWT. Its header has alg RS512, typ JWT and the kid of a registered key. iss and sub are the API key, aud is
-      this URL, jti is new each time, and exp is at most five minutes away. `vertebra access token` signs one and sends it.
+      this URL or a list that contains it, jti is new each time, and exp is at most five minutes away. `vertebra access token`
+      signs one and sends it.
     security: none
     reads: {schema: TokenRequest, types: [application/x-www-form-urlencoded]}
     answers: {schema: Token}
@@ -17,7 +18,22 @@ operations:
     route: GET /oauth2/userinfo
     summary: Say whose a user's token is.
     answers: {schema: UserInfo}
+  OAuthMetadata:
+    route: GET /.well-known/oauth-authorization-server
+    summary: Read the OAuth server metadata (RFC 8414), which names the token endpoint.
+    security: none
+    answers: {schema: Discovery}
+    refuses: {schema: TokenError, types: [application/json]}
 schemas:
+  Discovery:
+    type: object
+    additionalProperties: true
+    required: [token_endpoint]
+    properties:
+      token_endpoint: {type: string}
+      grant_types_supported: &texts {type: array, items: {type: string}}
+      token_endpoint_auth_methods_supported: *texts
+      token_endpoint_auth_signing_alg_values_supported: *texts
   TokenRequest:
     type: object
     required: [grant_type, client_assertion_type, client_assertion]
@@ -48,4 +64,5 @@ examples:
     as: assertion
     body: |
       {"grant_type": "client_credentials", "client_assertion_type": "urn:ietf:params:oauth:client-assertion-type:jwt-bearer", "client_assertion": "THE-ASSERTION"}
+  - {name: oauth-metadata, summary: The token endpoint, operation: OAuthMetadata}
   - {name: user-info, summary: A clinician's, operation: UserInfo, as: user:clinician}

@@ -79,28 +79,3 @@ func AllowedClinicalMethods(path string) (methods []string, known bool) {
 	}
 	return nil, false
 }
-
-// operations are what the CapabilityStatement names.
-var operations = []string{"process-message", "prepare", "verify-signature", "validate", "release"}
-
-// Metadata is the answer to GET /metadata: a CapabilityStatement of a program's version.
-func Metadata(version string, now time.Time) []byte {
-	var named []*fhir.Value
-	for _, name := range operations {
-		named = append(named, object(str("name", name), str("definition", "https://fhir.nhs.uk/OperationDefinition/"+name)))
-	}
-	interaction := func(code string) *fhir.Value { return object(str("code", code)) }
-	resource := func(name string, codes ...string) *fhir.Value {
-		var all []*fhir.Value
-		for _, c := range codes {
-			all = append(all, interaction(c))
-		}
-		return object(str("type", name), list("interaction", all...))
-	}
-	return object(str("resourceType", "CapabilityStatement"), str("status", "active"), when("date", now), str("kind", "instance"),
-		field("software", object(str("name", "Vertebra"), str("version", version))),
-		str("fhirVersion", "4.0.1"), list("format", fhir.NewString("application/fhir+json"), fhir.NewString("application/json")),
-		list("rest", object(str("mode", "server"),
-			list("resource", resource("Task", "create", "search-type"), resource("Claim", "create")),
-			list("operation", named...)))).JSON()
-}

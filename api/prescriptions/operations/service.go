@@ -19,7 +19,7 @@ import (
 // Service declares electronic prescriptions.
 func Service() service.Service {
 	return service.Service{
-		Name: "prescriptions", Prefix: prefix, Paths: paths(), Unrouted: unrouted, Access: message.Rules(),
+		Name: "prescriptions", Prefix: prefix, Paths: paths(), Unrouted: unrouted, Access: message.Rules(), Capability: capabilities(),
 		Stored: service.Stored{
 			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
 			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
@@ -125,7 +125,7 @@ func (s *server) DescribePrescriptions(ctx context.Context, _ *vertebrav1.Descri
 	}
 	describe := service.Operation{Name: "DescribePrescriptions", Admit: admittingBy(anybody)}
 	return s.serve(ctx, describe, nil, func(_ context.Context, p *prescribing) (fhir.Answer, error) {
-		return spoken(message.Metadata(s.version, p.on.edge.Now()), nil)
+		return spoken(s.metadata(), nil)
 	})
 }
 

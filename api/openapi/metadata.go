@@ -1,0 +1,34 @@
+package openapi
+
+import (
+	"net/http"
+	"slices"
+
+	"vertebra/api/fhir/capability"
+)
+
+// addMetadataRoutes adds GET /metadata to each FHIR service that does not declare that route itself.
+func (d *description) addMetadataRoutes() {
+	for _, r := range d.routes {
+		prefix := fhirPrefix(r.path)
+		if prefix == "" || slices.ContainsFunc(d.routes, func(other *route) bool { return other.path == prefix+"/metadata" }) {
+			continue
+		}
+		metadata := &route{
+			operation: fhirOperation(), method: "get", path: prefix + "/metadata", id: r.tag + "_Capabilities", tag: r.tag,
+			statuses: []int{http.StatusOK},
+		}
+		metadata.Summary, metadata.Security, metadata.Reads.Schema = "Read the service's CapabilityStatement.", none, none
+		d.routes = append(d.routes, metadata)
+	}
+}
+
+// fhirPrefix returns the prefix of the FHIR service that a path belongs to, or "" if there is none.
+func fhirPrefix(path string) string {
+	for i, c := range path {
+		if c == '/' && capability.VersionOf(path[:i]) != "" {
+			return path[:i]
+		}
+	}
+	return ""
+}
