@@ -82,10 +82,10 @@ var forbidden = []struct {
 	{"a service is rules over values: it may not import cluster, net/http or gRPC", func(i imports) bool {
 		return isService(i.from) && (i.own && within(i.to, "cluster") || !i.own && (within(i.to, "net/http", "google.golang.org/grpc")))
 	}},
-	{"a service does not know another; what they share is api/fhir, api/access, api/people, api/alias and api/matching", func(i imports) bool {
+	{"a service does not know another; what they share is api/fhir, api/access, api/people, api/alias, api/textlines and api/matching", func(i imports) bool {
 		// A change says what it was in facts; the tests of events load people.
 		told := i.to == "api/events/fact" || i.test && within(i.from, "api/events") && i.to == "api/demographics"
-		return i.own && isService(i.from) && isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/alias", "api/matching") && !told && serviceOf(i.to) != serviceOf(i.from)
+		return i.own && isService(i.from) && isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/alias", "api/textlines", "api/matching") && !told && serviceOf(i.to) != serviceOf(i.from)
 	}},
 	{"api/service is the form that services fill in: it knows none of them, and no cluster", func(i imports) bool {
 		return i.own && i.from == "api/service" && (within(i.to, "cluster") || isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/alias"))
