@@ -36,6 +36,9 @@ func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPres
 			}
 			return nil
 		})
+		if err == nil && len(found) > 0 { // A query names one prescription or one patient.
+			err = p.concealing(ctx, found[0].Person)
+		}
 		if err != nil {
 			return fhir.Answer{}, err
 		}
