@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"vertebra/api/fhir"
@@ -10,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// delta says how one member's resources relate to the export at _since.
+// delta describes how one member's resources relate to the export at _since.
 type delta struct {
 	// held is set if the client may hold resources of the person, under any of the person's numbers.
 	held bool
@@ -21,7 +22,7 @@ type delta struct {
 	redacted bool
 }
 
-// deltaOf compares a member with the state at _since. was says whether the surviving number was a member then.
+// deltaOf compares a member with the state at _since. was is true if the surviving number was a member then.
 func (x *extraction) deltaOf(ctx context.Context, r record.Reader, p *person, was bool) (d delta, err error) {
 	d = delta{held: was, resend: !was || x.isNew(p.merged)}
 	if x.Since.IsZero() {
@@ -179,8 +180,9 @@ func (x *extraction) wasMergedIntoMember(ctx context.Context, r record.Reader, p
 		return false, err
 	}
 	standing, err := people.StandingOf(then)
-	if err != nil || standing.Status.State != people.Superseded || standing.Status == p.standing.Status {
+	var merged *people.SupersededError
+	if err != nil || standing.Status == p.standing.Status || !errors.As(standing.Status.Moved(), &merged) {
 		return false, err
 	}
-	return x.mayHaveBeenMember(ctx, standing.Status.MergedInto)
+	return x.mayHaveBeenMember(ctx, merged.By)
 }
