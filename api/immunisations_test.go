@@ -136,7 +136,7 @@ func TestImmunisationLife(t *testing.T) {
 	for _, signal := range r.signals() {
 		actions = append(actions, signal.Filtering["action"])
 	}
-	if got := strings.Join(actions, " "); got != "CREATE UPDATE DELETE CREATE DELETE UPDATE DELETE CREATE" {
+	if got := strings.Join(actions, " "); got != "CREATE UPDATE DELETE UPDATE DELETE UPDATE DELETE CREATE" {
 		t.Error(got)
 	}
 	signal := r.signals()[0]

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/access"
 	"vertebra/api/audit"
+	"vertebra/api/backend"
 	"vertebra/api/batchtrace"
 	"vertebra/api/bulk"
 	"vertebra/api/deaths"
@@ -55,7 +56,8 @@ func services(e *Edge) edge.Services {
 	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer)
 	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
 	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople, cluster.VersionUnusual)
-	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}}
+	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
+	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}, AcceptsUnidentified: acceptsUnidentified}
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Service()
 	prescribing.Backfills = []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}
@@ -102,7 +104,9 @@ func services(e *Edge) edge.Services {
 		edge.Mount(e.Edge, prescribing, func(on service.Edge) vertebrav1.PrescriptionsServer {
 			return operations.Serve(on, e.config.Signatures, edge.Version())
 		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
-		edge.Mount(e.Edge, immunisations.Service(cluster.VersionImmunisations), immunisations.Serve, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
+		edge.Mount(e.Edge, immunisations.Service(cluster.VersionImmunisations), func(on service.Edge) vertebrav1.ImmunisationsServer {
+			return immunisations.Serve(on, acceptsUnidentified)
+		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
 		edge.Mount(e.Edge, given.Service(cluster.VersionBulk), given.Serve, vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer),
 		edge.Mount(e.Edge, deaths.Service(cluster.VersionMatching), func(on service.Edge) vertebrav1.DeathsServer {
 			return deaths.Serve(on, deaths.People{

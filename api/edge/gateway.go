@@ -199,7 +199,7 @@ func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r 
 	_, _ = io.WriteString(w, "OK")
 }
 
-// ping answers the health paths of a service.
+// ping serves /_ping and /_status. The latter also has the health check that monitors of the national services read.
 func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		g.refuse(ctx, w, x, ErrUnsupportedMethod)
@@ -209,13 +209,18 @@ func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	w.Header().Set(headerCacheControl, "no-store")
 	w.Header().Set(headerContentType, "application/json")
 	b := thisBuild()
+	var checks json.RawMessage
+	if strings.HasSuffix(r.URL.Path, "/_status") {
+		checks = json.RawMessage(`{"healthcheck":{"status":"pass"}}`)
+	}
 	_ = json.NewEncoder(w).Encode(struct {
-		Status    string `json:"status"`
-		Version   string `json:"version"`
-		Revision  string `json:"revision"`
-		ReleaseID string `json:"releaseId"`
-		CommitID  string `json:"commitId"`
-	}{"pass", b.version, b.commit, b.version, b.commit})
+		Status    string          `json:"status"`
+		Version   string          `json:"version"`
+		Revision  string          `json:"revision"`
+		ReleaseID string          `json:"releaseId"`
+		CommitID  string          `json:"commitId"`
+		Checks    json.RawMessage `json:"checks,omitempty"`
+	}{"pass", b.version, b.commit, b.version, b.commit, checks})
 }
 
 // body reads the request's body whole. Reading it here and not in the marshaler

@@ -132,8 +132,8 @@ func (e element) day() fhir.Date {
 	return fhir.Date{Time: day, Precision: fhir.ToDay}
 }
 
-// past checks a full date, or a time with its offset, that is not in the future. Where offsets are
-// given it has one of them.
+// past requires a full date, or a time with an offset, that is not in the future. If offsets are given, a time must
+// have one of them.
 func (e element) past(now time.Time, offsets ...string) {
 	if !e.is(fhir.KindString, "a string") {
 		return
@@ -143,12 +143,15 @@ func (e element) past(now time.Time, offsets ...string) {
 	if ok && (d.Precision == fhir.ToDay || zoned) && !d.IsFuture(now) {
 		return
 	}
-	allowed := ""
+	// The public API joins these sentences without spaces, and its clients compare the text.
+	text := "must be a valid datetime in one of the following formats:- 'YYYY-MM-DD' — Full date only" +
+		"- 'YYYY-MM-DDThh:mm:ss%z' — Full date and time with timezone (e.g. +00:00 or +01:00)" +
+		"- 'YYYY-MM-DDThh:mm:ss.f%z' — Full date and time with milliseconds and timezone-  Date must not be in the future."
 	if offsets != nil {
-		allowed = " The offset must be " + strings.Join(offsets, " or ") + "."
+		text += "Only '" + strings.Join(offsets, "' and '") + "' are accepted as valid timezone offsets.\n" +
+			"Note that partial dates are not allowed for " + e.path + " in this service.\n"
 	}
-	e.fault("must be a valid datetime in one of the following formats: 'YYYY-MM-DD', 'YYYY-MM-DDThh:mm:ss+zz:zz', "+
-		"'YYYY-MM-DDThh:mm:ss.f+zz:zz'. It must not be in the future.%s", allowed)
+	e.fault("%s", text)
 }
 
 // concept checks a CodeableConcept, and returns the code of its SNOMED coding.

@@ -12,7 +12,7 @@ import (
 // Given returns the dose that a vaccination records, or nothing if the vaccination is deleted.
 func Given(rec record.Record) []service.Given {
 	s, err := decode(rec)
-	if err != nil || s.deleted {
+	if err != nil || s.deleted || isPlaceholder(rec.Key.Subject) { // a recall lists NHS numbers
 		return nil
 	}
 	dose := service.Given{When: s.occurrence}

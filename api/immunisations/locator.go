@@ -34,12 +34,18 @@ func (s *server) Held() []service.Held {
 	load := func(line []byte) (service.Loading, error) {
 		resource, err := parse(line)
 		number := gjson.GetBytes(line, `contained.#(resourceType=="Patient").identifier.0.value`).Str
+		if number == "" {
+			number = string(draft{resource: resource}.subject())
+		}
 		return service.Loading{Subject: record.Subject(number), Do: func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 			d, err := s.validated(ctx, resource)
+			if err == nil {
+				err = s.checkUpgraded(d)
+			}
 			if err != nil {
 				return fhir.Answer{}, err
 			}
-			ch := &change{server: s, call: c, person: record.Subject(d.person)}
+			ch := &change{server: s, call: c, person: record.Subject(d.subject())}
 			return ch.put(ctx, d, nil)
 		}}, err
 	}

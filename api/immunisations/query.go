@@ -40,7 +40,7 @@ func (q *query) warn(code, diagnostics string) {
 // parameters are those of a search, each split at its commas.
 type parameters map[string][]string
 
-// parseQuery reads the parameters of a search, with the checks of contract 8 in their order.
+// parseQuery parses the parameters of a search. It checks them in the same order as the public API.
 func parseQuery(sent map[string][]string, may permissions, types vaccineTypes) (query, error) {
 	p, self := parameters{}, url.Values{}
 	for name, values := range sent {
@@ -91,31 +91,35 @@ func parseQuery(sent map[string][]string, may permissions, types vaccineTypes) (
 		return q, err
 	}
 	q.from, q.to = strings.Join(p["-date.from"], ","), strings.Join(p["-date.to"], ",")
+	var faults []string
 	for _, name := range [...]string{"-date.from", "-date.to"} {
 		if _, ok := fhir.ParseDay(strings.Join(p[name], ",")); !ok && len(p[name]) > 0 {
-			return q, invalid("Search parameter " + name + " must be in format: YYYY-MM-DD")
+			faults = append(faults, "Search parameter "+name+" must be in format: YYYY-MM-DD")
 		}
 	}
+	if include := strings.Join(p["_include"], ","); include != "" && !strings.EqualFold(include, "Immunization:patient") {
+		faults = append(faults, "Search parameter _include may only be 'Immunization:patient' if provided.")
+	}
 	permitted := slices.DeleteFunc(slices.Clone(asked), func(vaccine string) bool { return !may.allow("S", vaccine) })
-	switch include := strings.Join(p["_include"], ","); {
+	switch {
+	case faults != nil:
+		return q, invalid(strings.Join(faults, "; "))
 	case q.to != "" && q.from > q.to:
 		return q, invalid("Search parameter -date.from must be before -date.to")
-	case include != "" && !strings.EqualFold(include, "Immunization:patient"):
-		return q, invalid("Search parameter _include may only be 'Immunization:patient' if provided.")
 	case len(permitted) == 0 && len(asked) > 0:
 		return q, forbiddenType()
 	case len(permitted) < len(asked):
 		q.warn("unauthorized", "Your search contains details that you are not authorised to request")
 	}
 	if ignored != "" {
-		q.warn("invalid", "Your search included invalid "+ignored+". The search was performed using the valid value(s) only.")
+		q.warn("invalid", ignored)
 	}
 	q.wants = func(vaccine string) bool { return slices.Contains(permitted, vaccine) }
 	return q, nil
 }
 
-// vaccines returns the types that a search by person asks for, by name or by disease. ignored names the
-// values that stand for no type; "" for none.
+// vaccines returns the types that a search by patient asks for, by name or by disease. If some values match no type,
+// ignored is the warning about them.
 func (p parameters) vaccines(types vaccineTypes) (asked []string, ignored string, err error) {
 	name, names := "-immunization.target", slices.Sorted(maps.Keys(types))
 	stands := func(value, vaccine string) bool { return value == "*" || strings.EqualFold(value, vaccine) }
@@ -127,7 +131,10 @@ func (p parameters) vaccines(types vaccineTypes) (asked []string, ignored string
 		}
 	}
 	values := slices.Compact(slices.Sorted(slices.Values(p[name])))
+	isCoded := func(value string) bool { return strings.HasPrefix(value, snomed+"|") && value != snomed+"|" }
 	switch {
+	case name == "target-disease" && !slices.ContainsFunc(values, isCoded):
+		return nil, "", invalid("Search parameter target-disease must be one or more valid SNOMED codes from the supported target disease list.")
 	case len(values) == 0:
 		return nil, "", invalid("Search parameter " + name + " must have one or more values.")
 	case len(values) > maxTypes:
@@ -150,8 +157,13 @@ func (p parameters) vaccines(types vaccineTypes) (asked []string, ignored string
 		return asked, "", nil
 	case asked == nil && name == "-immunization.target":
 		return nil, "", invalid(name + " must be one or more of the following: " + strings.Join(names, ", "))
-	case asked == nil && !slices.ContainsFunc(values, func(value string) bool { return strings.HasPrefix(value, snomed+"|") }):
-		return nil, "", invalid(name + ` must be in the format of "` + snomed + `|{SNOMED code}" e.g. "` + snomed + `|14189004"`)
 	}
-	return asked, name + " value(s) that were ignored: " + fhir.Shortened(strings.Join(unknown, ", ")), nil
+	ignored = "Your search included invalid " + name + " value(s) that were ignored: " + fhir.Shortened(strings.Join(unknown, ", ")) +
+		". The search was performed using the valid value(s) only."
+	for _, value := range unknown[:min(len(unknown), maxFaults)] {
+		if name == "target-disease" && isCoded(value) {
+			ignored += " Target disease code '" + fhir.Shortened(value[len(snomed)+1:]) + "' is not a supported target disease in this service."
+		}
+	}
+	return asked, ignored, nil
 }

@@ -63,13 +63,20 @@ func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, l
 		return stored{}, audience{}, err
 	}
 	var found stored
-	to, err := visit(ctx, c.Look, c.Caller(), n, func(r record.Reader, under record.Subject) (err error) {
+	look := func(r record.Reader, under record.Subject) (err error) {
 		if under == record.Subject(n) {
 			found, err = read(r, under)
 			found.record.Body = bytes.Clone(found.record.Body) // it outlives the view
 		}
 		return err
-	})
+	}
+	to, err := visit(ctx, c.Look, c.Caller(), n, look)
+	if err == nil && found.owner != "" { // the patient's shard has the record now, but a stale view may not
+		if _, err = s.follow(ctx, c.Steps(), found.record.Key); err == nil {
+			n = fhir.Number(found.owner)
+			to, err = visit(ctx, c.Steps().Look, c.Caller(), n, look)
+		}
+	}
 	switch {
 	case err != nil || to.hidden || !found.current():
 		return stored{}, to, err

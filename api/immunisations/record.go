@@ -1,6 +1,7 @@
 package immunisations
 
 import (
+	"bytes"
 	"encoding/binary"
 	"time"
 
@@ -29,6 +30,8 @@ type stored struct {
 	occurrence string
 	// supplier is the application that wrote the newest version.
 	supplier string
+	// move is set only under a placeholder, once the record has an NHS number.
+	move
 }
 
 func recordKey(person record.Subject, id string) record.Key {
@@ -71,7 +74,15 @@ func (s stored) attributes() []byte {
 	for _, text := range [...]string{s.identifier, s.vaccine, s.occurrence, s.supplier} {
 		b = record.AppendBytes(b, text)
 	}
+	if s.owner != "" {
+		b = append(record.AppendBytes(b, string(s.owner)), s.request[:]...)
+	}
 	return b
+}
+
+// write returns the write that stores s as the next version of its record.
+func (s stored) write() record.Write {
+	return record.Write{Key: s.record.Key, Version: s.record.Version + 1, KeepHistory: true, Attributes: s.attributes(), Body: bytes.Clone(s.record.Body)}
 }
 
 func decode(rec record.Record) (stored, error) {
@@ -81,6 +92,10 @@ func decode(rec record.Record) (stored, error) {
 	copy(s.attempt[:], c.Take(len(s.attempt)))
 	s.version = c.Uvarint()
 	s.identifier, s.vaccine, s.occurrence, s.supplier = string(c.Bytes()), string(c.Bytes()), string(c.Bytes()), string(c.Bytes())
+	if len(c.Rest) > 0 {
+		s.owner = record.Subject(c.Bytes())
+		copy(s.request[:], c.Take(len(s.request)))
+	}
 	if d, ok := fhir.ParseDateTime(s.occurrence); c.Bad || format != attributesFormat || !ok || d.Precision < fhir.ToDay {
 		return stored{}, ErrCorrupt
 	}

@@ -120,7 +120,7 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Sha
 	return s.searchset(q, to, found)
 }
 
-// searchset is the Bundle of contract 8: the records, then their Patient, then the warnings.
+// searchset returns the Bundle of a search: the records, then their Patient, then the warnings.
 func (s *server) searchset(q query, to audience, found []stored) (fhir.Answer, error) {
 	// The UUIDs of a Bundle follow from its first record, so that the same search has the same answer.
 	var origin []byte
@@ -137,8 +137,11 @@ func (s *server) searchset(q query, to audience, found []stored) (fhir.Answer, e
 			return fhir.Answer{}, err
 		}
 		resource.Delete("contained")
-		resource.Set("patient", fhir.Object("reference", patientURL, "type", "Patient",
-			"identifier", fhir.Object("system", people.NumberSystem, "value", string(one.record.Key.Subject))))
+		patient := fhir.Object("reference", patientURL, "type", "Patient")
+		if subject := one.record.Key.Subject; !isPlaceholder(subject) {
+			patient.Set("identifier", fhir.Object("system", people.NumberSystem, "value", string(subject)))
+		}
+		resource.Set("patient", patient)
 		performers := resource.Get("performer")
 		performers.Items = slices.DeleteFunc(performers.Items, isPractitioner)
 		if first := resource.Get("identifier").At(0); first != nil && first.Get("use") == nil {

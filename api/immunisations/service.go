@@ -28,12 +28,16 @@ func Service(since int) service.Service {
 	}
 }
 
-// Serve returns the service's operations.
-func Serve(e service.Edge) vertebrav1.ImmunisationsServer { return &server{edge: e} }
+// Serve returns the service's operations. acceptsUnidentified reports whether every node can handle records without an
+// NHS number.
+func Serve(e service.Edge, acceptsUnidentified func() bool) vertebrav1.ImmunisationsServer {
+	return &server{edge: e, acceptsUnidentified: acceptsUnidentified}
+}
 
 type server struct {
 	vertebrav1.UnsafeImmunisationsServer
-	edge service.Edge
+	edge                service.Edge
+	acceptsUnidentified func() bool
 }
 
 // available is the refusal, until every node knows the service, of what reaches it by another way than its own calls.
@@ -65,7 +69,22 @@ func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n
 	return n, err
 }
 
-// beginOn prepares a change of the record of an id.
+// changeRecord calls do with a change to the record of an id. If the record moves to its patient meanwhile, it calls
+// do once more; a record moves only once.
+func (s *server) changeRecord(ctx context.Context, c service.Call, id string, body []byte, do func(*change) (fhir.Answer, error)) (answer fhir.Answer, err error) {
+	for range 2 {
+		var ch *change
+		if ch, err = s.beginOn(ctx, c, id, body); err != nil {
+			break
+		}
+		if answer, err = do(ch); !errors.Is(err, errMoved) {
+			break
+		}
+	}
+	return answer, err
+}
+
+// beginOn prepares a change to the record of an id.
 func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []byte) (*change, error) {
 	n, err := s.locate(ctx, c, idName(id))
 	switch {
@@ -74,7 +93,11 @@ func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []
 	case n == "":
 		return nil, notFound(id)
 	}
-	ch, err := s.begin(ctx, c, n, c.RequestOn(id, body))
+	subject, err := s.follow(ctx, c.Steps(), recordKey(record.Subject(n), id))
+	if err != nil {
+		return nil, err
+	}
+	ch, err := s.begin(ctx, c, fhir.Number(subject), c.RequestOn(id, body))
 	if err == nil && ch.holder.Security == people.VeryRestricted {
 		err = notFound(id)
 	}
@@ -112,7 +135,10 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 		if !may.allow("C", d.vaccine) {
 			return fhir.Answer{}, forbiddenType()
 		}
-		ch, err := s.begin(ctx, c, d.person, c.Request(body))
+		if err := s.checkUpgraded(d); err != nil {
+			return fhir.Answer{}, err
+		}
+		ch, err := s.begin(ctx, c, d.subject(), c.Request(body))
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -178,39 +204,55 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		ch, err := s.beginOn(ctx, c, id, body)
-		if err != nil {
-			return fhir.Answer{}, err
-		}
 		check := func(old stored) error { return checkUpdate(old, d, version, may) }
-		replace := func(r record.Reader, m *record.Mutation) error {
-			old, err := load(r, recordKey(ch.person, id), m)
+		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Answer, error) {
+			if !isPlaceholder(ch.person) || d.person == "" {
+				return ch.update(ctx, id, d, check)
+			}
+			if err := ch.prepareMove(ctx, d.person); err != nil {
+				return fhir.Answer{}, err
+			}
+			answer, err := ch.update(ctx, id, d, check)
 			if err == nil {
-				err = check(old)
+				_, err = s.follow(ctx, c.Steps(), recordKey(ch.person, id))
 			}
-			switch {
-			case err != nil:
-				return err
-			case old.deleted:
-				return errNotCurrent
-			}
-			return ch.write(m, old, &d, 200)
-		}
-		answer, err := ch.decide(ctx, replace)
-		if !errors.Is(err, errNotCurrent) {
 			return answer, err
-		}
-		answer, err = ch.place(ctx, d, 200, check)
-		if taken := (duplicate{}); errors.As(err, &taken) && taken.person == ch.person { // another request has restored it
-			if answer, err = ch.decide(ctx, replace); errors.Is(err, errNotCurrent) {
-				err = alias.ErrContended
-			}
-		}
-		return answer, err
+		})
 	})
 }
 
-// checkUpdate holds the draft of a PUT against the record that it replaces, in the order of contract 6.
+// update replaces the record of an id with a draft, and restores the record if it is deleted.
+func (ch *change) update(ctx context.Context, id string, d draft, check func(old stored) error) (fhir.Answer, error) {
+	replace := func(r record.Reader, m *record.Mutation) error {
+		old, err := load(r, recordKey(ch.person, id), m)
+		switch {
+		case err != nil:
+			return err
+		case old.owner != "":
+			return errMoved
+		}
+		if err := check(old); err != nil {
+			return err
+		}
+		if old.deleted {
+			return errNotCurrent
+		}
+		return ch.write(m, old, &d, 200)
+	}
+	answer, err := ch.decide(ctx, replace)
+	if !errors.Is(err, errNotCurrent) {
+		return answer, err
+	}
+	answer, err = ch.place(ctx, d, 200, check)
+	if taken := (duplicate{}); errors.As(err, &taken) && taken.person == ch.person { // another request may have restored it
+		if answer, err = ch.decide(ctx, replace); errors.Is(err, errNotCurrent) {
+			err = taken
+		}
+	}
+	return answer, err
+}
+
+// checkUpdate checks the draft of a PUT against the record that it replaces, in the same order as the public API.
 func checkUpdate(old stored, d draft, version uint64, may permissions) error {
 	resource, err := old.resource()
 	if err != nil {
@@ -226,7 +268,7 @@ func checkUpdate(old stored, d draft, version uint64, may permissions) error {
 		return invariant("identifier[0].system" + differs)
 	case was.value != is.value:
 		return invariant("identifier[0].value" + differs)
-	case old.record.Key.Subject != record.Subject(d.person):
+	case !isPlaceholder(old.record.Key.Subject) && old.record.Key.Subject != record.Subject(d.person):
 		return invariant(patientPath + ".identifier[0].value" + differs)
 	case old.deleted:
 	case old.version > version:
@@ -247,21 +289,21 @@ func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.Immunizat
 		if len(may) == 0 {
 			return fhir.Answer{}, forbidden()
 		}
-		ch, err := s.beginOn(ctx, c, id, nil)
-		if err != nil {
-			return fhir.Answer{}, err
-		}
-		return ch.remove(ctx, func(r record.Reader, m *record.Mutation) (stored, error) {
-			old, err := load(r, recordKey(ch.person, id), m)
-			switch {
-			case err != nil:
-				return stored{}, err
-			case !old.current():
-				return stored{}, notFound(id)
-			case !may.allow("D", old.vaccine):
-				return stored{}, forbiddenType()
-			}
-			return old, nil
+		return s.changeRecord(ctx, c, id, nil, func(ch *change) (fhir.Answer, error) {
+			return ch.remove(ctx, func(r record.Reader, m *record.Mutation) (stored, error) {
+				old, err := load(r, recordKey(ch.person, id), m)
+				switch {
+				case err != nil:
+					return stored{}, err
+				case old.owner != "":
+					return stored{}, errMoved
+				case !old.current():
+					return stored{}, notFound(id)
+				case !may.allow("D", old.vaccine):
+					return stored{}, forbiddenType()
+				}
+				return old, nil
+			})
 		})
 	})
 }

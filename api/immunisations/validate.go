@@ -22,7 +22,10 @@ const (
 	patientPath  = "contained[?(@.resourceType=='Patient')]"
 	numberPath   = patientPath + ".identifier[?(@.system=='" + people.NumberSystem + "')].value"
 
-	// maxBytes bounds a record (contract 9).
+	// identifierKind is the kind of the aliases of suppliers' identifiers.
+	identifierKind = "immunization-identifier"
+
+	// maxBytes is the maximum size of a record.
 	maxBytes = 64 << 10
 )
 
@@ -37,14 +40,15 @@ func identifierOf(resource *fhir.Value) identifier {
 // name is the identifier as aliases know it: by its hash, since it may be of any length.
 func (i identifier) name() alias.Name {
 	sum := sha256.Sum256(append(record.AppendBytes(nil, i.system), i.value...))
-	return alias.Name{Kind: "immunization-identifier", ID: hex.EncodeToString(sum[:])}
+	return alias.Name{Kind: identifierKind, ID: hex.EncodeToString(sum[:])}
 }
 
 // draft is an Immunization that has passed validation. It is not changed.
 type draft struct {
 	resource *fhir.Value
-	person   fhir.Number
-	vaccine  string
+	// person is empty if the record has no NHS number.
+	person  fhir.Number
+	vaccine string
 }
 
 // parse reads a body as JSON.
@@ -103,8 +107,10 @@ func validate(resource *fhir.Value, types vaccineTypes, now time.Time) (draft, e
 	}
 
 	number := v.patient.get("identifier").where("system", people.NumberSystem)
-	number.require("value")
-	v.patient.get("name").at(0).require("given", "family")
+	if v.patient.value.Get("identifier").At(0).Get("value") != nil { // a value under another system must not be ignored
+		number.require("value")
+	}
+	v.nameOf(v.patient).require("given", "family")
 	v.patient.require("birthDate", "gender")
 	v.patient.get("address").at(0).require("postalCode")
 	v.require("occurrenceDateTime", "status", "recorded", "primarySource", "vaccineCode")
@@ -194,6 +200,10 @@ func (v validation) checkReferences() {
 	}
 }
 
+func (v validation) nameOf(person element) element {
+	return checkedName(person, v.value.Get("occurrenceDateTime").Str())
+}
+
 func (v validation) checkPatient() {
 	v.patient.get("identifier").only().is(fhir.KindObject, "an object")
 	if number := v.patient.get("identifier").where("system", people.NumberSystem).get("value"); number.is(fhir.KindString, "a string") {
@@ -203,16 +213,15 @@ func (v validation) checkPatient() {
 			number.fault("is not a valid NHS number")
 		}
 	}
-	for _, name := range v.patient.get("name").items() {
-		given := name.get("given").items()
-		if len(given) > 5 {
-			name.get("given").fault("must be an array of maximum length 5")
-		}
-		for _, one := range given {
-			one.atMost(180)
-		}
-		name.get("family").atMost(35)
+	name := v.nameOf(v.patient)
+	given := name.get("given").items()
+	if len(given) > 5 {
+		name.get("given").fault("must be an array of maximum length 5")
 	}
+	for _, one := range given {
+		one.atMost(180)
+	}
+	name.get("family").atMost(35)
 	if born := v.patient.get("birthDate"); born.day().IsFuture(v.now) {
 		born.fault("must not be in the future")
 	}
@@ -222,7 +231,7 @@ func (v validation) checkPatient() {
 	}
 }
 
-// checkEvent looks at when the vaccine was given, and by which organisation and practitioner.
+// checkEvent checks when the vaccine was given, and by which organisation and practitioner.
 func (v validation) checkEvent() {
 	v.get("occurrenceDateTime").past(v.now, "+00:00", "+01:00")
 	organisations := 0
@@ -237,12 +246,11 @@ func (v validation) checkEvent() {
 	v.get("performer").where("actor.type", "Organization").get("actor", "identifier").texts("value", "system")
 	v.get("identifier").only().texts("value", "system")
 	v.get("status").oneOf("completed")
-	for _, name := range v.practitioner.get("name").items() {
-		for _, given := range name.get("given").items() {
-			given.text()
-		}
-		name.texts("family")
+	name := v.nameOf(v.practitioner)
+	for _, given := range name.get("given").items() {
+		given.text()
 	}
+	name.texts("family")
 	v.get("recorded").past(v.now)
 	v.get("primarySource").is(fhir.KindBool, "a boolean")
 }

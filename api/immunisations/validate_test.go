@@ -102,7 +102,11 @@ func TestValidation(t *testing.T) {
 		{`protocolApplied.0.targetDisease.1={"coding":[{"system":"http://snomed.info/sct","code":"14189004"}]} ; recorded`,
 			"protocolApplied[0].targetDisease[*]" + coded + " - ['6142004', '14189004'] is not a valid combination of disease codes for this service"},
 
-		{"contained.0.identifier", numberPath + " is a mandatory field"},
+		{"contained.0.identifier", ""},
+		{"contained.0.identifier.0.value", ""},
+		{`contained.0.identifier.0.system="urn:other"`, numberPath + " is a mandatory field"},
+		{`contained.0.name=[{"given":["Addie"]},{"family":"Reed","given":["Ada"]}]`, ""},
+		{`contained.0.name=[{"given":["Addie"]},{"family":"Reed"}]`, patientPath + ".name[0].family is a mandatory field"},
 		{"recorded ; location.identifier.system ; contained.0.gender", patientPath + ".gender is a mandatory field; recorded is a mandatory field; location.identifier.system is a mandatory field"},
 		{dose, "protocolApplied[0].doseNumberPositiveInt is a mandatory field"},
 	} {
@@ -115,8 +119,27 @@ func TestValidation(t *testing.T) {
 		if start, open := strings.CutSuffix(c.want, "*"); got != c.want && !(open && strings.HasPrefix(got, start)) {
 			t.Errorf("%s:\n got %s\nwant %s", c.edits, got, c.want)
 		}
-		if err == nil && (d.person != "9991679847" || d.vaccine != "FLU") {
+		if err == nil && ((d.person == "9991679847") == strings.HasPrefix(c.edits, "contained.0.identifier") || d.vaccine != "FLU") {
 			t.Errorf("%s: %s", c.edits, d.vaccine)
+		}
+	}
+}
+
+func TestCheckedName(t *testing.T) {
+	t.Parallel()
+	for want, lists := range map[string][]string{ // ! makes a name complete
+		"name[0]": {`{},{}`, `{!},{!}`, `{"use":"old",!},{"use":"old",!}`, `{"period":{"end":"2026-11-04"},!},{!}`, `{},{"period":{"end":"2020"},!}`},
+		"name[1]": {`{"given":["a"]},{!}`, `{!},{"use":"official",!}`, `{"use":"old",!},{!}`, `{"use":"official"},{"use":"old",!}`,
+			`{"use":"official","period":{"end":"2026-11-03"},!},{!}`, `{"use":"official","period":{"start":"2026-11-05"},!},{!}`},
+	} {
+		for _, names := range lists {
+			person, err := fhir.ParseJSON([]byte(`{"name":[` + strings.ReplaceAll(names, "!", `"family":"f","given":["g"]`) + `]}`))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := checkedName(element{value: person, faults: new([]string)}, "2026-11-04T10:20:00+00:00").path; got != want {
+				t.Errorf("%s: %s, want %s", names, got, want)
+			}
 		}
 	}
 }
@@ -161,9 +184,14 @@ func TestSearchParameters(t *testing.T) {
 		{strings.Replace(flu, "847", "848", 1), "Search parameter patient.identifier must be a valid NHS number."},
 		{person, "Search parameter -immunization.target must have one or more values."},
 		{person + "-immunization.target=X", "-immunization.target must be one or more of the following: 3IN1, 4IN1, 6IN1, BCG,"},
-		{person + "target-disease=14189004", "target-disease must be in the format"},
+		{person + "target-disease=14189004", "Search parameter target-disease must be one or more valid SNOMED codes"},
 		{flu + "-date.to=1/2/2026", "Search parameter -date.to must be in format: YYYY-MM-DD"},
 		{flu + "-date.from=2026-02-02&-date.to=2026-02-01", "Search parameter -date.from must be before -date.to"},
+		{flu + "-date.from=x&-date.to=y&_include=z", "Search parameter -date.from must be in format: YYYY-MM-DD; Search parameter -date.to must be in format: YYYY-MM-DD; Search parameter _include"},
+		{flu + "-date.from=2026-02-02&-date.to=2026-02-01&_include=z", "Search parameter _include"},
+		{person + "target-disease=", "Search parameter target-disease must be one or more valid SNOMED codes"},
+		{person + "target-disease=http://snomed.info/sct|11", ". Your search included invalid target-disease value(s) that were ignored: http://snomed.info/sct|11. " +
+			"The search was performed using the valid value(s) only. Target disease code '11' is not a supported target disease in this service.."},
 		{flu + "_include=x", "Search parameter _include may only be"},
 		{person + "-immunization.target=HPV", "Unauthorized request for vaccine type"},
 		{flu + "-date.from=2026-02-02&-date.to=2026-02-02&_include=Immunization:patient", "FLU."},
@@ -198,7 +226,7 @@ func storable(t *testing.T, resource *fhir.Value) {
 	}
 	one := stored{version: 1, vaccine: d.vaccine, occurrence: resource.Get("occurrenceDateTime").Str()}
 	one, err = decode(record.Record{Attributes: one.attributes(), Body: d.stamped("id", 1).JSON()})
-	if _, valid := fhir.ParseNumber(string(d.person)); err != nil || !valid {
+	if _, valid := fhir.ParseNumber(string(d.person)); err != nil || !valid && d.person != "" {
 		t.Fatal(err, valid)
 	}
 	again, err := audience{}.show(one)

@@ -37,16 +37,31 @@ type change struct {
 	practice string
 	// signalID is empty for a change that sends no signal.
 	signalID string
+	// move is set if the change supplies the NHS number of an unidentified record.
+	move move
 }
 
-// begin prepares a change of the vaccinations under a number.
+// begin prepares a call's change to the vaccinations under an NHS number or a placeholder.
 func (s *server) begin(ctx context.Context, c service.Call, n fhir.Number, request record.RequestID) (*change, error) {
+	c.About(record.Subject(n))
+	ch, err := s.changeOf(ctx, n, request)
+	if err != nil {
+		return nil, err
+	}
+	ch.call = c
+	return ch, nil
+}
+
+// changeOf is like begin, but the change belongs to no call. A change under a placeholder sends no signal.
+func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.RequestID) (*change, error) {
+	if isPlaceholder(record.Subject(n)) {
+		return &change{server: s, request: request, person: record.Subject(n)}, nil
+	}
 	signalID, err := service.NewUUID(s.edge.Random())
 	if err != nil {
 		return nil, err
 	}
-	ch := &change{server: s, call: c, request: request, person: record.Subject(n), signalID: signalID}
-	c.About(ch.person)
+	ch := &change{server: s, request: request, person: record.Subject(n), signalID: signalID}
 	today := fhir.BritishTime(s.edge.Now()).Format(time.DateOnly)
 	return ch, s.edge.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		if holder.Into != "" {
@@ -62,25 +77,31 @@ func (s *server) begin(ctx context.Context, c service.Call, n fhir.Number, reque
 	})
 }
 
-// write adds to a mutation the version of a record that follows old, and its signal. Without a draft it is the deletion.
+// write adds to a mutation the version of a record that follows old. If d is nil, it deletes the record.
 func (ch *change) write(m *record.Mutation, old stored, d *draft, status int) error {
 	next, action := old, "DELETE"
-	next.deleted, next.supplier = d == nil, ch.call.Caller().Application
+	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
 	if d != nil {
 		next.version++
 		next.identifier, next.vaccine = identifierOf(d.resource).name().ID, d.vaccine
 		next.occurrence = d.resource.Get("occurrenceDateTime").Str()
 		next.record.Body = d.stamped(old.id(), next.version).JSON()
-		if action = "UPDATE"; status == 201 {
+		if action = "UPDATE"; old.version == 0 {
 			action = "CREATE"
 		}
 	}
+	return ch.store(m, next, action, status)
+}
+
+// store adds to a mutation a version of a record, its signal, and the outcome of the request.
+func (ch *change) store(m *record.Mutation, next stored, action string, status int) error {
 	m.Subject, m.Request = ch.person, ch.request
-	m.Outcome = record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(old.id())}
-	m.Writes = append(m.Writes, record.Write{
-		Key: old.record.Key, Version: old.record.Version + 1, KeepHistory: true,
-		Attributes: next.attributes(), Body: append([]byte(nil), next.record.Body...),
-	})
+	m.Outcome = record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())}
+	write := next.write()
+	if next.owner != "" {
+		write.Postings = []record.Posting{record.Due(ch.edge.Now().Add(moveRetry))}
+	}
+	m.Writes = append(m.Writes, write)
 	if ch.signalID == "" {
 		return nil
 	}
@@ -97,7 +118,7 @@ func (ch *change) write(m *record.Mutation, old stored, d *draft, status int) er
 	}
 	signal, err := json.Marshal(map[string]any{
 		"specversion": "1.0", "id": ch.signalID, "source": "uk.nhs.vaccinations-data-flow-management", "type": "imms-vaccination-record-change-1",
-		"time": next.occurred().Format(time.RFC3339Nano), "subject": string(ch.person), "dataref": ch.url(old.id()),
+		"time": next.occurred().UTC().Format(time.RFC3339), "subject": string(ch.person), "dataref": ch.url(next.id()),
 		"filtering": map[string]any{
 			"generalpractitioner": practice, "sourceorganisation": fhir.Shortened(facts[1].Str), "sourceapplication": next.supplier,
 			"subjectage": age, "immunisationtype": next.vaccine, "action": action,
@@ -158,11 +179,12 @@ type duplicate struct {
 // Unwrap returns the issue.
 func (d duplicate) Unwrap() error { return d.Issue }
 
-// place makes a draft the current record of its identifier: a new one, or under its old id the one of this
-// person that was deleted. check, where it is not nil, may refuse to replace that one.
+// place makes a draft the current record of its identifier. It restores this patient's deleted record with that
+// identifier if there is one, and creates a record otherwise. A PUT, whose status is 200, restores the record with the
+// draft's id. If set, check may reject restoring the record.
 func (ch *change) place(ctx context.Context, d draft, status int, check func(old stored) error) (fhir.Answer, error) {
 	if ch.holder.Invalidated {
-		return fhir.Answer{}, invariant(numberPath + " is not a valid NHS number")
+		return fhir.Answer{}, invalidatedNumber()
 	}
 	id := idName(d.resource.Get("id").Str())
 	if !fhir.IsUUID(id.ID) || !id.AtHome(ch.person) {
@@ -180,10 +202,18 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 	}
 	making.Make = func(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
 		old, err := loadByIdentifier(r, ch.person, n, &record.Mutation{}) // Exists adds the conditions
+		if restored := d.resource.Get("id").Str(); err == nil && status == 200 && old.deleted && old.id() != restored {
+			// A record that moved here from a placeholder has taken over the identifier since.
+			if old, err = load(r, recordKey(ch.person, restored), &m); err == nil {
+				err = ch.link(r, &m, n, restored)
+			}
+		}
 		switch {
 		case err != nil:
-		case old.record.Version == 0:
-			old.record.Key = recordKey(ch.person, id.ID)
+		case status == 200 && old.owner != "":
+			err = errMoved
+		case old.record.Version == 0, old.deleted && old.owner != "":
+			old = stored{record: record.Record{Key: recordKey(ch.person, id.ID)}}
 			err = ch.register(r, &m, id, n)
 		case old.deleted && check != nil:
 			err = check(old)
@@ -210,20 +240,43 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 	return ch.answer(*cmp.Or(replay, &outcome)), err
 }
 
-// register adds to a mutation what leads to a new record, and counts it.
+func invalidatedNumber() error { return invariant(numberPath + " is not a valid NHS number") }
+
+func tooManyRecords() error {
+	return refuse(422, "too-costly", fmt.Sprintf("The person has %d Immunization records, which is the limit", maxRecords))
+}
+
+// count increments the number of the patient's records in a mutation, and returns the previous number.
+func (ch *change) count(r record.Reader, m *record.Mutation) (uint64, error) {
+	key := identifierKey(ch.person, alias.Name{})
+	counter, _, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: counter.Version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: counter.Version + 1})
+	return counter.Version, err
+}
+
+// link adds to a mutation that, among the patient's records, an identifier belongs to the one with the given id.
+func (ch *change) link(r record.Reader, m *record.Mutation, identifier alias.Name, id string) error {
+	key := identifierKey(ch.person, identifier)
+	old, _, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: []byte(id)})
+	return err
+}
+
+// register counts a new record in a mutation, and makes its id and its identifier lead to it.
 func (ch *change) register(r record.Reader, m *record.Mutation, id, identifier alias.Name) error {
-	counter := identifierKey(ch.person, alias.Name{})
-	count, _, err := r.Get(counter)
+	count, err := ch.count(r, m)
 	switch {
 	case err != nil:
 		return err
-	case count.Version >= maxRecords:
-		return refuse(422, "too-costly", fmt.Sprintf("The person has %d Immunization records, which is the limit", maxRecords))
+	case count >= maxRecords:
+		return tooManyRecords()
 	}
-	m.Reads = append(m.Reads, record.Read{Key: counter, Version: count.Version}, record.Read{Key: recordKey(ch.person, id.ID)})
-	m.Writes = append(m.Writes,
-		record.Write{Key: counter, Version: count.Version + 1},
-		record.Write{Key: identifierKey(ch.person, identifier), Version: 1, Body: []byte(id.ID)})
+	if err := ch.link(r, m, identifier, id.ID); err != nil {
+		return err
+	}
+	m.Reads = append(m.Reads, record.Read{Key: recordKey(ch.person, id.ID)})
 	err = alias.Add(r, m, id, ch.person)
 	if errors.Is(err, alias.ErrContended) { // only a load brings an id that is in use
 		return refuse(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
@@ -240,8 +293,8 @@ func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) er
 	}
 	return ch.decide(ctx, func(r record.Reader, m *record.Mutation) error {
 		old, err := loadByIdentifier(r, ch.person, identifierOf(d.resource).name(), m)
-		if err == nil && !old.current() {
-			err = alias.ErrContended // deleted between the two decisions
+		if err == nil && (!old.current() || old.owner != "") {
+			err = alias.ErrContended // deleted or moved between the two decisions
 		}
 		if err == nil && replaces != nil {
 			err = replaces(old)

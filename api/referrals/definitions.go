@@ -20,8 +20,17 @@ const (
 	bookingResponse  = "booking-response"
 )
 
-// useCases are the codes of contract 5.1.
-var useCases = strings.Fields("a1t1 a1t2 a1t3 a1t4 a1t5 a1t6 a1t7 a1t8 a1t9 a2t1 a2t2 a2t3 a2t4 a3t1 a4t1 a4t2 a4t3 a5t1 a5t2 a5t3 a6t1 a6t2 a6t3")
+// useCases are the codes of the BaRS code system usecases-categories-bars.
+var useCases = strings.Fields(`a1t1 a1t2 a1t3 a1t4 a1t5 a1t6 a1t7 a1t8 a1t9 a1t10 a1t11 a1t12 a2t1 a2t2 a2t3 a2t4 a2t5 a2t6 a3t1
+	a4t1 a4t2 a4t3 a4t4 a5t1 a5t2 a5t3 a6t1 a6t2 a6t3 a7t1 a8t1 a8t2 a8t3 ` + deprecatedPharmacyCase)
+
+const (
+	// deprecatedPharmacyCase is the former code of pharmacyCase.
+	deprecatedPharmacyCase = "referraltopharmacy"
+	pharmacyCase           = "a5t1"
+	// ambulanceCases are referrals between ambulance services, which are sent while the call is still in progress.
+	ambulanceCases = "a6t1 a6t2 a6t3"
+)
 
 // SearchMessageDefinitions implements vertebrav1.ReferralsServer.
 func (s *server) SearchMessageDefinitions(ctx context.Context, r *vertebrav1.SearchMessageDefinitionsRequest) (*httpbody.HttpBody, error) {

@@ -11,12 +11,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// errand is what a mutation on a person's shard leaves to be done in other shards. Without a slot it is to end what a
-// person who has died has under merged numbers.
+// errand is a follow-up task that a mutation on a patient's shard leaves for other shards. The zero errand ends the
+// records that a patient who has died has under merged numbers.
 type errand struct {
 	// Free is the slot of the cancelled booking whose id is the errand's key, and Of its service.
 	Free string `json:"free,omitempty"`
 	Of   party  `json:"of,omitzero"`
+	// Move completes the move of the record whose placeholder is the errand's subject.
+	Move bool `json:"move,omitempty"`
+	// Purge removes what an expired record left under its placeholder. The errand's key ends in the record's id.
+	Purge bool `json:"purge,omitempty"`
 }
 
 // add adds the errand to a mutation. The same errand twice is one, so it has no condition.
@@ -40,6 +44,16 @@ func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (serv
 		var err error
 		if slot := slotKey(e.Of, e.Free); e.Free != "" {
 			err = s.edge.Change(ctx, slot.Subject, endHold(slot, key.Rest, false))
+		} else if e.Move {
+			err = s.finishMove(ctx, s.edge.Steps(), lastPart(string(key.Subject)))
+		} else if e.Purge {
+			left := stateKey(record.Subject(placeholderOf(lastPart(key.Rest))), lastPart(key.Rest))
+			err = s.edge.Change(ctx, left.Subject, func(r record.Reader) (record.Mutation, error) {
+				if _, found, err := r.Get(left); err != nil || !found {
+					return record.Mutation{}, err
+				}
+				return s.expire(r, left, now)
+			})
 		} else {
 			var numbers []fhir.Number
 			dead := false // the death may have been taken back

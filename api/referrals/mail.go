@@ -136,7 +136,7 @@ func told(r record.Reader, e service.Event) (notices []service.Notice, err error
 
 // outline is the resource as far as the state knows it: enough to tell which referral or booking is meant.
 func (s state) outline() *fhir.Value {
-	patient := fhir.Object("reference", "Patient/"+s.Number)
+	patient := patientReference(fhir.Number(s.Number))
 	if s.Kind == referral {
 		return fhir.Object("resourceType", referral, "intent", "plan", "subject", patient,
 			"category", fhir.Array(concept(coding(categorySystem, s.Category), coding(useCaseSystem, s.UseCase))))
@@ -154,11 +154,14 @@ func (s state) sides() []envelope {
 	return both
 }
 
-// message is the Bundle that says a change which no client has sent as a message. It changes the focus.
+// message returns the Bundle for a change that no client sent as a message. It modifies focus.
 func (s state) message(e envelope, focus *fhir.Value) *fhir.Value {
-	patient := fhir.Object("resourceType", "Patient", "id", derivedID(e.id, "patient"), "identifier", fhir.Array(identifier(people.NumberSystem, s.Number)))
+	patient := fhir.Object("resourceType", "Patient", "id", derivedID(e.id, "patient"))
+	if !s.unidentified() {
+		patient.Set("identifier", fhir.Array(identifier(people.NumberSystem, s.Number)))
+	}
 	for _, reference := range patientReferences(focus) {
-		if strings.HasPrefix(reference.Get("reference").Str(), "Patient/") {
+		if isPatientReference(reference) {
 			reference.Set("reference", fhir.NewString("urn:uuid:"+patient.Get("id").Str()))
 		}
 	}

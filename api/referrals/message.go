@@ -45,7 +45,7 @@ func (m *message) resolver() func(reference *fhir.Value) *fhir.Value {
 	return func(reference *fhir.Value) *fhir.Value { return named[reference.Get("reference").Str()] }
 }
 
-// parseMessage makes the first checks of contract 4: those that come before the source is looked up.
+// parseMessage parses a message and makes the checks that precede the look-up of its source.
 func parseMessage(body []byte, target string) (*transition, error) {
 	bundle, err := parseResource(body, "Bundle")
 	if err != nil {
@@ -57,13 +57,17 @@ func parseMessage(body []byte, target string) (*transition, error) {
 	if reasons := codesIn(header.Get("reason"), reasonSystem); len(reasons) == 1 {
 		t.reason = reasons[0]
 	}
+	t.findFocus()
+	if t.reason == "delete" && among("revoked cancelled entered-in-error", t.status) {
+		t.reason = "update" // the standard allows either reason in a cancellation
+	}
 	switch {
 	case bundle.Get("type").Str() != "message" || !fhir.IsUUID(bundle.Get("id").Str()) || header.Get("resourceType").Str() != "MessageHeader":
 		return nil, badContent("structure", "The body must be a Bundle of type message, with a UUID as its id and the MessageHeader as its first entry")
 	case !slices.Contains([]string{referralRequest, referralResponse, bookingRequest, bookingResponse}, t.event):
 		return nil, badContent("invariant", "MessageHeader.eventCoding must be servicerequest-request, servicerequest-response or booking-request")
 	case t.reason != "new" && t.reason != "update":
-		return nil, badContent("invariant", "MessageHeader.reason must be new or update")
+		return nil, badContent("invariant", "MessageHeader.reason must be new or update, or delete with the status revoked, cancelled or entered-in-error")
 	case tokenIn(header.Get("destination").At(0).Get("endpoint").Str(), serviceSystem) != target:
 		return nil, badContent("invariant", "MessageHeader.destination[0].endpoint must be the service of the header NHSD-Target-Identifier")
 	case header.Get("source").Get("endpoint").Str() == "":
@@ -73,32 +77,59 @@ func parseMessage(body []byte, target string) (*transition, error) {
 	return t, nil
 }
 
-// readFocus makes checks 3 and 4, but for whether demographics knows the number.
-func (t *transition) readFocus() error {
-	m, resolve := t.sent, t.sent.resolver()
+// findFocus sets the resource that a message is about, and the status that the message asks for.
+func (t *transition) findFocus() {
+	m := t.sent
 	if t.kind = referral; t.event == bookingRequest || t.event == bookingResponse {
 		t.kind = appointment
 	}
-	t.focus = resolve(m.header.Get("focus").At(0))
+	t.focus = m.resolver()(m.header.Get("focus").At(0))
+	t.status = t.focus.Get("status").Str()
 	if referrals := m.all(referral); t.event == referralResponse && t.focus.Get("resourceType").Str() == "Encounter" && len(referrals) == 1 {
-		t.focus = referrals[0]
+		t.focus, t.status = referrals[0], responseStatus(referrals[0].Get("status").Str(), t.status)
 	}
+}
+
+// responseStatus returns the status that a response whose focus is an Encounter gives to its referral. Responders to
+// validations and ambulance requests leave the ServiceRequest active and report the outcome in the Encounter.
+func responseStatus(serviceRequest, encounter string) string {
+	switch {
+	case serviceRequest == "active" && encounter == "cancelled":
+		return "revoked"
+	case serviceRequest == "active" && encounter == "finished":
+		return "completed"
+	}
+	return serviceRequest
+}
+
+// readFocus checks the focus and the Patient of a message, and derives the content to store.
+func (t *transition) readFocus() error {
+	m, resolve := t.sent, t.sent.resolver()
 	if t.focus.Get("resourceType").Str() != t.kind {
 		return badContent("required", "MessageHeader.focus[0] must refer to the "+t.kind+" in the Bundle")
 	}
 	patients := m.all("Patient")
-	if len(patients) != 1 || identifierIn(patients[0].Get("identifier"), people.NumberSystem) == "" {
-		return badContent("required", "The Bundle must have exactly one Patient, with an NHS number")
+	if len(patients) != 1 {
+		return badContent("required", "The Bundle must have exactly one Patient")
 	}
-	var valid bool
-	if t.number, valid = fhir.ReadNumber(identifierIn(patients[0].Get("identifier"), people.NumberSystem)); !valid {
-		return badContent("value", "The Patient's NHS number is not ten digits with the right check digit")
+	for _, id := range asList(patients[0].Get("identifier")) {
+		// An identifier without a value only says that the number is not known yet.
+		if value := id.Get("value"); value != nil && t.number == "" && plainSystem(id.Get("system").Str()) == plainSystem(people.NumberSystem) {
+			var valid bool
+			if t.number, valid = fhir.ReadNumber(value.Str()); !valid {
+				return badContent("value", "The Patient's NHS number is not ten digits with the right check digit")
+			}
+		}
 	}
-	t.id, t.status = t.focus.Get("id").Str(), t.focus.Get("status").Str()
+	t.id = t.focus.Get("id").Str()
 	// Outside of its Bundle the resource has to name the person by number.
 	t.content = t.focus.Clone()
 	for _, reference := range patientReferences(t.content) {
-		if resolve(reference) == patients[0] {
+		switch {
+		case resolve(reference) != patients[0]:
+		case t.number == "":
+			*reference = *patientReference("")
+		default:
 			reference.Set("reference", fhir.NewString("Patient/"+string(t.number)))
 		}
 	}
@@ -131,7 +162,7 @@ func (s *server) SendReferralMessage(ctx context.Context, r *vertebrav1.Referral
 	})
 }
 
-// parseAppointment reads the body of a POST or PUT as the booking-request that it stands for.
+// parseAppointment converts the body of a POST or PUT to the equivalent booking-request.
 func parseAppointment(body []byte, reason string) (*transition, error) {
 	resource, err := parseResource(body, appointment)
 	if err != nil {
@@ -151,7 +182,7 @@ func parseAppointment(body []byte, reason string) (*transition, error) {
 		t.number = n
 		actor.Set("reference", fhir.NewString("Patient/"+string(n)))
 	}
-	if t.number == "" && (reason == "new" || t.status == "booked") {
+	if t.number == "" && reason == "new" {
 		return nil, badContent("required", "The Appointment must have a participant whose actor.reference is Patient/ and an NHS number")
 	}
 	return t, nil
@@ -182,8 +213,12 @@ func (s *server) UpdateAppointment(ctx context.Context, r *vertebrav1.ReferralsP
 		if t.id = r.GetId(); !strings.EqualFold(cmp.Or(t.focus.Get("id").Str(), t.id), t.id) {
 			return fhir.Answer{}, badContent("invariant", "The id in the body is not that of the path")
 		}
-		if t.number, err = locate(ctx, c.current, appointment, t.id); err != nil {
+		stored, err := s.locate(ctx, c, c.current, appointment, t.id)
+		if err != nil {
 			return fhir.Answer{}, err
+		}
+		if !isPlaceholder(stored) {
+			t.number = stored // checkBooking rejects a body that names another patient
 		}
 		return s.carryOut(ctx, c, t)
 	})

@@ -32,12 +32,16 @@ func (s *server) ReadAppointment(ctx context.Context, r *vertebrav1.ReferralsIDR
 // readByID answers both sides, the person, and any healthcare worker: a pointer has led that one here (contract 7).
 func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
-		n, err := locate(ctx, c.Look, kind, id)
+		n, err := s.locate(ctx, c, c.Look, kind, id)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
+		look := people.Shards(c.Look)
+		if !idName(id).AtHome(record.Subject(n)) {
+			look = c.current // the record has moved to its patient, where a stale view may lack it
+		}
 		var resource *fhir.Value
-		p, err := c.personOf(ctx, c.Look, n, func(r record.Reader, _ fhir.Number, states []state) (err error) {
+		p, err := c.personOf(ctx, look, n, func(r record.Reader, _ fhir.Number, states []state) (err error) {
 			if found := (person{states: states}).state(kind, id); found.Version != 0 {
 				resource, err = found.resource(r)
 			}
@@ -51,6 +55,8 @@ func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody
 			return fhir.Answer{}, notFound(kind)
 		case application && !found.involves(c.organisation), c.Caller().Mode == access.Patient && !p.isCaller(c):
 			return fhir.Answer{}, forbidden("The " + kind + " is another organisation's, or another person's")
+		case !application && found.unidentified(): // it has no pointer that could lead a user to it
+			return fhir.Answer{}, forbidden("Only its two organisations may read a " + kind + " without an NHS number")
 		case application && !found.between(c.target.party):
 			return fhir.Answer{}, notFound(kind + " at the target service")
 		}

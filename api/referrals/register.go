@@ -253,7 +253,13 @@ func (p provider) open() bool {
 	return p.Mailbox != "" && (active == nil || active.Text == "true")
 }
 
-// useCases are those that the service takes.
+// accepts reports whether the service accepts referrals for a use case.
+func (p provider) accepts(useCase string) bool {
+	listed := p.useCases()
+	return slices.Contains(listed, useCase) || useCase == deprecatedPharmacyCase && slices.Contains(listed, pharmacyCase)
+}
+
+// useCases returns the use cases that the service lists, or all of them if it lists none.
 func (p provider) useCases() []string {
 	named := codesIn(p.resource.Get("category"), "")
 	return slices.DeleteFunc(slices.Clone(useCases), func(code string) bool {

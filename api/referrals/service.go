@@ -30,6 +30,8 @@ type Node struct {
 	Pointers service.Pointers
 	// Post says whose a mailbox is.
 	Post service.Post
+	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
+	AcceptsUnidentified func() bool
 }
 
 // Service declares referrals and bookings. since is the cluster version that brought them.

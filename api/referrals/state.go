@@ -28,7 +28,7 @@ const yearsKept = 8
 type state struct {
 	ID   string `json:"id"`
 	Kind string `json:"kind"`
-	// Number is the NHS number that it is kept under.
+	// Number is the NHS number or the placeholder under which the record is stored.
 	Number string `json:"number"`
 	Status string `json:"status"`
 	// Version is the record's, 0 for none. Content is the version that the resource was last sent with.
@@ -47,6 +47,15 @@ type state struct {
 	Category string `json:"category,omitempty"`
 	UseCase  string `json:"useCase,omitempty"`
 	Request  string `json:"request,omitempty"`
+	// EncounterStart identifies the contact in which a referral was made. It is empty if the start is not known.
+	EncounterStart string `json:"encounterStart,omitempty"`
+
+	// Under a placeholder, Owner is the NHS number once an update has supplied it, and Moved is set once that
+	// patient's shard has the record. There, Adopted is set. Unnoted is set until the referral's encounter is noted.
+	Owner   string `json:"owner,omitempty"`
+	Moved   bool   `json:"moved,omitempty"`
+	Adopted bool   `json:"adopted,omitempty"`
+	Unnoted bool   `json:"unnoted,omitempty"`
 
 	// Of a booking: its slot, and the referral that it is based on.
 	Slot    string    `json:"slot,omitempty"`
@@ -120,8 +129,17 @@ func statesOf(r record.Reader, m *record.Mutation, person record.Subject) (all [
 	return all, nil
 }
 
-// resource reads the content, and returns it as clients see it.
+// resource returns the resource as clients see it.
 func (s state) resource(r record.Reader) (*fhir.Value, error) {
+	content, err := s.content(r)
+	if err != nil {
+		return nil, err
+	}
+	return s.over(content), nil
+}
+
+// content returns the resource as it was last sent.
+func (s state) content(r record.Reader) (*fhir.Value, error) {
 	rec, _, err := r.Get(s.contentKey())
 	if err != nil {
 		return nil, err
@@ -130,7 +148,7 @@ func (s state) resource(r record.Reader) (*fhir.Value, error) {
 	if err != nil {
 		return nil, ErrCorrupt
 	}
-	return s.over(content), nil
+	return content, nil
 }
 
 // over returns a content with the id, version and status of the state.
@@ -149,8 +167,8 @@ func (s *state) touch(now time.Time) {
 	s.LastUpdated = timestamp(now)
 }
 
-// save adds to a mutation, which has read old, that next follows it. With it goes what the new status ends: the pointer, and the
-// claim on a slot.
+// save adds next, as the version after old, to a mutation that has read old. If the new status ends the record, it
+// also removes the pointer and releases the slot.
 func (n Node) save(r record.Reader, m *record.Mutation, old state, next *state, now time.Time) error {
 	next.Version, next.Changed = old.Version+1, now
 	if next.Pointer != "" && !next.current() {
@@ -162,27 +180,32 @@ func (n Node) save(r record.Reader, m *record.Mutation, old state, next *state, 
 	if old.hasSlot() && !next.hasSlot() {
 		errand{Free: next.Slot, Of: next.Receiver}.add(m, next.person(), next.ID, now)
 	}
-	write := record.Write{Key: stateKey(next.person(), next.ID), Version: next.Version, Body: encode(next)}
-	if next.current() {
-		document := index.Document(nil).With(fieldParty, next.Sender.name()).With(fieldParty, next.Receiver.name()).With(fieldID, next.ID)
-		if next.Kind == appointment {
-			document = document.With(fieldEnd, timestamp(next.End))
+	m.Writes = append(m.Writes, next.write())
+	return nil
+}
+
+// write returns the write that stores the state, with its search postings and its expiry.
+func (s state) write() record.Write {
+	write := record.Write{Key: stateKey(s.person(), s.ID), Version: s.Version, Body: encode(s)}
+	if s.current() {
+		document := index.Document(nil).With(fieldParty, s.Sender.name()).With(fieldParty, s.Receiver.name()).With(fieldID, s.ID)
+		if s.Kind == appointment {
+			document = document.With(fieldEnd, timestamp(s.End))
 		}
 		for _, p := range openProfile().Postings(document) {
 			write.Postings = append(write.Postings, record.Posting(p))
 		}
 		write.Document = document
 	}
-	if next.Kind == appointment || !next.current() { // a booking that no client has closed ends with its time
-		ended := slices.MaxFunc([]time.Time{now, next.End}, time.Time.Compare)
+	if s.Kind == appointment || !s.current() { // a booking that no client has closed ends with its time
+		ended := slices.MaxFunc([]time.Time{s.Changed, s.End}, time.Time.Compare)
 		write.Postings = append(write.Postings, record.Due(ended.AddDate(yearsKept, 0, 0)))
 	}
-	m.Writes = append(m.Writes, write)
-	return nil
+	return write
 }
 
-// expire is the timer that removes all of a referral or booking when it has been kept long enough.
-func (n Node) expire(r record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+// expire is the timer that removes a referral or booking, with its contents and messages, after the retention period.
+func (n Node) expire(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 	m := record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}
 	s, err := loadState(r, &m, key.Subject, key.Rest)
 	if err == nil && s.Pointer != "" {
@@ -201,6 +224,10 @@ func (n Node) expire(r record.Reader, key record.Key, _ time.Time) (record.Mutat
 			}
 			m.Writes = append(m.Writes, record.Write{Key: rec.Key})
 		}
+	}
+	if s.Adopted { // the alias and the earlier messages are under the placeholder
+		errand{Purge: true}.add(&m, key.Subject, "purge/"+s.ID, now)
+		return m, nil
 	}
 	return m, alias.Remove(r, &m, idName(s.ID), alias.Attempt{})
 }
@@ -285,30 +312,16 @@ func (p person) state(kind, id string) state {
 	return state{}
 }
 
-// living returns the refusal of anything new for a person who is not known, or has died.
+// living returns the error for a new record of a patient who is unknown or has died.
 func (p person) living() error {
 	switch {
+	case isPlaceholder(p.Number):
 	case !p.Known || p.Invalidated:
 		return notFound("person")
 	case p.dead:
 		return unprocessable("business-rule", "The person has died")
 	}
 	return nil
-}
-
-// locate returns the number that a referral or booking is kept under.
-func locate(ctx context.Context, in people.Shards, kind, id string) (n fhir.Number, err error) {
-	if !fhir.IsUUID(id) {
-		return "", notFound(kind)
-	}
-	err = in(ctx, idName(id).Subject(), func(r record.Reader) error {
-		found, there, err := alias.Locate(r, idName(id))
-		if n = fhir.Number(found.Person); err == nil && !there {
-			return notFound(kind)
-		}
-		return err
-	})
-	return n, err
 }
 
 func tooMany(most int, what string) error {

@@ -50,6 +50,8 @@ type transition struct {
 	number                      fhir.Number
 	source                      provider
 	person                      person
+	// claimant is the patient whose NHS number the transition supplies for an unidentified record, or nil.
+	claimant *person
 	// faults are those of the body as it was sent. They are reported after the checks of the workflow.
 	faults validate.Faults
 
@@ -60,13 +62,24 @@ type transition struct {
 	letters     []letter
 }
 
-// carryOut takes a transition through its steps, and answers.
-func (s *server) carryOut(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
-	if t.person, err = c.personOf(ctx, c.current, t.number, nil); err != nil {
+// carryOut executes a transition and returns the response. If the record moves from its placeholder to a patient, it
+// starts again on that patient's shard; a record moves only once.
+func (s *server) carryOut(ctx context.Context, c *call, t *transition) (fhir.Answer, error) {
+	parsed := *t
+	answer, err := s.execute(ctx, c, t)
+	if errors.Is(err, errMoved) {
+		return s.execute(ctx, c, &parsed)
+	}
+	return answer, err
+}
+
+// execute takes a transition through its steps.
+func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+	if err := s.findPatient(ctx, c, t); err != nil {
 		return answer, err
 	}
-	if !t.person.Known {
-		return answer, notFound("person")
+	if err := s.findBasis(ctx, c, t); err != nil {
+		return answer, err
 	}
 	retry, err := c.claim(ctx)
 	if err != nil {
@@ -107,9 +120,15 @@ func (c *call) claim(ctx context.Context) (retry bool, err error) {
 	return retry, err
 }
 
-// firstAnswer is the answer that the request has had; the zero one for none.
+// firstAnswer returns the response that the request has already received, or the zero Answer.
 func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
-	for _, n := range t.person.numbers {
+	numbers := slices.Clone(t.person.numbers)
+	for _, moved := range t.person.states {
+		if moved.Adopted && (t.event == referralResponse || strings.EqualFold(moved.ID, t.id)) {
+			numbers = append(numbers, placeholderOf(moved.ID))
+		}
+	}
+	for _, n := range numbers {
 		answer, err = s.decide(ctx, c, t, record.Subject(n), func(record.Reader) (fhir.Decision, error) { return fhir.Decision{}, nil })
 		if err != nil || answer.Status != 0 {
 			break
@@ -133,7 +152,7 @@ func (s *server) decide(ctx context.Context, c *call, t *transition, person reco
 	})
 }
 
-// attempt performs steps 2 to 6 of a transition.
+// attempt takes steps 2 to 6.
 func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
 	if t.creates() {
 		err = t.person.living()
@@ -147,12 +166,17 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 	if err := t.faults.Reject(err, invalidContent); err != nil {
 		return answer, err
 	}
+	if t.claimant != nil {
+		return answer, s.identify(ctx, c, t)
+	}
+	if t.event == referralRequest && t.number == "" {
+		if err := c.indexRequest(ctx, t); err != nil {
+			return answer, err
+		}
+	}
 	books := t.creates() && t.kind == appointment
 	if t.creates() {
-		id, err := alias.DrawAtHome(s.edge.Random(), idName("").Kind, "", t.next.person())
-		if t.next.ID = id.ID; err == nil {
-			t.next.Pointer, err = s.Pointers.NewID(s.edge.Random(), t.next.Receiver.Organisation, t.next.person())
-		}
+		err := s.assignIDs(&t.next)
 		if err == nil {
 			err = t.admit(t.person.states, c.now) // before a slot is held for nothing
 		}
@@ -190,6 +214,18 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 		_, _ = c.Steps().Decide(ctx, slot.Subject, record.RequestID{}, endHold(slot, made.ID, false))
 	}
 	return answer, err
+}
+
+// assignIDs draws the ids of a new record and of its pointer. An unidentified record has its id, and needs no pointer.
+func (s *server) assignIDs(next *state) error {
+	if next.unidentified() {
+		return nil
+	}
+	id, err := alias.DrawAtHome(s.edge.Random(), idName("").Kind, "", next.person())
+	if next.ID = id.ID; err == nil {
+		next.Pointer, err = s.Pointers.NewID(s.edge.Random(), next.Receiver.Organisation, next.person())
+	}
+	return err
 }
 
 // address prepares the letters of a transition, for the mailboxes that the register names now.
@@ -245,30 +281,73 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 	return nil
 }
 
-// admit holds a referral or booking against the person's others.
+// admit checks a new record against the patient's others. Most referrals never get a response, so an open referral
+// blocks a new one only if both come from the same contact with the same sender.
 func (t *transition) admit(others []state, now time.Time) error {
-	open := 0
-	for _, other := range others {
-		if other.Kind != t.kind || other.ID == t.next.ID || !other.open(now) {
-			continue
-		}
-		if open++; t.kind == referral && other.Receiver.is(t.next.Receiver) && other.UseCase == t.next.UseCase {
-			return conflict("The person has an active referral to this service for this use case. Cancel it first")
-		}
+	next := t.next
+	repeats := func(other state) bool {
+		return other.Kind == referral && other.current() && other.Sender.is(next.Sender) && other.Receiver.is(next.Receiver) &&
+			other.UseCase == next.UseCase && other.EncounterStart == next.EncounterStart
 	}
-	if t.creates() && open >= maxOpen {
-		return tooMany(maxOpen, "open records of the type "+t.kind+" for one person")
+	switch {
+	case next.unidentified() && slices.ContainsFunc(others, func(other state) bool { return other.ID == next.ID }):
+		return refuse(409, "REC_CONFLICT", "duplicate", "This message has already been accepted")
+	case next.EncounterStart != "" && slices.ContainsFunc(others, repeats):
+		return conflict("The person has an active referral to this service for this use case. Cancel it first")
+	case countOpen(others, t.kind, now) >= maxOpen:
+		return tooManyOpen(t.kind)
 	}
 	return nil
 }
 
-// apply is the rule of a transition. It returns the new state and its resource.
+func countOpen(states []state, kind string, now time.Time) (open int) {
+	for _, s := range states {
+		if s.Kind == kind && s.open(now) {
+			open++
+		}
+	}
+	return open
+}
+
+func tooManyOpen(kind string) error {
+	return tooMany(maxOpen, "open records of the type "+kind+" for one person")
+}
+
+// forward adds to a mutation only the delivery of a response to a referral that is already completed.
+func (t *transition) forward(r record.Reader, m *record.Mutation, completed state) (*fhir.Value, error) {
+	kept := 0
+	for rec, err := range r.ScanFrom(completed.person(), record.ReferralMessages, completed.ID+"/") {
+		if err != nil {
+			return nil, err
+		}
+		if !strings.HasPrefix(rec.Key.Rest, completed.ID+"/") {
+			break
+		}
+		if strings.Count(rec.Key.Rest, "/") == 1 { // not a part of a large message
+			kept++
+		}
+	}
+	if kept > maxVersions {
+		return nil, tooMany(maxVersions, "messages about one "+t.kind)
+	}
+	for _, l := range t.letters {
+		l.send(m)
+	}
+	m.Outcome = record.Outcome{Status: 200, Version: completed.Version, Subject: completed.person(), Note: encode(completed)}
+	return completed.resource(r)
+}
+
+// apply builds the mutation of a transition. It returns the new state and its resource.
 func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transition) (next state, resource *fhir.Value, err error) {
 	person := t.next.person()
 	*m = record.Mutation{Subject: person, Request: c.request}
 	old, err := loadState(r, m, person, t.next.ID)
 	if err != nil {
 		return next, nil, err
+	}
+	if t.event == referralResponse && old.Status == "completed" && old.Owner == "" {
+		resource, err = t.forward(r, m, old)
+		return old, resource, err
 	}
 	if next = t.next; t.creates() {
 		next.LastUpdated = t.lastUpdated
@@ -286,6 +365,12 @@ func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transiti
 		next.Request = t.sent.bundle.Get("id").Str()
 	}
 
+	if next.Unnoted && !next.unidentified() && t.step.replaces {
+		next.Unnoted = false
+		if err := t.noteEncounter(r, m, c.now); err != nil {
+			return next, nil, err
+		}
+	}
 	if t.basis.person() == person {
 		if basis, err := loadState(r, m, person, t.basis.ID); err != nil {
 			return next, nil, err
@@ -293,12 +378,12 @@ func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transiti
 			return next, nil, conflict("The referral that basedOn names is not active")
 		}
 	}
-	if t.step.replaces && (t.creates() || next.UseCase != old.UseCase) {
+	if t.creates() {
 		others, err := statesOf(r, m, person)
 		if err != nil {
 			return next, nil, err
 		}
-		if t.creates() && len(others) >= maxStates {
+		if len(others) >= maxStates {
 			return next, nil, tooMany(maxStates, "referrals and bookings of one person")
 		}
 		// Two requests at once must not both be admitted: each changes the count that the other has read.
@@ -328,7 +413,8 @@ func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transiti
 	return next, resource, err
 }
 
-// create adds to a mutation all that a new record has beside its state: its alias, its pointer, and for a referral its encounter.
+// create adds the alias of a new record to a mutation. If the record has an NHS number, it also adds the pointer and,
+// for a referral, the encounter.
 func (s *server) create(r record.Reader, m *record.Mutation, c *call, t *transition) error {
 	next, person := t.next, t.next.person()
 	// A death or a merge since the person was read either comes first and is seen here, or finds the new record.
@@ -339,32 +425,48 @@ func (s *server) create(r record.Reader, m *record.Mutation, c *call, t *transit
 	if err == nil {
 		err = alias.Add(r, m, idName(next.ID), person)
 	}
+	if errors.Is(err, alias.ErrContended) && next.unidentified() { // a concurrent try of the same request was first
+		err = conflict("This message has already been accepted")
+	}
 	if err != nil {
 		return err
 	}
-	pointer := service.Pointer{ID: next.Pointer, Person: t.person.Number, Custodian: next.Receiver.Organisation, Type: "3457005",
-		URL: s.url(t.kind+"/"+next.ID, nil), ContentType: contentType, Format: fhir.Coding{System: eventSystem, Code: t.event}}
-	if t.kind == referral {
-		err = keepContacts(r, m, c.now, contactAt(t.source, t.encounter, derivedID(next.ID, "encounter"), next.UseCase, c.now))
-	} else {
-		pointer.Type = "749001000000101"
+	if t.kind == appointment {
 		var refusal record.Record
 		if refusal, err = read(r, m, refusalKey(person, next.ID)); refusal.Version != 0 {
 			err = overtaken()
 		}
+	} else if !next.unidentified() {
+		err = t.noteEncounter(r, m, c.now)
 	}
-	if err != nil {
+	if err != nil || next.unidentified() {
 		return err
 	}
-	return s.Pointers.Add(r, m, pointer, c.now)
+	return s.Pointers.Add(r, m, s.pointerTo(next), c.now)
 }
 
-// advance returns what an update or a response makes of a record, but for its status.
+// noteEncounter adds the referral's Encounter to the patient's recent contacts.
+func (t *transition) noteEncounter(r record.Reader, m *record.Mutation, now time.Time) error {
+	return keepContacts(r, m, now, contactAt(t.source, t.encounter, derivedID(t.next.ID, "encounter"), t.next.UseCase, now))
+}
+
+// pointerTo returns the record locator's pointer to a referral or booking.
+func (s *server) pointerTo(target state) service.Pointer {
+	snomed, event := "3457005", referralRequest
+	if target.Kind == appointment {
+		snomed, event = "749001000000101", bookingRequest
+	}
+	return service.Pointer{ID: target.Pointer, Person: fhir.Number(target.Number), Custodian: target.Receiver.Organisation, Type: snomed,
+		URL: s.url(target.Kind+"/"+target.ID, nil), ContentType: contentType, Format: fhir.Coding{System: eventSystem, Code: event}}
+}
+
+// advance returns the state after an update or a response, except for the new status.
 func (t *transition) advance(old state, c *call) (state, error) {
 	next := old
 	next.Sender, next.Receiver = t.next.Sender, t.next.Receiver
 	if t.step.replaces {
 		next.Category, next.UseCase, next.BasedOn = t.next.Category, t.next.UseCase, t.next.BasedOn
+		next.EncounterStart = t.next.EncounterStart
 	}
 	stored, _ := instant(old.LastUpdated)
 	sent, dated := instant(t.lastUpdated)
@@ -372,6 +474,8 @@ func (t *transition) advance(old state, c *call) (state, error) {
 	switch {
 	case old.Version == 0:
 		return next, notFound(t.kind)
+	case old.Owner != "":
+		return next, errMoved
 	case !among(t.step.from, old.Status):
 		return next, conflict("The " + t.kind + " is " + old.Status + ", and cannot become " + t.status)
 	case old.Version >= maxVersions && among(t.step.from, t.status):
@@ -401,7 +505,7 @@ func (t *transition) advance(old state, c *call) (state, error) {
 // references are the letters and digits of a reference that is said on the phone: without I, L, O and U.
 var references = base32.NewEncoding("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
 
-// answer is that of a transition which has made a state (contract 4).
+// answer returns the response to a transition that resulted in the given state.
 func (s *server) answer(c *call, t *transition, made state, resource *fhir.Value) fhir.Answer {
 	if t.sent == nil {
 		return fhir.Answer{Status: 200, Version: made.Version, Body: resource.JSON(), Header: map[string]string{"Location": s.url(appointment+"/"+made.ID, nil)}}
@@ -412,7 +516,7 @@ func (s *server) answer(c *call, t *transition, made state, resource *fhir.Value
 		letters := references.EncodeToString(sum[:5])
 		encounter = fhir.Object("resourceType", "Encounter", "id", derivedID(made.ID, "planned"),
 			"identifier", fhir.Array(fhir.Object("value", "R-"+letters[:4]+"-"+letters[4:])), "status", "planned", "class", classOf(t.encounter),
-			"subject", fhir.Object("reference", "Patient/"+made.Number), "basedOn", fhir.Array(fhir.Object("reference", "urn:uuid:"+made.ID)))
+			"subject", patientReference(fhir.Number(made.Number)), "basedOn", fhir.Array(fhir.Object("reference", "urn:uuid:"+made.ID)))
 	}
 	e := envelope{id: derivedID(string(c.request[:]), "answer"), event: t.event, reason: t.reason, from: c.target.party, to: t.source.party, answers: t.sent.bundle.Get("id").Str()}
 	return fhir.Answer{Status: 200, Body: e.message(timestamp(made.Changed), resource, encounter).JSON()}

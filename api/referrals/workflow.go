@@ -46,8 +46,7 @@ func (t *transition) creates() bool {
 	return t.reason == "new" && (t.event == referralRequest || t.event == bookingRequest)
 }
 
-// plan finds the step that a transition asks for and the record that it is about, and checks all that does not depend on
-// that record's status.
+// plan finds the step and the record of a transition, and makes every check that does not depend on the record's status.
 func (t *transition) plan(c *call) error {
 	i := slices.IndexFunc(steps, func(s step) bool {
 		return s.event == t.event && among(s.reasons, t.reason) && among(s.statuses, t.status) && (!s.putOnly || t.sent == nil)
@@ -65,7 +64,9 @@ func (t *transition) plan(c *call) error {
 
 	if t.creates() {
 		t.next = state{Kind: t.kind, Number: string(t.person.Number), Created: c.now, Sender: t.source.party, Receiver: c.target.party}
-		t.by = sender
+		if t.by = sender; t.next.unidentified() {
+			t.next.ID, t.next.Unnoted = t.id, t.kind == referral
+		}
 	} else if err := t.findRecord(c); err != nil {
 		return err
 	}
@@ -78,6 +79,8 @@ func (t *transition) plan(c *call) error {
 		return unprocessable("not-supported", "The service takes no new referrals or bookings: it is not active, or has no active endpoint")
 	case t.event == referralResponse && c.target.Mailbox == "" && t.next.Sender.Mailbox == "":
 		return unprocessable("not-supported", "The service that sent the referral has no endpoint for a response")
+	case t.sent != nil && t.step.replaces && t.number == "" && !t.creates() && !t.next.unidentified():
+		return badContent("invariant", "The "+t.kind+" has an NHS number, which an update must repeat")
 	case t.kind == appointment:
 		return t.checkBooking()
 	case t.step.replaces:
@@ -86,29 +89,35 @@ func (t *transition) plan(c *call) error {
 	return nil
 }
 
-// findRecord finds the referral or booking that an update or a response is about, and which side the caller is.
-func (t *transition) findRecord(c *call) error {
-	t.next = t.person.state(t.kind, t.id)
-	if t.event == referralResponse {
-		response := t.sent.header.Get("response")
-		request := response.Get("identifier").Str()
-		if request == "" || response.Get("code").Str() != "ok" {
-			return badContent("invariant", "MessageHeader.response must have the Bundle.id of the request as its identifier, and the code ok")
+// recordAmong returns the patient's record that an update or a response is about, or the zero state.
+func (t *transition) recordAmong(p person, target party) (found state) {
+	if t.event != referralResponse {
+		return p.state(t.kind, t.id)
+	}
+	request := t.sent.header.Get("response").Get("identifier").Str()
+	best := 0 // senders choose Bundle ids, and two may choose the same
+	for _, s := range p.states {
+		fit := 1
+		if s.Receiver.is(t.source.party) && s.Sender.is(target) {
+			if fit++; s.current() {
+				fit++
+			}
 		}
-		t.next = state{}
-		best := 0 // senders choose Bundle ids, and two may choose the same
-		for _, s := range t.person.states {
-			fit := 1
-			if s.Receiver.is(t.source.party) && s.Sender.is(c.target.party) {
-				if fit++; s.current() {
-					fit++
-				}
-			}
-			if strings.EqualFold(s.Request, request) && fit > best {
-				t.next, best = s, fit
-			}
+		if request != "" && strings.EqualFold(s.Request, request) && fit > best {
+			found, best = s, fit
 		}
 	}
+	return found
+}
+
+// findRecord finds the record that an update or a response is about, and determines which side the caller is.
+func (t *transition) findRecord(c *call) error {
+	if t.event == referralResponse {
+		if response := t.sent.header.Get("response"); response.Get("identifier").Str() == "" || response.Get("code").Str() != "ok" {
+			return badContent("invariant", "MessageHeader.response must have the Bundle.id of the request as its identifier, and the code ok")
+		}
+	}
+	t.next = t.recordAmong(t.person, c.target.party)
 	switch s := t.next; {
 	case t.id == "" && t.event != referralResponse:
 		return badContent("required", "An update must have the id of the answer in "+t.kind+".id")
@@ -138,36 +147,54 @@ func (t *transition) findRecord(c *call) error {
 	return nil
 }
 
-// checkReferral looks at the content of a request (contract 5).
+// requiredStatuses returns the statuses that the Encounter and the CarePlan of an open request may have.
+func requiredStatuses(category, useCase string) (encounters, plans string) {
+	switch {
+	case category == "validation":
+		return "triaged in-progress", "active"
+	case among(ambulanceCases, useCase):
+		return "in-progress triaged finished", "active completed"
+	}
+	return "triaged finished", "completed"
+}
+
+// checkReferral checks the category, the Encounter and the CarePlans of a request.
 func (t *transition) checkReferral(to provider) error {
 	categories, cases := codesIn(t.focus.Get("category"), categorySystem), codesIn(t.focus.Get("category"), useCaseSystem)
 	if len(categories) != 1 || !among("referral validation", categories[0]) || len(cases) != 1 {
 		return badContent("invariant", "ServiceRequest.category must have one code of "+categorySystem+", referral or validation, and one of "+useCaseSystem)
 	}
 	useCase := strings.ToLower(cases[0])
-	encounters, plans := "triaged finished", "completed"
-	if categories[0] == "validation" {
-		encounters, plans = "triaged in-progress", "active"
-	}
+	encounters, plans := requiredStatuses(categories[0], useCase)
 	switch {
-	case useCase != t.next.UseCase && !slices.Contains(to.useCases(), useCase), useCase == "":
+	case useCase != t.next.UseCase && !to.accepts(useCase), useCase == "":
 		return unprocessable("not-supported", "The service does not take that use case")
 	case t.encounter == nil:
 		return badContent("required", "The Bundle must have an Encounter")
 	case !among(encounters, t.encounter.Get("status").Str()):
 		return badContent("invariant", "The Encounter of a "+categories[0]+" must have one of the statuses: "+encounters)
-	case slices.ContainsFunc(t.sent.all("CarePlan"), func(plan *fhir.Value) bool { return plan.Get("status").Str() != plans }):
-		return badContent("invariant", "The CarePlan of a "+categories[0]+" must have the status "+plans)
+	case slices.ContainsFunc(t.sent.all("CarePlan"), func(plan *fhir.Value) bool { return !among(plans, plan.Get("status").Str()) }):
+		return badContent("invariant", "The CarePlan of a "+categories[0]+" must have the status "+strings.ReplaceAll(plans, " ", " or "))
 	}
-	t.next.Category, t.next.UseCase = categories[0], useCase
+	t.next.Category, t.next.UseCase, t.next.EncounterStart = categories[0], useCase, ""
+	if start, ok := fhir.ParseDateTime(t.encounter.Get("period").Get("start").Str()); ok {
+		t.next.EncounterStart = start.Time.UTC().Format(time.RFC3339Nano)
+	}
 	return nil
 }
 
-// checkBooking looks at the content of an Appointment (contract 6). One that only changes the status need not repeat the rest.
+// checkBooking checks the content of an Appointment. A request that only changes the status may omit the rest.
 func (t *transition) checkBooking() error {
-	named := slices.DeleteFunc(patientReferences(t.content), func(r *fhir.Value) bool { return !strings.HasPrefix(r.Get("reference").Str(), "Patient/") })
+	named := slices.DeleteFunc(patientReferences(t.content), func(r *fhir.Value) bool { return !isPatientReference(r) })
+	numbers := t.person.numbers
+	if t.claimant != nil {
+		numbers = t.claimant.numbers
+	}
 	stranger := func(r *fhir.Value) bool {
-		return !slices.Contains(t.person.numbers, fhir.Number(lastPart(r.Get("reference").Str())))
+		if isUnidentifiedReference(r) {
+			return t.step.replaces && (t.number != "" || !t.next.unidentified())
+		}
+		return !slices.Contains(numbers, fhir.Number(lastPart(r.Get("reference").Str())))
 	}
 	slot := strings.ToLower(lastPart(t.focus.Get("slot").At(0).Get("reference").Str()))
 	if t.sent != nil { // a Slot in the Bundle has the id, and a fullUrl of its own
@@ -203,9 +230,9 @@ func (t *transition) checkBooking() error {
 		return nil
 	}
 	switch basis := t.person.state(referral, lastPart(reference)); {
+	case t.next.BasedOn != "" && strings.EqualFold(lastPart(reference), t.next.BasedOn): // it was active when first named
 	case basis.Version == 0:
 		return notFound("ServiceRequest of the person as basedOn names")
-	case basis.ID == t.next.BasedOn: // it was active when the booking first named it
 	case !basis.Receiver.is(t.next.Receiver):
 		return badContent("invariant", "basedOn must name a referral to the service that is booked")
 	case basis.Status != "active":
