@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus"
+	"vertebra/consensus/condlock"
 	"vertebra/storage"
 )
 
@@ -27,8 +28,8 @@ type holder struct {
 	folder *folder.Folder
 	alone  bool                       // there are no other nodes
 	given  func() []placement.Problem // what is wrong with what the node was given; may be nil
-	// mu guards the opening and erasing of replicas, and the note of them.
-	mu        sync.Mutex
+	// mu guards the opening and erasing of replicas, and the note of them. It is held while a replica closes.
+	mu        condlock.Mutex
 	snapshots *transfer.Source
 	// copyBytesPerSecond bounds what is sent of states.
 	copyBytesPerSecond int64

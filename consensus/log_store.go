@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/condlock"
 )
 
 // logStore is raft's LogStore over a Log. Raft appends and truncates from its main
@@ -33,7 +35,8 @@ type logStore struct {
 	onDurable func(last uint64) error // after each durable append
 	servers   *latestConfiguration
 
-	writing sync.Mutex // held while the log and the bounds below change together
+	// writing is held while the log and the bounds below change together. An append may wait for a throttle or for disk space.
+	writing condlock.Mutex
 
 	mu          sync.RWMutex
 	first, last uint64

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/consensus"
+	"vertebra/consensus/condlock"
 	"vertebra/consensus/transport"
 	"vertebra/index"
 	"vertebra/storage"
@@ -73,7 +74,7 @@ type Replica struct {
 type feeding struct {
 	// Fed is the applied index up to which it is done. It trails the store's own for a moment, and for as long as a test holds Stall.
 	Fed   atomic.Uint64
-	Stall sync.Mutex
+	Stall condlock.Mutex
 }
 
 // asLeader is what a replica knows of the others while it leads them.
