@@ -14,51 +14,52 @@ import (
 // A person with large records, with many, or with few is the same on every node, also
 // on those that hold none of them; what is usual comes along with the view.
 func TestRecordsAreReadElsewhere(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 5, func(c *Config) { c.Shards, c.Voters = 1, 3 })
-	sizes := map[record.Subject]map[record.Table][]int{
-		"few":      {1: {900}, 10: {500, 500, 500}},
-		"summary":  {1: {900}, 10: {500, 500, 500}, 20: {50_000}},
-		"large":    {1: {20_000}, 3: {100}, 10: {500}},
-		"many":     {1: {900}, 10: {9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000}, 20: {100}},
-		"mountain": {10: {400_000, 1, 400_000}},
-	}
-	for subject, tables := range sizes {
-		var id record.RequestID // so that a leader that is lost on a busy machine is no error
-		copy(id[:], subject)
-		m := record.Mutation{Subject: subject, Request: id, Outcome: record.Outcome{Status: 200, Subject: subject}}
-		for table, records := range tables {
-			for i, size := range records {
-				key := record.Key{Subject: subject, Table: table, Rest: fmt.Sprint(i)}
-				m.Reads = append(m.Reads, record.Read{Key: key})
-				m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: bytes.Repeat([]byte{byte(i + 1)}, size)})
-			}
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 5, func(c *Config) { c.Shards, c.Voters = 1, 3 })
+		sizes := map[record.Subject]map[record.Table][]int{
+			"few":      {1: {900}, 10: {500, 500, 500}},
+			"summary":  {1: {900}, 10: {500, 500, 500}, 20: {50_000}},
+			"large":    {1: {20_000}, 3: {100}, 10: {500}},
+			"many":     {1: {900}, 10: {9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000}, 20: {100}},
+			"mountain": {10: {400_000, 1, 400_000}},
 		}
-		if _, err := nodes[0].Decide(t.Context(), subject, id, func(record.Reader) (record.Mutation, error) { return m, nil }); err != nil {
-			t.Fatal(err)
-		}
-	}
-	elsewhere := 0
-	for _, n := range nodes {
 		for subject, tables := range sizes {
-			v, err := n.View(t.Context(), subject, Freshness{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if away, ok := v.Reading.(*shard.ReadingAway); ok {
-				elsewhere++
-				large := subject == "summary" && !away.Bundle.Holds(20) && away.Bundle.Holds(1) && away.Bundle.Holds(10)
-				if subject == "few" && !away.Bundle.Complete || subject == "summary" && !large {
-					t.Errorf("%s came with %d records, without tables %v", subject, len(away.Bundle.Records), away.Bundle.Partial)
+			var id record.RequestID // so that a leader that is lost on a busy machine is no error
+			copy(id[:], subject)
+			m := record.Mutation{Subject: subject, Request: id, Outcome: record.Outcome{Status: 200, Subject: subject}}
+			for table, records := range tables {
+				for i, size := range records {
+					key := record.Key{Subject: subject, Table: table, Rest: fmt.Sprint(i)}
+					m.Reads = append(m.Reads, record.Read{Key: key})
+					m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: bytes.Repeat([]byte{byte(i + 1)}, size)})
 				}
 			}
-			checkRecords(t, v, subject, tables)
-			v.Close()
+			if _, err := nodes[0].Decide(t.Context(), subject, id, func(record.Reader) (record.Mutation, error) { return m, nil }); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if elsewhere == 0 {
-		t.Error("nothing was read elsewhere: the test shows nothing")
-	}
+		elsewhere := 0
+		for _, n := range nodes {
+			for subject, tables := range sizes {
+				v, err := n.View(t.Context(), subject, Freshness{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if away, ok := v.Reading.(*shard.ReadingAway); ok {
+					elsewhere++
+					large := subject == "summary" && !away.Bundle.Holds(20) && away.Bundle.Holds(1) && away.Bundle.Holds(10)
+					if subject == "few" && !away.Bundle.Complete || subject == "summary" && !large {
+						t.Errorf("%s came with %d records, without tables %v", subject, len(away.Bundle.Records), away.Bundle.Partial)
+					}
+				}
+				checkRecords(t, v, subject, tables)
+				v.Close()
+			}
+		}
+		if elsewhere == 0 {
+			t.Error("nothing was read elsewhere: the test shows nothing")
+		}
+	})
 }
 
 // checkRecords reads a subject both ways.
@@ -101,18 +102,20 @@ func (c *polledClock) After(d time.Duration) <-chan time.Time {
 // A view that was asked for before this node served the shard is had here as soon as it does, and
 // not given up because nobody else holds it.
 func TestAViewWaitsForThisNodeToo(t *testing.T) {
-	clock := &polledClock{}
-	config := testConfig(t.TempDir())
-	config.Clock = clock
-	n := startNode(t, config)
-	defer closeNode(t, n)
-	s := n.ShardOf("s1")
-	replica := s.Held.Swap(nil)
-	back := func() { s.Held.Store(replica) }
-	clock.polled.Store(&back)
-	view, err := n.View(t.Context(), "s1", Freshness{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	view.Close()
+	simulate(t, func(t *testing.T) {
+		clock := &polledClock{}
+		config := testConfig(t.TempDir())
+		config.Clock = clock
+		n := startNode(t, config)
+		defer closeNode(t, n)
+		s := n.ShardOf("s1")
+		replica := s.Held.Swap(nil)
+		back := func() { s.Held.Store(replica) }
+		clock.polled.Store(&back)
+		view, err := n.View(t.Context(), "s1", Freshness{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		view.Close()
+	})
 }

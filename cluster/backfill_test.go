@@ -74,55 +74,57 @@ func untilBackfilled(t *testing.T, n *Node) {
 // What earlier builds left out is made up for when the last of them is gone, and not before; for
 // the records of every shard, wherever it is to be written; and goes on after an error.
 func TestBackfill(t *testing.T) {
-	t.Parallel()
-	const people = 300
-	var asked atomic.Int64
-	var failed atomic.Bool
-	backfill := tellTowns(&asked, &failed)
-	nodes := startCluster(t, 3, func(c *Config) {
-		c.Backfills = []Backfill{backfill}
-		if c.NodeID == "n3" {
-			c.knows = backfill.Since - 1
+	simulate(t, func(t *testing.T) {
+		const people = 300
+		var asked atomic.Int64
+		var failed atomic.Bool
+		backfill := tellTowns(&asked, &failed)
+		nodes := startCluster(t, 3, func(c *Config) {
+			c.Backfills = []Backfill{backfill}
+			if c.NodeID == "n3" {
+				c.knows = backfill.Since - 1
+			}
+		})
+		untilWriting(t, nodes, backfill.Since-1)
+		for i := range people {
+			subject := record.Subject(fmt.Sprint("s", i))
+			decide(t, nodes[0], subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), []string{"leeds", "york", "nowhere"}[i%3]))
+		}
+		if asked.Load() > 0 || peopleIn(t, nodes[0], "leeds") > 0 {
+			t.Error("it began while there was an older build, which would go on leaving it out")
+		}
+		closeNode(t, nodes[2])
+		nodes[2] = restart(t, nodes[2], func(c *Config) { c.Backfills = []Backfill{backfill} }, nodes)
+		untilBackfilled(t, nodes[0])
+		for town, want := range map[string]int{"leeds": people / 3, "york": people / 3, "nowhere": 0} {
+			if told := peopleIn(t, nodes[0], town); told != want {
+				t.Errorf("%s was told of %d, want %d", town, told, want)
+			}
+		}
+		if !failed.Load() {
+			t.Error("nothing failed")
 		}
 	})
-	untilWriting(t, nodes, backfill.Since-1)
-	for i := range people {
-		subject := record.Subject(fmt.Sprint("s", i))
-		decide(t, nodes[0], subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), []string{"leeds", "york", "nowhere"}[i%3]))
-	}
-	if asked.Load() > 0 || peopleIn(t, nodes[0], "leeds") > 0 {
-		t.Error("it began while there was an older build, which would go on leaving it out")
-	}
-	closeNode(t, nodes[2])
-	nodes[2] = restart(t, nodes[2], func(c *Config) { c.Backfills = []Backfill{backfill} }, nodes)
-	untilBackfilled(t, nodes[0])
-	for town, want := range map[string]int{"leeds": people / 3, "york": people / 3, "nowhere": 0} {
-		if told := peopleIn(t, nodes[0], town); told != want {
-			t.Errorf("%s was told of %d, want %d", town, told, want)
-		}
-	}
-	if !failed.Load() {
-		t.Error("nothing failed")
-	}
 }
 
 // A split can hand down the note of a backfill a moment before that says done. Both halves then note it for themselves, or they
 // could never be merged.
 func TestABackfillThatEndsDuringASplit(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.Shards, config.Backfills = 1, []Backfill{tellTowns(new(atomic.Int64), new(atomic.Bool))}
-	n := startNode(t, config)
-	defer closeNode(t, n)
-	untilBackfilled(t, n)
-	key := record.Key{Subject: n.Shards()[1].Claim().Own("backfill/towns"), Table: record.ShardComposites}
-	_, err := n.Decide(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		note, _, err := v.Get(key)
-		return record.Mutation{Writes: []record.Write{{Key: key, Version: note.Version + 1, Body: []byte("begun")}}}, err
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.Shards, config.Backfills = 1, []Backfill{tellTowns(new(atomic.Int64), new(atomic.Bool))}
+		n := startNode(t, config)
+		defer closeNode(t, n)
+		untilBackfilled(t, n)
+		key := record.Key{Subject: n.Shards()[1].Claim().Own("backfill/towns"), Table: record.ShardComposites}
+		_, err := n.Decide(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			note, _, err := v.Get(key)
+			return record.Mutation{Writes: []record.Write{{Key: key, Version: note.Version + 1, Body: []byte("begun")}}}, err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		split(t, n, 1)
+		untilBackfilled(t, n)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	split(t, n, 1)
-	untilBackfilled(t, n)
 }

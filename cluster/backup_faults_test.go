@@ -23,6 +23,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -94,15 +95,13 @@ func (s *sequence) subject(write int) record.Subject {
 }
 
 // run writes until the context ends, each time through a node that is up. A write is repeated until it is acknowledged.
-func (s *sequence) run(ctx context.Context, node func() *Node) {
+func (s *sequence) run(ctx context.Context, t testing.TB, node func() *Node) {
 	for write := 0; ctx.Err() == nil; write++ {
 		var id record.RequestID
 		binary.LittleEndian.PutUint64(id[copy(id[:], s.name):], uint64(write))
 		s.note(&s.begun)
 		for err := ErrUnavailable; err != nil; {
-			select {
-			case <-time.After(5 * time.Millisecond):
-			case <-ctx.Done():
+			if thinkTime(t, testenv.Size(50*time.Millisecond, 5*time.Millisecond)); ctx.Err() != nil {
 				return
 			}
 			trying, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -170,7 +169,7 @@ func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequen
 	for i := range clients {
 		s := &sequence{name: fmt.Sprint("client", i)}
 		all = append(all, s)
-		writing.Go(func() { s.run(ctx, node) })
+		writing.Go(func() { s.run(ctx, t, node) })
 	}
 	return all, func() { cancel(); writing.Wait() }
 }
@@ -179,233 +178,239 @@ func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequen
 // and the archive is away. Backups are taken meanwhile, and the log is shipped. Each round restores the backup and a moment at
 // random, and checks both against the clients' histories.
 func TestRestoresUnderFaults(t *testing.T) {
-	t.Parallel()
-	random, location := rand.New(rand.NewPCG(*backupSeed, 0)), filepath.Join(t.TempDir(), "archive")
-	lines := map[string]*cutLine{}
-	with := func(c *Config) {
-		compactOften(c)
-		backsUp(c)
-		newPost().config(c)
-		c.Shards = 3
-	}
-	line := lined(lines)
-	var nodes [3]atomic.Pointer[Node]
-	for i, n := range startCluster(t, 3, with, line) {
-		nodes[i].Store(n)
-	}
-	until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(shard.VersionBackups) })
-	whenLed(t, func() error {
-		return nodes[0].Load().Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
-	})
-	outcomeOf(t, nodes[0].Load(), askBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
-	clients, stop := writeSequences(t, 3, func() *Node { return nodes[rand.N(3)].Load() })
-	defer stop()
-	goOn := func() { // until the clients have made some more writes
-		from, _ := clients[0].between(time.Now())
-		until(t, "writes go on", func() bool { now, _ := clients[0].between(time.Now()); return now > from+sequenceSubjects })
-	}
-	faults := []struct {
-		name string
-		do   func(at int, n *Node)
-	}{
-		{"a node ends", func(i int, n *Node) {
-			_ = n.Close()
-			goOn()
-			config := networkConfig(t, filepath.Dir(n.config.Dir), n.config.NodeID, with, at(t, n.config.Network.PeerAddress), line)
-			nodes[i].Store(follow(t, nodes[(i+1)%3].Load(), config))
-		}},
-		{"a node is cut off", func(_ int, n *Node) {
-			lines[n.config.NodeID].set(true)
-			goOn()
-			lines[n.config.NodeID].set(false)
-		}},
-		{"a node takes all leaderships", func(_ int, n *Node) {
-			for id := range n.Shards() {
-				_ = n.TransferLeader(t.Context(), placement.ShardID(id), n.config.NodeID) // which may be refused
-			}
-		}},
-		{"a replica is made anew", func(_ int, n *Node) {
-			_, _ = n.MoveReplica(t.Context(), placement.ShardID(1+random.IntN(3)), n.config.NodeID, "") // which may be refused
-			goOn()
-			settle(t, n)
-		}},
-		{"a shard is split", func(_ int, n *Node) {
-			if shards := len(n.Shards()); shards < 8 {
-				awaitSplit(t, n, beginSplit(t, n, placement.ShardID(1+random.IntN(shards-1))))
-			}
-		}},
-		{"the archive is away", func(int, *Node) {
-			// A write that is under way may make the folder again.
-			if os.Rename(location, location+"-away") == nil {
-				until(t, "it is a file", func() bool { return errors.Join(os.RemoveAll(location), os.WriteFile(location, nil, 0o600)) == nil })
-				goOn()
-				until(t, "it is back", func() bool { return errors.Join(os.RemoveAll(location), os.Rename(location+"-away", location)) == nil })
-			}
-		}},
-	}
-	a := openArchive(t, location, nil)
-	for round := range *backupRounds {
-		began, victim, fault := time.Now(), random.IntN(3), faults[(int(*backupSeed)+round+len(faults)-1)%len(faults)]
-		if random.IntN(2) == 0 { // the node that takes the backups
-			victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].Leads() != nil }))
+	simulate(t, func(t *testing.T) {
+		random, location := rand.New(rand.NewPCG(*backupSeed, 0)), filepath.Join(t.TempDir(), "archive")
+		lines := map[string]*cutLine{}
+		with := func(c *Config) {
+			compactOften(c)
+			backsUp(c)
+			newPost().config(c)
+			c.Shards = 3
 		}
-		witness := nodes[(victim+1)%3].Load()
-		id := askBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
-		<-time.After(time.Duration(random.IntN(400)) * time.Millisecond) // so that the fault meets each step of the job
-		fault.do(victim, nodes[victim].Load())
-		outcome := outcomeOf(t, witness, id)
-		if outcome.Error != "" && fault.name != "the archive is away" {
-			t.Fatalf("round %d, %s: %s", round, fault.name, outcome.Error)
+		line := lined(lines)
+		var nodes [3]atomic.Pointer[Node]
+		for i, n := range startCluster(t, 3, with, line) {
+			nodes[i].Store(n)
 		}
-		goOn()
-		ended := time.Now()
-		until(t, "the log is shipped", func() bool {
-			r := reportOf(t, witness)
-			return r.Progress != nil && r.Progress.Restorable.After(ended)
+		until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(shard.VersionBackups) })
+		whenLed(t, func() error {
+			return nodes[0].Load().Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
 		})
-		choices := []archive.Choice{{At: began.Add(time.Duration(random.Float64() * float64(ended.Sub(began))))}}
-		if outcome.Error == "" {
-			choices = append(choices, archive.Choice{Backup: outcome.ID})
+		outcomeOf(t, nodes[0].Load(), askBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
+		clients, stop := writeSequences(t, 3, func() *Node { return nodes[rand.N(3)].Load() })
+		defer stop()
+		goOn := func() { // until the clients have made some more writes
+			from, _ := clients[0].between(time.Now())
+			until(t, "writes go on", func() bool { now, _ := clients[0].between(time.Now()); return now > from+sequenceSubjects })
 		}
-		for _, want := range choices {
-			r := restorationOf(t, a, want)
-			moment := r.Moment.Cut.Time
-			t.Logf("round %d, %s (n%d): %s of %s backup %s", round, fault.name, victim+1, archive.Stamp(moment), r.Moment.Backup.Kind(), r.Moment.Backup.ID)
-			if !want.At.IsZero() && moment.After(want.At) || want.At.IsZero() && moment.Before(began) {
-				t.Errorf("%+v gives the moment %s", want, moment)
+		faults := []struct {
+			name string
+			do   func(at int, n *Node)
+		}{
+			{"a node ends", func(i int, n *Node) {
+				_ = n.Close()
+				goOn()
+				config := networkConfig(t, filepath.Dir(n.config.Dir), n.config.NodeID, with, at(t, n.config.Network.PeerAddress), line)
+				nodes[i].Store(follow(t, nodes[(i+1)%3].Load(), config))
+			}},
+			{"a node is cut off", func(_ int, n *Node) {
+				lines[n.config.NodeID].set(true)
+				goOn()
+				lines[n.config.NodeID].set(false)
+			}},
+			{"a node takes all leaderships", func(_ int, n *Node) {
+				for id := range n.Shards() {
+					_ = n.TransferLeader(t.Context(), placement.ShardID(id), n.config.NodeID) // which may be refused
+				}
+			}},
+			{"a replica is made anew", func(_ int, n *Node) {
+				_, _ = n.MoveReplica(t.Context(), placement.ShardID(1+random.IntN(3)), n.config.NodeID, "") // which may be refused
+				goOn()
+				settle(t, n)
+			}},
+			{"a shard is split", func(_ int, n *Node) {
+				if shards := len(n.Shards()); shards < 8 {
+					awaitSplit(t, n, beginSplit(t, n, placement.ShardID(1+random.IntN(shards-1))))
+				}
+			}},
+			{"the archive is away", func(int, *Node) {
+				// A write that is under way may make the folder again.
+				if os.Rename(location, location+"-away") == nil {
+					until(t, "it is a file", func() bool { return errors.Join(os.RemoveAll(location), os.WriteFile(location, nil, 0o600)) == nil })
+					goOn()
+					until(t, "it is back", func() bool { return errors.Join(os.RemoveAll(location), os.Rename(location+"-away", location)) == nil })
+				}
+			}},
+		}
+		a := openArchive(t, location, nil)
+		for round := range *backupRounds {
+			began, victim, fault := time.Now(), random.IntN(3), faults[(int(*backupSeed)+round+len(faults)-1)%len(faults)]
+			if random.IntN(2) == 0 { // the node that takes the backups
+				victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].Leads() != nil }))
 			}
-			restored := restoreAlone(t, r, newPost().config)
-			delivered(t, restored)
-			for _, client := range clients {
-				client.check(t, restored, moment)
+			witness := nodes[(victim+1)%3].Load()
+			id := askBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
+			pause(t, time.Duration(random.IntN(400))*time.Millisecond) // so that the fault meets each step of the job
+			fault.do(victim, nodes[victim].Load())
+			outcome := outcomeOf(t, witness, id)
+			if outcome.Error != "" && fault.name != "the archive is away" {
+				t.Fatalf("round %d, %s: %s", round, fault.name, outcome.Error)
 			}
-			noFindings(t, restored)
-			closeNode(t, restored)
-			if err := os.RemoveAll(r.Dir); err != nil || t.Failed() {
-				t.Fatalf("round %d of seed %d: %v", round, *backupSeed, err)
+			goOn()
+			ended := time.Now()
+			until(t, "the log is shipped", func() bool {
+				r := reportOf(t, witness)
+				return r.Progress != nil && r.Progress.Restorable.After(ended)
+			})
+			choices := []archive.Choice{{At: began.Add(time.Duration(random.Float64() * float64(ended.Sub(began))))}}
+			if outcome.Error == "" {
+				choices = append(choices, archive.Choice{Backup: outcome.ID})
+			}
+			for _, want := range choices {
+				r := restorationOf(t, a, want)
+				moment := r.Moment.Cut.Time
+				t.Logf("round %d, %s (n%d): %s of %s backup %s", round, fault.name, victim+1, archive.Stamp(moment), r.Moment.Backup.Kind(), r.Moment.Backup.ID)
+				if !want.At.IsZero() && moment.After(want.At) || want.At.IsZero() && moment.Before(began) {
+					t.Errorf("%+v gives the moment %s", want, moment)
+				}
+				restored := restoreAlone(t, r, newPost().config)
+				delivered(t, restored)
+				for _, client := range clients {
+					client.check(t, restored, moment)
+				}
+				noFindings(t, restored)
+				closeNode(t, restored)
+				if err := os.RemoveAll(r.Dir); err != nil || t.Failed() {
+					t.Fatalf("round %d of seed %d: %v", round, *backupSeed, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // distant is a connection on which what is sent takes a while.
-type distant struct{ net.Conn }
+type distant struct {
+	net.Conn
+	t testing.TB
+}
 
 func (d distant) Write(p []byte) (int, error) {
-	<-time.After(40 * time.Millisecond)
+	pause(d.t, 40*time.Millisecond)
 	return d.Conn.Write(p)
 }
 
 // A client writes one shard after the other, and one leader hears of each cut later than the others. No cut has a write without
 // one that was acknowledged before it began. The planted bug takes each shard's V in turn and holds nothing.
 func TestACutIsOneMoment(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, backsUp, func(c *Config) { c.Shards = 3 })
-	settle(t, nodes[0]) // leaders are spread
-	cutter := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", func(c *Config) {
-		c.backupPace = 10 * time.Millisecond
-		c.Network.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-			if err == nil && address == nodes[2].config.Network.PeerAddress {
-				conn = distant{conn}
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, backsUp, func(c *Config) { c.Shards = 3 })
+		settle(t, nodes[0]) // leaders are spread
+		cutter := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", func(c *Config) {
+			c.backupPace = 10 * time.Millisecond
+			wrapDialled(c, func(conn net.Conn, address string) net.Conn {
+				if address == nodes[2].config.Network.PeerAddress {
+					return distant{conn, t}
+				}
+				return conn
+			})
+		}))
+		var mu sync.Mutex
+		var places []Place // of the writes, in their order
+		ctx, stop := context.WithCancel(t.Context())
+		var writing sync.WaitGroup
+		writing.Go(func() {
+			for i := 0; ctx.Err() == nil; i++ {
+				thinkTime(t, testenv.Size(5*time.Millisecond, 100*time.Microsecond))
+				subject := record.Subject(fmt.Sprint("s", i%30))
+				if d, err := nodes[i%3].Decide(ctx, subject, record.RequestID{}, put(subject, "a", "b")); err == nil {
+					mu.Lock()
+					places = append(places, d.Position.Of(nodes[0].Shard(subject)))
+					mu.Unlock()
+				}
 			}
-			return conn, err
+		})
+		written := func() int {
+			mu.Lock()
+			defer mu.Unlock()
+			return len(places)
 		}
-	}))
-	var mu sync.Mutex
-	var places []Place // of the writes, in their order
-	ctx, stop := context.WithCancel(t.Context())
-	var writing sync.WaitGroup
-	writing.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			subject := record.Subject(fmt.Sprint("s", i%30))
-			if d, err := nodes[i%3].Decide(ctx, subject, record.RequestID{}, put(subject, "a", "b")); err == nil {
-				mu.Lock()
-				places = append(places, d.Position.Of(nodes[0].Shard(subject)))
-				mu.Unlock()
+		var cuts [][]uint64
+		until(t, "cuts are made", func() bool {
+			before := written()
+			cut, err := cutter.Backups.Cut(t.Context())
+			if err != nil {
+				return false
 			}
+			var indexes []uint64
+			for _, s := range cut.Shards {
+				indexes = append(indexes, s.Index)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if before > 0 && indexes[places[before-1].Shard] < places[before-1].Index {
+				t.Errorf("the cut %v lacks %+v, which was acknowledged before", indexes, places[before-1])
+			}
+			cuts = append(cuts, indexes)
+			return len(cuts) >= 10**backupRounds
+		})
+		var unheld []uint64
+		for id := range nodes[0].Shards() {
+			from := written()
+			until(t, "writes go on", func() bool { return written() > from+30 })
+			unheld = append(unheld, nodes[0].visibleOf(ShardID(id)))
+		}
+		stop()
+		writing.Wait()
+		torn := func(cut []uint64) bool {
+			lacks := slices.IndexFunc(places, func(p Place) bool { return p.Index > cut[p.Shard] })
+			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p Place) bool { return p.Index <= cut[p.Shard] })
+		}
+		if at := slices.IndexFunc(cuts, torn); at >= 0 {
+			t.Errorf("the cut %v is of no moment", cuts[at])
+		}
+		if !torn(unheld) {
+			t.Error("the planted bug is not found")
 		}
 	})
-	written := func() int {
-		mu.Lock()
-		defer mu.Unlock()
-		return len(places)
-	}
-	var cuts [][]uint64
-	until(t, "cuts are made", func() bool {
-		before := written()
-		cut, err := cutter.Backups.Cut(t.Context())
-		if err != nil {
-			return false
-		}
-		var indexes []uint64
-		for _, s := range cut.Shards {
-			indexes = append(indexes, s.Index)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if before > 0 && indexes[places[before-1].Shard] < places[before-1].Index {
-			t.Errorf("the cut %v lacks %+v, which was acknowledged before", indexes, places[before-1])
-		}
-		cuts = append(cuts, indexes)
-		return len(cuts) >= 10**backupRounds
-	})
-	var unheld []uint64
-	for id := range nodes[0].Shards() {
-		from := written()
-		until(t, "writes go on", func() bool { return written() > from+30 })
-		unheld = append(unheld, nodes[0].visibleOf(ShardID(id)))
-	}
-	stop()
-	writing.Wait()
-	torn := func(cut []uint64) bool {
-		lacks := slices.IndexFunc(places, func(p Place) bool { return p.Index > cut[p.Shard] })
-		return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p Place) bool { return p.Index <= cut[p.Shard] })
-	}
-	if at := slices.IndexFunc(cuts, torn); at >= 0 {
-		t.Errorf("the cut %v is of no moment", cuts[at])
-	}
-	if !torn(unheld) {
-		t.Error("the planted bug is not found")
-	}
 }
 
 // While a leader holds, writes are applied and not acknowledged. A hold that has lapsed, or whose leader has lost its term, does
 // not count.
 func TestAHold(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-	hold := func(id uint64) (r shard.Source, visible uint64) {
-		until(t, "the leader holds", func() bool {
-			for _, n := range nodes {
-				var err error
-				r.Replica = n.Numbered(1).Held.Load()
-				if _, visible, err = r.Hold(id); err == nil {
-					return true
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+		hold := func(id uint64) (r shard.Source, visible uint64) {
+			until(t, "the leader holds", func() bool {
+				for _, n := range nodes {
+					var err error
+					r.Replica = n.Numbered(1).Held.Load()
+					if _, visible, err = r.Hold(id); err == nil {
+						return true
+					}
 				}
-			}
-			return false
+				return false
+			})
+			return r, visible
+		}
+		began := time.Now()
+		r, visible := hold(1)
+		if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.HoldMost && r.Established() {
+			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
+		}
+		until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.HoldMost && r.Visible.Load() > visible })
+		if err := r.Release(1)(t.Context()); err == nil {
+			t.Error("a hold counts that had lapsed")
+		}
+		var prove func(context.Context) error
+		until(t, "a hold counts", func() bool {
+			r, _ = hold(2)
+			prove = r.Release(2)
+			return prove(t.Context()) == nil
 		})
-		return r, visible
-	}
-	began := time.Now()
-	r, visible := hold(1)
-	if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.HoldMost && r.Established() {
-		t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
-	}
-	until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.HoldMost && r.Visible.Load() > visible })
-	if err := r.Release(1)(t.Context()); err == nil {
-		t.Error("a hold counts that had lapsed")
-	}
-	var prove func(context.Context) error
-	until(t, "a hold counts", func() bool {
-		r, _ = hold(2)
-		prove = r.Release(2)
-		return prove(t.Context()) == nil
+		term := r.Group().Term()
+		until(t, "another node leads", func() bool { return r.Group().Term() > term || r.Transfer(t.Context(), "") == nil })
+		if err := prove(t.Context()); err == nil {
+			t.Error("a hold counts whose leader was deposed")
+		}
 	})
-	term := r.Group().Term()
-	until(t, "another node leads", func() bool { return r.Group().Term() > term || r.Transfer(t.Context(), "") == nil })
-	if err := prove(t.Context()); err == nil {
-		t.Error("a hold counts whose leader was deposed")
-	}
 }

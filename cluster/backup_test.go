@@ -127,63 +127,64 @@ func noFindings(t testing.TB, n *Node) {
 // A backup of three nodes with encrypted disks is read from followers and is encrypted too. The next one is the log alone. Either
 // is restored under other keys into a cluster that knows nothing of the old one, and that other nodes join.
 func TestBackupAndRestore(t *testing.T) {
-	t.Parallel()
-	const people = 120
-	keys, location := keyring(t, &storeKeys{[]int{1}}), t.TempDir()
-	nodes := startCluster(t, 3, compactOften, backsUp, func(c *Config) { c.Keys, c.Shards = keys, 2 })
-	populate(t, nodes[0], people)
-	first := takeBackup(t, nodes[1], backup.Job{Archive: location})
-	position := decide(t, nodes[0], "later", record.RequestID{}, put("later", "later", "york")).Position
-	second := takeBackup(t, nodes[2], backup.Job{Archive: location})
-	if first.Kind != "full" || second.Kind != "incremental" || second.Added > first.Added/2 {
-		t.Errorf("first %+v, then %+v", first, second)
-	}
-	if status, err := nodes[2].Status(t.Context()); err != nil || !status.Backups.Last.Equal(second.Time) || !strings.Contains(status.Text(), "\nlast backup ") {
-		t.Errorf("%v\n%s", err, status.Text())
-	}
-	_ = filepath.WalkDir(location, func(path string, _ os.DirEntry, _ error) error {
-		if content, _ := os.ReadFile(path); strings.Contains(string(content), "leeds") || strings.Contains(string(content), "shards") {
-			t.Errorf("%s is in the clear", path)
+	simulate(t, func(t *testing.T) {
+		const people = 120
+		keys, location := keyring(t, &storeKeys{[]int{1}}), t.TempDir()
+		nodes := startCluster(t, 3, compactOften, backsUp, func(c *Config) { c.Keys, c.Shards = keys, 2 })
+		populate(t, nodes[0], people)
+		first := takeBackup(t, nodes[1], backup.Job{Archive: location})
+		position := decide(t, nodes[0], "later", record.RequestID{}, put("later", "later", "york")).Position
+		second := takeBackup(t, nodes[2], backup.Job{Archive: location})
+		if first.Kind != "full" || second.Kind != "incremental" || second.Added > first.Added/2 {
+			t.Errorf("first %+v, then %+v", first, second)
 		}
-		return nil
+		if status, err := nodes[2].Status(t.Context()); err != nil || !status.Backups.Last.Equal(second.Time) || !strings.Contains(status.Text(), "\nlast backup ") {
+			t.Errorf("%v\n%s", err, status.Text())
+		}
+		_ = filepath.WalkDir(location, func(path string, _ os.DirEntry, _ error) error {
+			if content, _ := os.ReadFile(path); strings.Contains(string(content), "leeds") || strings.Contains(string(content), "shards") {
+				t.Errorf("%s is in the clear", path)
+			}
+			return nil
+		})
+		if _, err := openArchive(t, location, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, archive.ErrKey) {
+			t.Errorf("without keys: %v", err)
+		}
+		oldID, _ := nodes[0].ClusterID(t.Context())
+		for _, n := range nodes {
+			closeNode(t, n)
+		}
+
+		a := openArchive(t, location, keys)
+		early := restoreAlone(t, restorationOf(t, a, archive.Choice{Backup: first.ID}))
+		everyone(t, []*Node{early}, people)
+		if body, _ := get(t, early, "later", Freshness{}); body != "" {
+			t.Errorf("the first backup has %q", body)
+		}
+		noFindings(t, early)
+
+		r := restorationOf(t, a, archive.Choice{})
+		r.Keys = keyring(t, &storeKeys{[]int{7}})
+		if err := Restore(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		one := startNode(t, networkConfig(t, filepath.Dir(r.Dir), "r1", func(c *Config) { c.Keys, c.Shards = r.Keys, 6 }))
+		t.Cleanup(func() { _ = one.Close() })
+		if body, _ := get(t, one, "later", Freshness{Level: Positioned, Position: position}); body != "later|york" {
+			t.Errorf("at a position of the old cluster the second backup has %q", body)
+		}
+		if id, err := one.ClusterID(t.Context()); err != nil || id == oldID || len(one.Directory.Load().Nodes) != 1 || reportOf(t, one).Last != nil {
+			t.Errorf("cluster %s (%v) after %s, with %+v", id, err, oldID, one.Directory.Load().Nodes)
+		}
+		restored := []*Node{one}
+		for _, id := range []string{"n1", "n2"} { // names that the old cluster had
+			restored = append(restored, join(t, one, networkConfig(t, t.TempDir(), id)))
+		}
+		until(t, "the new nodes have all shards", func() bool { return len(holds(restored[1])) == 2 && len(holds(restored[2])) == 2 })
+		settle(t, one)
+		everyone(t, restored, people)
+		compareAll(t, one)
 	})
-	if _, err := openArchive(t, location, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, archive.ErrKey) {
-		t.Errorf("without keys: %v", err)
-	}
-	oldID, _ := nodes[0].ClusterID(t.Context())
-	for _, n := range nodes {
-		closeNode(t, n)
-	}
-
-	a := openArchive(t, location, keys)
-	early := restoreAlone(t, restorationOf(t, a, archive.Choice{Backup: first.ID}))
-	everyone(t, []*Node{early}, people)
-	if body, _ := get(t, early, "later", Freshness{}); body != "" {
-		t.Errorf("the first backup has %q", body)
-	}
-	noFindings(t, early)
-
-	r := restorationOf(t, a, archive.Choice{})
-	r.Keys = keyring(t, &storeKeys{[]int{7}})
-	if err := Restore(t.Context(), r); err != nil {
-		t.Fatal(err)
-	}
-	one := startNode(t, networkConfig(t, filepath.Dir(r.Dir), "r1", func(c *Config) { c.Keys, c.Shards = r.Keys, 6 }))
-	t.Cleanup(func() { _ = one.Close() })
-	if body, _ := get(t, one, "later", Freshness{Level: Positioned, Position: position}); body != "later|york" {
-		t.Errorf("at a position of the old cluster the second backup has %q", body)
-	}
-	if id, err := one.ClusterID(t.Context()); err != nil || id == oldID || len(one.Directory.Load().Nodes) != 1 || reportOf(t, one).Last != nil {
-		t.Errorf("cluster %s (%v) after %s, with %+v", id, err, oldID, one.Directory.Load().Nodes)
-	}
-	restored := []*Node{one}
-	for _, id := range []string{"n1", "n2"} { // names that the old cluster had
-		restored = append(restored, join(t, one, networkConfig(t, t.TempDir(), id)))
-	}
-	until(t, "the new nodes have all shards", func() bool { return len(holds(restored[1])) == 2 && len(holds(restored[2])) == 2 })
-	settle(t, one)
-	everyone(t, restored, people)
-	compareAll(t, one)
 }
 
 // aloneWithPeople starts a node without a network that has some people.
@@ -201,309 +202,318 @@ func aloneWithPeople(t *testing.T, people int, changes ...func(*Config)) *Node {
 
 // A shard gets a new base when its log no longer reaches back, its key is old, or its chain is damaged.
 func TestABackupTakesNewBases(t *testing.T) {
-	t.Parallel()
-	versions := &storeKeys{[]int{1}}
-	keys, job := keyring(t, versions), backup.Job{Archive: t.TempDir()}
-	n := aloneWithPeople(t, 200, func(c *Config) { c.Keys = keys })
-	a := openArchive(t, job.Archive, keys)
-	bases := func(after string, want ...int) {
-		t.Helper()
-		outcome := takeBackup(t, n, job)
-		r := restorationOf(t, a, archive.Choice{Backup: outcome.ID})
-		var fresh []int
-		for _, s := range r.Moment.Cut.Shards[1:] { // the control group is so small that its log soon outweighs it
-			if strings.Contains(s.Chain, outcome.ID) {
-				fresh = append(fresh, int(s.Shard))
+	simulate(t, func(t *testing.T) {
+		versions := &storeKeys{[]int{1}}
+		keys, job := keyring(t, versions), backup.Job{Archive: t.TempDir()}
+		n := aloneWithPeople(t, 200, func(c *Config) { c.Keys = keys })
+		a := openArchive(t, job.Archive, keys)
+		bases := func(after string, want ...int) {
+			t.Helper()
+			outcome := takeBackup(t, n, job)
+			r := restorationOf(t, a, archive.Choice{Backup: outcome.ID})
+			var fresh []int
+			for _, s := range r.Moment.Cut.Shards[1:] { // the control group is so small that its log soon outweighs it
+				if strings.Contains(s.Chain, outcome.ID) {
+					fresh = append(fresh, int(s.Shard))
+				}
+			}
+			_, findings, err := (&archive.Verifier{Archive: a}).Verify(t.Context(), r.Moment.Backup)
+			if !slices.Equal(fresh, want) || len(findings) > 0 || err != nil {
+				t.Fatalf("after %s the shards %v got a base, want %v; %v, %v", after, fresh, want, findings, err)
 			}
 		}
-		_, findings, err := (&archive.Verifier{Archive: a}).Verify(t.Context(), r.Moment.Backup)
-		if !slices.Equal(fresh, want) || len(findings) > 0 || err != nil {
-			t.Fatalf("after %s the shards %v got a base, want %v; %v, %v", after, fresh, want, findings, err)
+		bases("no backup", 1, 2)
+		bases("nothing")
+
+		parts, _ := filepath.Glob(filepath.Join(job.Archive, "*", "shards", "00002-*", "part-000000"))
+		if len(parts) != 1 || os.Remove(parts[0]) != nil {
+			t.Fatal(parts)
 		}
-	}
-	bases("no backup", 1, 2)
-	bases("nothing")
+		bases("a part was lost", 2)
 
-	parts, _ := filepath.Glob(filepath.Join(job.Archive, "*", "shards", "00002-*", "part-000000"))
-	if len(parts) != 1 || os.Remove(parts[0]) != nil {
-		t.Fatal(parts)
-	}
-	bases("a part was lost", 2)
-
-	versions.versions = []int{1, 2}
-	if err := n.ReloadKeys(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	bases("a new key", 1, 2)
-
-	until(t, "the run is over", func() bool { // and renews no claim
-		n.Numbered(1).Unarchived.Store(nil)
-		<-time.After(3 * n.config.backupPace)
-		return n.Numbered(1).Unarchived.Load() == nil
-	})
-	for range 10 {
-		if _, err := n.Numbered(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+		versions.versions = []int{1, 2}
+		if err := n.ReloadKeys(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := n.Numbered(1).Held.Load().Group().Snapshot(); err != nil {
-		t.Fatal(err)
-	}
-	bases("the log was compacted", 1)
+		bases("a new key", 1, 2)
 
-	job.Full = true
-	bases("it was asked for", 1, 2)
-	everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 200)
+		until(t, "the run is over", func() bool { // and renews no claim
+			n.Numbered(1).Unarchived.Store(nil)
+			pause(t, 3*n.config.backupPace)
+			return n.Numbered(1).Unarchived.Load() == nil
+		})
+		for range 10 {
+			if _, err := n.Numbered(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := n.Numbered(1).Held.Load().Group().Snapshot(); err != nil {
+			t.Fatal(err)
+		}
+		bases("the log was compacted", 1)
+
+		job.Full = true
+		bases("it was asked for", 1, 2)
+		everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 200)
+	})
 }
 
 func TestBackupsThatAreRefused(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 2, backsUp, func(c *Config) {
-		c.Shards, c.Voters = 1, 2
-		c.Keys = keyring(t, &storeKeys{[]int{int(c.NodeID[1] - '0')}})
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 2, backsUp, func(c *Config) {
+			c.Shards, c.Voters = 1, 2
+			c.Keys = keyring(t, &storeKeys{[]int{int(c.NodeID[1] - '0')}})
+		})
+		file := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for location, want := range map[string]string{t.TempDir(): "all nodes need the same keys", file: "not a directory"} {
+			if got := outcomeOf(t, nodes[0], askBackup(t, nodes[0], backup.Job{Archive: location})); !strings.Contains(got.Error, want) {
+				t.Errorf("%+v, want %q", got, want)
+			}
+			err := nodes[1].Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
+			if !errors.As(err, new(*RefusedError)) || !strings.Contains(err.Error(), want) {
+				t.Errorf("a schedule: %v, want %q", err, want)
+			}
+		}
+		for _, job := range []backup.Job{{Archive: "relative"}, {Archive: "ftp://host/a"}, {Archive: "/a", Rate: 1}} {
+			if _, err := nodes[0].Backups.Create(t.Context(), job); !errors.As(err, new(*RefusedError)) {
+				t.Errorf("%+v: %v", job, err)
+			}
+		}
 	})
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for location, want := range map[string]string{t.TempDir(): "all nodes need the same keys", file: "not a directory"} {
-		if got := outcomeOf(t, nodes[0], askBackup(t, nodes[0], backup.Job{Archive: location})); !strings.Contains(got.Error, want) {
-			t.Errorf("%+v, want %q", got, want)
-		}
-		err := nodes[1].Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
-		if !errors.As(err, new(*RefusedError)) || !strings.Contains(err.Error(), want) {
-			t.Errorf("a schedule: %v, want %q", err, want)
-		}
-	}
-	for _, job := range []backup.Job{{Archive: "relative"}, {Archive: "ftp://host/a"}, {Archive: "/a", Rate: 1}} {
-		if _, err := nodes[0].Backups.Create(t.Context(), job); !errors.As(err, new(*RefusedError)) {
-			t.Errorf("%+v: %v", job, err)
-		}
-	}
 }
 
 func TestNoBackupWithAnOlderBuild(t *testing.T) {
-	t.Parallel()
-	n := aloneWithPeople(t, 1, func(c *Config) { c.knows = shard.VersionBackups - 1 })
-	until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups - 1) })
-	if _, err := n.Backups.Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
-		t.Error(err)
-	}
+	simulate(t, func(t *testing.T) {
+		n := aloneWithPeople(t, 1, func(c *Config) { c.knows = shard.VersionBackups - 1 })
+		until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups - 1) })
+		if _, err := n.Backups.Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
+			t.Error(err)
+		}
+	})
 }
 
 // A backup that is slowed down outlives its node's restart, and keeps the bases that were whole.
 func TestABackupGoesOn(t *testing.T) {
-	t.Parallel()
-	n, location := aloneWithPeople(t, 0), t.TempDir()
-	for i := range 16 {
-		subject := record.Subject(fmt.Sprint("large", i))
-		decide(t, n, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: subject, Table: pictures}, Version: 1, Body: noise(i, 12<<10)}}}, nil
+	simulate(t, func(t *testing.T) {
+		n, location := aloneWithPeople(t, 0), t.TempDir()
+		for i := range 16 {
+			subject := record.Subject(fmt.Sprint("large", i))
+			decide(t, n, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: subject, Table: pictures}, Version: 1, Body: noise(i, 12<<10)}}}, nil
+			})
+		}
+		id := askBackup(t, n, backup.Job{Archive: location, Rate: 64 << 10})
+		var whole []string
+		until(t, "a base is whole", func() bool {
+			whole, _ = filepath.Glob(filepath.Join(location, "*", "shards", "*", "base"))
+			return len(whole) > 0
 		})
-	}
-	id := askBackup(t, n, backup.Job{Archive: location, Rate: 64 << 10})
-	var whole []string
-	until(t, "a base is whole", func() bool {
-		whole, _ = filepath.Glob(filepath.Join(location, "*", "shards", "*", "base"))
-		return len(whole) > 0
+		closeNode(t, n)
+		if done, _ := filepath.Glob(filepath.Join(location, "*", "backups", "*")); len(done) > 0 {
+			t.Fatal("the backup ended before the node was closed, so the test shows nothing")
+		}
+		n = startNode(t, n.config)
+		defer closeNode(t, n)
+		if got := outcomeOf(t, n, id); got.ID != id || got.Error != "" {
+			t.Fatalf("%+v", got)
+		}
+		chains, _ := filepath.Glob(filepath.Join(location, "*", "shards", "*"))
+		if len(chains) != 3 || !slices.Contains(chains, filepath.Dir(whole[0])) {
+			t.Errorf("the archive has %v after %s was whole", chains, whole[0])
+		}
 	})
-	closeNode(t, n)
-	if done, _ := filepath.Glob(filepath.Join(location, "*", "backups", "*")); len(done) > 0 {
-		t.Skip("the machine is so slow that the backup was over before the node")
-	}
-	n = startNode(t, n.config)
-	defer closeNode(t, n)
-	if got := outcomeOf(t, n, id); got.ID != id || got.Error != "" {
-		t.Fatalf("%+v", got)
-	}
-	chains, _ := filepath.Glob(filepath.Join(location, "*", "shards", "*"))
-	if len(chains) != 3 || !slices.Contains(chains, filepath.Dir(whole[0])) {
-		t.Errorf("the archive has %v after %s was whole", chains, whole[0])
-	}
 }
 
 // A backup that is cancelled leaves nothing that keeps the archive from being swept.
 func TestABackupIsCancelled(t *testing.T) {
-	t.Parallel()
-	n, job := aloneWithPeople(t, 1, func(c *Config) { c.CopyBytesPerSecond = 1 << 10 }), backup.Job{Archive: t.TempDir()}
-	decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // the throttle lets this take hours
-		return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: "large", Table: pictures}, Version: 1, Body: noise(1, 512<<10)}}}, nil
+	simulate(t, func(t *testing.T) {
+		n, job := aloneWithPeople(t, 1, func(c *Config) { c.CopyBytesPerSecond = 1 << 10 }), backup.Job{Archive: t.TempDir()}
+		decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // the throttle lets this take hours
+			return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: "large", Table: pictures}, Version: 1, Body: noise(1, 512<<10)}}}, nil
+		})
+		id := askBackup(t, n, job)
+		until(t, "the backup is under way", func() bool {
+			r := reportOf(t, n)
+			return r.Progress != nil && r.Progress.Job != nil && r.Progress.Job.Shards > 0
+		})
+		if _, err := n.Backups.Create(t.Context(), job); err == nil || !strings.Contains(err.Error(), id+" is being taken") {
+			t.Errorf("a second one: %v", err)
+		}
+		if got, err := n.Backups.Cancel(t.Context()); got != id || err != nil || outcomeOf(t, n, id).Error != "it was cancelled" {
+			t.Fatal(got, err)
+		}
+		cluster, _ := n.ClusterID(t.Context())
+		if _, err := openArchive(t, job.Archive, nil).Cluster(cluster).Sweep(t.Context(), time.Now()); err != nil {
+			t.Error(err)
+		}
 	})
-	id := askBackup(t, n, job)
-	until(t, "the backup is under way", func() bool {
-		r := reportOf(t, n)
-		return r.Progress != nil && r.Progress.Job != nil && r.Progress.Job.Shards > 0
-	})
-	if _, err := n.Backups.Create(t.Context(), job); err == nil || !strings.Contains(err.Error(), id+" is being taken") {
-		t.Errorf("a second one: %v", err)
-	}
-	if got, err := n.Backups.Cancel(t.Context()); got != id || err != nil || outcomeOf(t, n, id).Error != "it was cancelled" {
-		t.Fatal(got, err)
-	}
-	cluster, _ := n.ClusterID(t.Context())
-	if _, err := openArchive(t, job.Archive, nil).Cluster(cluster).Sweep(t.Context(), time.Now()); err != nil {
-		t.Error(err)
-	}
 }
 
 // A schedule takes backups by its time and deletes old ones. While the archive is away the status says so, and the log is kept.
 func TestScheduledBackups(t *testing.T) {
-	t.Parallel()
-	n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
-	until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
-	if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
-		t.Fatal(err)
-	}
-	a, last := openArchive(t, location, nil), ""
-	var taken []string
-	for range 4 {
-		until(t, "the next backup is taken", func() bool {
-			r := reportOf(t, n)
-			return r.Last != nil && r.Last.ID != last && r.Job == nil
-		})
-		last = reportOf(t, n).Last.ID
-		if taken = append(taken, last); len(taken) < 4 {
-			if err := n.AdvanceClock(t.Context(), time.Hour); err != nil {
-				t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
+		until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
+		if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
+			t.Fatal(err)
+		}
+		a, last := openArchive(t, location, nil), ""
+		var taken []string
+		for range 4 {
+			until(t, "the next backup is taken", func() bool {
+				r := reportOf(t, n)
+				return r.Last != nil && r.Last.ID != last && r.Job == nil
+			})
+			last = reportOf(t, n).Last.ID
+			if taken = append(taken, last); len(taken) < 4 {
+				if err := n.AdvanceClock(t.Context(), time.Hour); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	kept, _, err := a.Backups(t.Context())
-	if err != nil || len(kept) != 3 || kept[0].ID != taken[1] {
-		t.Fatalf("of %v it keeps %+v: %v", taken, kept, err)
-	}
+		kept, _, err := a.Backups(t.Context())
+		if err != nil || len(kept) != 3 || kept[0].ID != taken[1] {
+			t.Fatalf("of %v it keeps %+v: %v", taken, kept, err)
+		}
 
-	if err := errors.Join(os.Rename(location, location+"-away"), os.WriteFile(location, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	populate(t, n, 100) // several times what the log keeps
-	if err := n.AdvanceClock(t.Context(), 2*time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	behind := func() bool {
-		status, _ := n.Status(t.Context())
-		return slices.ContainsFunc(status.Problems, func(p placement.Problem) bool { return strings.HasPrefix(p.Text, "nothing is restorable since") })
-	}
-	until(t, "the status says that the archive is away", behind)
-	if err := errors.Join(os.Remove(location), os.Rename(location+"-away", location)); err != nil {
-		t.Fatal(err)
-	}
-	back := n.Now()
-	until(t, "the archive has caught up", func() bool {
-		p := reportOf(t, n).Progress
-		return p != nil && p.Restorable.After(back) && !behind()
+		if err := errors.Join(os.Rename(location, location+"-away"), os.WriteFile(location, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		populate(t, n, 100) // several times what the log keeps
+		if err := n.AdvanceClock(t.Context(), 2*time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		behind := func() bool {
+			status, _ := n.Status(t.Context())
+			return slices.ContainsFunc(status.Problems, func(p placement.Problem) bool { return strings.HasPrefix(p.Text, "nothing is restorable since") })
+		}
+		until(t, "the status says that the archive is away", behind)
+		if err := errors.Join(os.Remove(location), os.Rename(location+"-away", location)); err != nil {
+			t.Fatal(err)
+		}
+		back := n.Now()
+		until(t, "the archive has caught up", func() bool {
+			p := reportOf(t, n).Progress
+			return p != nil && p.Restorable.After(back) && !behind()
+		})
+		r := restorationOf(t, a, archive.Choice{})
+		if r.Moment.Backup.ID != last {
+			t.Errorf("shipping did not go on from %s, but from %s", last, r.Moment.Backup.ID)
+		}
+		restored := restoreAlone(t, r)
+		everyone(t, []*Node{restored}, 100)
+		if reportOf(t, restored).Schedule != nil {
+			t.Error("the copy writes to the archive of the live cluster")
+		}
 	})
-	r := restorationOf(t, a, archive.Choice{})
-	if r.Moment.Backup.ID != last {
-		t.Errorf("shipping did not go on from %s, but from %s", last, r.Moment.Backup.ID)
-	}
-	restored := restoreAlone(t, r)
-	everyone(t, []*Node{restored}, 100)
-	if reportOf(t, restored).Schedule != nil {
-		t.Error("the copy writes to the archive of the live cluster")
-	}
 }
 
 // The power goes at some write of a restore. No node starts on what is left, and the same restore ends it.
 func TestARestoreGoesOn(t *testing.T) {
-	t.Parallel()
-	const people = 20
-	n, job := aloneWithPeople(t, people-5), backup.Job{Archive: t.TempDir()}
-	early := takeBackup(t, n, job)
-	populate(t, n, people)
-	takeBackup(t, n, job)
-	closeNode(t, n)
-	a := openArchive(t, job.Archive, nil)
-	r := restorationOf(t, a, archive.Choice{})
-	disk := &crashing{CrashableFS: storage.NewCrashableMemFS()}
-	r.FS = disk
-	if err := Restore(t.Context(), r); err != nil {
-		t.Fatal(err)
-	}
-	if err := Restore(t.Context(), r); err == nil || !strings.Contains(err.Error(), "not empty") {
-		t.Errorf("into a data folder: %v", err)
-	}
-	other := restorationOf(t, a, archive.Choice{Backup: early.ID})
-	other.Dir, other.FS = r.Dir, storage.CrashClone(disk.crashes[len(disk.crashes)/2], 100, 1)
-	if err := Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
-		t.Errorf("another moment into the same folder: %v", err)
-	}
-	refused := 0
-	for i := 0; i < len(disk.crashes); i += 1 + len(disk.crashes)/(4**backupRounds) {
-		r.FS = disk.crashes[i]
-		config := testConfig(r.Dir)
-		config.NodeID, config.FS = r.NodeID, r.FS
-		if done, err := Start(t.Context(), config); err == nil { // the power went after the last step
-			everyone(t, []*Node{done}, people)
-			closeNode(t, done)
-			continue
-		} else if refused++; !errors.Is(err, folder.ErrRestoring) {
-			t.Fatalf("crash %d: %v", i, err)
-		}
-		restored := restoreAlone(t, r)
-		everyone(t, []*Node{restored}, people)
-		noFindings(t, restored)
-		closeNode(t, restored)
-		if err := os.RemoveAll(r.Dir); err != nil { // the search index is on the machine's disk
+	simulate(t, func(t *testing.T) {
+		const people = 20
+		n, job := aloneWithPeople(t, people-5), backup.Job{Archive: t.TempDir()}
+		early := takeBackup(t, n, job)
+		populate(t, n, people)
+		takeBackup(t, n, job)
+		closeNode(t, n)
+		a := openArchive(t, job.Archive, nil)
+		r := restorationOf(t, a, archive.Choice{})
+		disk := &crashing{CrashableFS: storage.NewCrashableMemFS()}
+		r.FS = disk
+		if err := Restore(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if refused == 0 {
-		t.Errorf("none of %d crashes was in the middle", len(disk.crashes))
-	}
+		if err := Restore(t.Context(), r); err == nil || !strings.Contains(err.Error(), "not empty") {
+			t.Errorf("into a data folder: %v", err)
+		}
+		other := restorationOf(t, a, archive.Choice{Backup: early.ID})
+		other.Dir, other.FS = r.Dir, storage.CrashClone(disk.crashes[len(disk.crashes)/2], 100, 1)
+		if err := Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
+			t.Errorf("another moment into the same folder: %v", err)
+		}
+		refused := 0
+		for i := 0; i < len(disk.crashes); i += 1 + len(disk.crashes)/(4**backupRounds) {
+			r.FS = disk.crashes[i]
+			config := testConfig(r.Dir)
+			config.NodeID, config.FS = r.NodeID, r.FS
+			if done, err := Start(t.Context(), config); err == nil { // the power went after the last step
+				everyone(t, []*Node{done}, people)
+				closeNode(t, done)
+				continue
+			} else if refused++; !errors.Is(err, folder.ErrRestoring) {
+				t.Fatalf("crash %d: %v", i, err)
+			}
+			restored := restoreAlone(t, r)
+			everyone(t, []*Node{restored}, people)
+			noFindings(t, restored)
+			closeNode(t, restored)
+			if err := os.RemoveAll(r.Dir); err != nil { // the search index is on the machine's disk
+				t.Fatal(err)
+			}
+		}
+		if refused == 0 {
+			t.Errorf("none of %d crashes was in the middle", len(disk.crashes))
+		}
+	})
 }
 
 // A node that loses power soon after a restore has a log of the new era, and a state that is 2^40 entries before it.
 func TestInspectAcrossEras(t *testing.T) {
-	t.Parallel()
-	location, n := t.TempDir(), startCluster(t, 1, backsUp, func(c *Config) { c.Voters = 1 })[0]
-	populate(t, n, 5)
-	takeBackup(t, n, backup.Job{Archive: location})
-	r, disk := restorationOf(t, openArchive(t, location, nil), archive.Choice{}), storage.NewCrashableMemFS()
-	r.FS = disk
-	populate(t, restoreAlone(t, r), 10)
-	remains, err := InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
-	if err != nil || remains.Shards[0].Last < 1<<eraBits {
-		t.Errorf("%+v, %v", remains, err)
-	}
+	simulate(t, func(t *testing.T) {
+		location, n := t.TempDir(), startCluster(t, 1, backsUp, func(c *Config) { c.Voters = 1 })[0]
+		populate(t, n, 5)
+		takeBackup(t, n, backup.Job{Archive: location})
+		r, disk := restorationOf(t, openArchive(t, location, nil), archive.Choice{}), storage.NewCrashableMemFS()
+		r.FS = disk
+		populate(t, restoreAlone(t, r), 10)
+		remains, err := InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
+		if err != nil || remains.Shards[0].Last < 1<<eraBits {
+			t.Errorf("%+v, %v", remains, err)
+		}
+	})
 }
 
 // A deposed leader finishes its backup after the next one has read the archive. The log is shipped behind that backup from then on.
 func TestShippingFollowsABackupThatCameLate(t *testing.T) {
-	t.Parallel()
-	n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
-	until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
-	if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
-	a := openArchive(t, location, nil)
-	// shipped writes people, and returns the archive's newest moment once that has them.
-	shipped := func(people int) archive.Moment {
-		populate(t, n, people)
-		written := n.Now()
-		until(t, "the log is shipped", func() bool {
-			r := reportOf(t, n)
-			return r.Last != nil && r.Job == nil && r.Progress != nil && r.Progress.Restorable.After(written)
+	simulate(t, func(t *testing.T) {
+		n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
+		until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
+		if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+		a := openArchive(t, location, nil)
+		// shipped writes people, and returns the archive's newest moment once that has them.
+		shipped := func(people int) archive.Moment {
+			populate(t, n, people)
+			written := n.Now()
+			until(t, "the log is shipped", func() bool {
+				r := reportOf(t, n)
+				return r.Last != nil && r.Job == nil && r.Progress != nil && r.Progress.Restorable.After(written)
+			})
+			return restorationOf(t, a, archive.Choice{}).Moment
+		}
+		shipped(10)
+		m := shipped(20)
+		late := m.Backup
+		late.ID, late.Cut = archive.NewID(m.Cut.Time), m.Cut
+		if err := a.Cluster(late.Cluster).PutBackup(t.Context(), late); err != nil {
+			t.Fatal(err)
+		}
+		plan, key := reportOf(t, n).Plan, backup.PlanKey()
+		plan.Last = &backup.Outcome{ID: late.ID, Archive: location, Time: late.Time}
+		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			old, _, err := v.Get(key)
+			body, failed := json.Marshal(plan)
+			return record.Mutation{Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: body}}}, errors.Join(err, failed)
 		})
-		return restorationOf(t, a, archive.Choice{}).Moment
-	}
-	shipped(10)
-	m := shipped(20)
-	late := m.Backup
-	late.ID, late.Cut = archive.NewID(m.Cut.Time), m.Cut
-	if err := a.Cluster(late.Cluster).PutBackup(t.Context(), late); err != nil {
-		t.Fatal(err)
-	}
-	plan, key := reportOf(t, n).Plan, backup.PlanKey()
-	plan.Last = &backup.Outcome{ID: late.ID, Archive: location, Time: late.Time}
-	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, _, err := v.Get(key)
-		body, failed := json.Marshal(plan)
-		return record.Mutation{Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: body}}}, errors.Join(err, failed)
+		shipped(25) // a step that was under way may have shipped these behind the backup before
+		if m = shipped(30); m.Backup.ID != late.ID {
+			t.Errorf("the log is shipped behind %s, and the last backup is %s", m.Backup.ID, late.ID)
+		}
+		everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 30)
 	})
-	shipped(25) // a step that was under way may have shipped these behind the backup before
-	if m = shipped(30); m.Backup.ID != late.ID {
-		t.Errorf("the log is shipped behind %s, and the last backup is %s", m.Backup.ID, late.ID)
-	}
-	everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 30)
 }

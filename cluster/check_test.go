@@ -24,22 +24,23 @@ func checked(t *testing.T, n *Node) (CheckReport, []string) {
 }
 
 func TestCheckAgreesWithASoundNode(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	n := startNode(t, testConfig(dir))
-	for i := range 500 {
-		subject := record.Subject(fmt.Sprint("s", i%300)) // some are changed
-		decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), fmt.Sprint("town", i%7)))
-	}
-	if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
-		t.Errorf("%+v %v", report, lines)
-	}
-	closeNode(t, n)
-	n = startNode(t, testConfig(dir))
-	defer closeNode(t, n)
-	if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
-		t.Errorf("after a restart: %+v %v", report, lines)
-	}
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNode(t, testConfig(dir))
+		for i := range 500 {
+			subject := record.Subject(fmt.Sprint("s", i%300)) // some are changed
+			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), fmt.Sprint("town", i%7)))
+		}
+		if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
+			t.Errorf("%+v %v", report, lines)
+		}
+		closeNode(t, n)
+		n = startNode(t, testConfig(dir))
+		defer closeNode(t, n)
+		if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
+			t.Errorf("after a restart: %+v %v", report, lines)
+		}
+	})
 }
 
 // Each way in which bleve can differ from state is planted and found.
@@ -58,7 +59,7 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 	} {
-		t.Run(problem, func(t *testing.T) {
+		runSimulated(t, problem, func(t *testing.T) {
 			n := startNode(t, testConfig(t.TempDir()))
 			defer closeNode(t, n)
 			decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
@@ -75,23 +76,24 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 
 // An index whose folder was removed is rebuilt from state.
 func TestARemovedIndexIsRebuilt(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	n := startNode(t, testConfig(dir))
-	for i := range 300 {
-		subject := record.Subject(fmt.Sprint("s", i))
-		decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
-	}
-	if err := n.Indexer.Settle(t.Context()); err != nil { // so that the store's queue is dropped
-		t.Fatal(err)
-	}
-	closeNode(t, n)
-	removeIndex(t, dir)
-	n = startNode(t, testConfig(dir))
-	defer closeNode(t, n)
-	if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
-		t.Errorf("%+v %v", report, lines)
-	}
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNode(t, testConfig(dir))
+		for i := range 300 {
+			subject := record.Subject(fmt.Sprint("s", i))
+			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
+		}
+		if err := n.Indexer.Settle(t.Context()); err != nil { // so that the store's queue is dropped
+			t.Fatal(err)
+		}
+		closeNode(t, n)
+		removeIndex(t, dir)
+		n = startNode(t, testConfig(dir))
+		defer closeNode(t, n)
+		if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
+			t.Errorf("%+v %v", report, lines)
+		}
+	})
 }
 
 func removeIndex(t *testing.T, dir string) {

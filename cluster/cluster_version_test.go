@@ -64,81 +64,83 @@ func logged(t testing.TB, n *Node, size int) (most int) {
 // What an older build cannot read is written once the last of them is gone, and then none is
 // let in: neither a new node nor one that ran a newer build before.
 func TestMixedBuilds(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) {
-		c.Notices = func() []placement.Problem {
-			return []placement.Problem{{Severity: placement.Risk, Text: "no certificate"}}
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) {
+			c.Notices = func() []placement.Problem {
+				return []placement.Problem{{Severity: placement.Risk, Text: "no certificate"}}
+			}
+			if c.NodeID == "n3" {
+				olderBuild(c)
+			}
+		})
+		untilWriting(t, nodes, shard.VersionFirst)
+		noticed := func() (found []string) {
+			status, err := nodes[0].Status(t.Context())
+			if err != nil || status.Healthy {
+				t.Errorf("healthy, in spite of the notices: %v", err)
+			}
+			for _, p := range status.Problems {
+				if strings.HasSuffix(p.Text, ": no certificate") {
+					found = append(found, p.Node)
+				}
+			}
+			return found
 		}
-		if c.NodeID == "n3" {
-			olderBuild(c)
+		if found := noticed(); !slices.Equal(found, []string{"n1"}) {
+			t.Errorf("notices of %v are told among older builds", found)
+		}
+		if is := logged(t, nodes[0], 10_000); is < 10_000 {
+			t.Errorf("an older build cannot read an entry of %d bytes: it is compressed", is)
+		}
+		closeNode(t, nodes[2])
+		nodes[2] = restart(t, nodes[2], func(*Config) {}, nodes)
+		untilWriting(t, nodes, shard.VersionNewest)
+		if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 came back without any
+			t.Errorf("notices of %v, and not of all", found)
+		}
+		if is := logged(t, nodes[0], 10_000); is > 1_000 {
+			t.Errorf("an entry has %d bytes: it is not compressed", is)
+		}
+
+		config := networkConfig(t, t.TempDir(), "n4", olderBuild)
+		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		if n, err := Start(ctx, config); err == nil || !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
+			if err == nil {
+				_ = n.Close()
+			}
+			t.Errorf("a new node with the older build: %v", err)
+		}
+		closeNode(t, nodes[2])
+		nodes[2] = restart(t, nodes[2], olderBuild, nodes)
+		if err := <-nodes[2].Failed(); !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
+			t.Errorf("a node that went back to the older build: %v", err)
 		}
 	})
-	untilWriting(t, nodes, shard.VersionFirst)
-	noticed := func() (found []string) {
-		status, err := nodes[0].Status(t.Context())
-		if err != nil || status.Healthy {
-			t.Errorf("healthy, in spite of the notices: %v", err)
-		}
-		for _, p := range status.Problems {
-			if strings.HasSuffix(p.Text, ": no certificate") {
-				found = append(found, p.Node)
-			}
-		}
-		return found
-	}
-	if found := noticed(); !slices.Equal(found, []string{"n1"}) {
-		t.Errorf("notices of %v are told among older builds", found)
-	}
-	if is := logged(t, nodes[0], 10_000); is < 10_000 {
-		t.Errorf("an older build cannot read an entry of %d bytes: it is compressed", is)
-	}
-	closeNode(t, nodes[2])
-	nodes[2] = restart(t, nodes[2], func(*Config) {}, nodes)
-	untilWriting(t, nodes, shard.VersionNewest)
-	if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 came back without any
-		t.Errorf("notices of %v, and not of all", found)
-	}
-	if is := logged(t, nodes[0], 10_000); is > 1_000 {
-		t.Errorf("an entry has %d bytes: it is not compressed", is)
-	}
-
-	config := networkConfig(t, t.TempDir(), "n4", olderBuild)
-	config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	if n, err := Start(ctx, config); err == nil || !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
-		if err == nil {
-			_ = n.Close()
-		}
-		t.Errorf("a new node with the older build: %v", err)
-	}
-	closeNode(t, nodes[2])
-	nodes[2] = restart(t, nodes[2], olderBuild, nodes)
-	if err := <-nodes[2].Failed(); !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
-		t.Errorf("a node that went back to the older build: %v", err)
-	}
 }
 
 // A node that was away while the others were upgraded, and comes back with an older build than it had,
 // is held to what they write now.
 func TestAnOlderBuildComesBackLate(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) {
-		if c.NodeID != "n1" {
-			olderBuild(c)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) {
+			if c.NodeID != "n1" {
+				olderBuild(c)
+			}
+		})
+		untilWriting(t, nodes, shard.VersionFirst)
+		closeNode(t, nodes[0])
+		for i := 1; i < 3; i++ {
+			closeNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], func(*Config) {}, []*Node{nodes[3-i]})
+		}
+		untilWriting(t, nodes[1:], shard.VersionNewest)
+		nodes[0] = restart(t, nodes[0], olderBuild, nodes[1:])
+		if err := <-nodes[0].Failed(); !errors.Is(err, control.ErrTooOld) {
+			t.Errorf("it ended with %v", err)
 		}
 	})
-	untilWriting(t, nodes, shard.VersionFirst)
-	closeNode(t, nodes[0])
-	for i := 1; i < 3; i++ {
-		closeNode(t, nodes[i])
-		nodes[i] = restart(t, nodes[i], func(*Config) {}, []*Node{nodes[3-i]})
-	}
-	untilWriting(t, nodes[1:], shard.VersionNewest)
-	nodes[0] = restart(t, nodes[0], olderBuild, nodes[1:])
-	if err := <-nodes[0].Failed(); !errors.Is(err, control.ErrTooOld) {
-		t.Errorf("it ended with %v", err)
-	}
 }
 
 // A change that leaves what somebody is found by does not write it again, and everybody is
@@ -154,7 +156,7 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 		{"all know how to share", 2, func(*Config) {}},
 		{"an older build", 2 * times, olderBuild},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runSimulated(t, c.name, func(t *testing.T) {
 			config := testConfig(t.TempDir())
 			c.with(&config)
 			n := startNode(t, config)
@@ -186,7 +188,7 @@ func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 		{"all know how", true, func(*Config) {}},
 		{"an older build", false, olderBuild},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runSimulated(t, c.name, func(t *testing.T) {
 			config := testConfig(t.TempDir())
 			c.with(&config)
 			n := startNode(t, config)

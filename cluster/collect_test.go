@@ -67,21 +67,22 @@ func TestCollectionIsInvisible(t *testing.T) {
 }
 
 func TestACollectionGoesInSmallSteps(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	for i := range 200 {
-		decide(t, n, "s", record.RequestID{}, put("s", fmt.Sprint("name", i), "leeds"))
-	}
-	r := jobs.Of(n.ShardOf("s").Held.Load())
-	floor := r.Visible.Load()
-	if err := r.Collect(t.Context(), floor); err != nil {
-		t.Fatal(err)
-	}
-	left, err := r.State.Collectable()
-	if steps := r.Visible.Load() - floor; steps < 3 || r.State.Floor() != floor || left || err != nil {
-		t.Errorf("%d steps to the floor %d of %d; some are left: %v, %v", steps, r.State.Floor(), floor, left, err)
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		for i := range 200 {
+			decide(t, n, "s", record.RequestID{}, put("s", fmt.Sprint("name", i), "leeds"))
+		}
+		r := jobs.Of(n.ShardOf("s").Held.Load())
+		floor := r.Visible.Load()
+		if err := r.Collect(t.Context(), floor); err != nil {
+			t.Fatal(err)
+		}
+		left, err := r.State.Collectable()
+		if steps := r.Visible.Load() - floor; steps < 3 || r.State.Floor() != floor || left || err != nil {
+			t.Errorf("%d steps to the floor %d of %d; some are left: %v, %v", steps, r.State.Floor(), floor, left, err)
+		}
+	})
 }
 
 // gone is a state that has left the node since it was opened.
@@ -94,23 +95,24 @@ func (gone) Get(record.Key) (record.Record, bool, error) {
 // TestAReadThatComesTooLate is answered so that it is asked again, and a decision on it is taken again, also
 // where the rule takes the error for an answer.
 func TestAReadThatComesTooLate(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	view := &View{Reading: gone{}}
-	if _, _, err := view.Get(record.Key{}); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("a read: %v, want %v", err, ErrUnavailable)
-	}
-	for _, heard := range []bool{true, false} {
-		d := shard.Decision{Shard: n.ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
-			_, _, err := v.Get(record.Key{})
-			if !heard {
-				err = nil
-			}
-			return record.Mutation{}, err
-		}}
-		if _, _, err := d.Consult(&View{Reading: gone{}}); !errors.Is(err, shard.ErrAgain) {
-			t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, shard.ErrAgain)
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		view := &View{Reading: gone{}}
+		if _, _, err := view.Get(record.Key{}); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("a read: %v, want %v", err, ErrUnavailable)
 		}
-	}
+		for _, heard := range []bool{true, false} {
+			d := shard.Decision{Shard: n.ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
+				_, _, err := v.Get(record.Key{})
+				if !heard {
+					err = nil
+				}
+				return record.Mutation{}, err
+			}}
+			if _, _, err := d.Consult(&View{Reading: gone{}}); !errors.Is(err, shard.ErrAgain) {
+				t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, shard.ErrAgain)
+			}
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -97,21 +98,13 @@ func lined(lines map[string]*cutLine) func(*Config) {
 		l := newCutLine()
 		lines[c.NodeID] = l
 		c.Network.Peer = lineListener{c.Network.Peer, l}
-		c.Network.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			var d net.Dialer
-			conn, err := d.DialContext(ctx, "tcp", address)
-			if err != nil {
-				return nil, err
-			}
-			return l.conn(conn), nil
-		}
+		wrapDialled(c, func(conn net.Conn, _ string) net.Conn { return l.conn(conn) })
 	}
 }
 
-// readFor reads at a node until the context ends, from that many goroutines and each time a moment after
-// the last answer, and returns the longest that a read took and what failed. By a read lease nothing is
-// waited for: readers that never rest would leave no core to the leaders in the same process.
-func readFor(ctx context.Context, n *Node, subject record.Subject, readers int) (longest time.Duration, failed []error) {
+// readFor reads at a node from several goroutines until the context ends. It returns the duration of the slowest read
+// and the errors of those that failed.
+func readFor(ctx context.Context, t testing.TB, n *Node, subject record.Subject, readers int) (longest time.Duration, failed []error) {
 	var mu sync.Mutex
 	var reading sync.WaitGroup
 	for range readers {
@@ -128,7 +121,7 @@ func readFor(ctx context.Context, n *Node, subject record.Subject, readers int) 
 					failed = append(failed, err)
 				}
 				mu.Unlock()
-				<-time.After(time.Millisecond)
+				thinkTime(t, testenv.Size(50*time.Millisecond, time.Millisecond))
 			}
 		})
 	}
@@ -142,8 +135,7 @@ func readFor(ctx context.Context, n *Node, subject record.Subject, readers int) 
 func TestReadsWhereANodeIsCutOff(t *testing.T) {
 	t.Parallel()
 	for name, ofLeader := range map[string]bool{"a follower": false, "the leader": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			lines := map[string]*cutLine{}
 			nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, lined(lines))
 			populate(t, nodes[0], 3)
@@ -171,13 +163,13 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 							led = time.Now()
 						}
 					}
-					<-time.After(5 * time.Millisecond)
+					pause(t, 5*time.Millisecond)
 				}
 			})
 			failures := make([][]error, len(nodes))
 			for i, n := range nodes {
 				reading.Go(func() {
-					longest, failed := readFor(ctx, n, subject, 8)
+					longest, failed := readFor(ctx, t, n, subject, 8)
 					failures[i] = failed
 					if longest > shard.ProofPatience+time.Second {
 						t.Errorf("%s: a read took %v", n.identity.Node, longest)
@@ -186,8 +178,7 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 				})
 			}
 			reading.Wait()
-			// Where an election took longer than a read waits, on a machine that is busy with other
-			// things, reads may fail: the first one, or that of a leader who was lost later.
+			// Reads may fail if a split vote makes the election take longer than a read waits.
 			inTime := leaderless < shard.ProofPatience-500*time.Millisecond
 			t.Logf("without a leader for %v at most", leaderless)
 			for i, n := range nodes {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"vertebra/cluster/folder"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
@@ -123,14 +124,11 @@ func changedSeed(t testing.TB) uint64 {
 func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 	t.Parallel()
 	order := rand.New(rand.NewPCG(changedSeed(t), 1)).Perm(len(kinds))
-	if testing.Short() {
-		order = order[:4]
-	}
+	order = order[:testenv.Size(4, len(order))]
 	half := len(order) / 2
 	for encrypted, changed := range map[bool][]int{false: order[:half], true: order[half:]} {
 		r := rand.New(rand.NewPCG(changedSeed(t), uint64(changed[0])))
-		t.Run(fmt.Sprint("encrypted ", encrypted), func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, fmt.Sprint("encrypted ", encrypted), func(t *testing.T) {
 			with := func(c *Config) {
 				compactOften(c)
 				c.Grace = time.Millisecond
@@ -163,93 +161,97 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 // A node that comes back as another raft server has nothing left of what was kept under the name
 // of the one before: it is put aside with the log.
 func TestWhatIsBesideADamagedLogIsPutAside(t *testing.T) {
-	t.Parallel()
-	with := func(c *Config) { c.Beside = []string{"kept"} }
-	nodes := startCluster(t, 3, with)
-	last := nodes[2]
-	kept := filepath.Join(last.config.Dir, "kept")
-	if err := errors.Join(os.Mkdir(kept, 0o700), os.WriteFile(filepath.Join(kept, "file"), nil, 0o600), last.Close()); err != nil {
-		t.Fatal(err)
-	}
-	flip(t, last.config.Dir, "log/*.log", rand.New(rand.NewPCG(1, 1)))
-	again := restart(t, last, with, nodes)
-	if again.Identity() == last.Identity() {
-		t.Fatal("the node votes with a log that was damaged")
-	}
-	if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("it has what the former server kept: %v", err)
-	}
-	if _, err := os.Stat(filepath.Join(last.config.Dir, "damaged", "kept", "file")); err != nil {
-		t.Error(err)
-	}
+	simulate(t, func(t *testing.T) {
+		with := func(c *Config) { c.Beside = []string{"kept"} }
+		nodes := startCluster(t, 3, with)
+		last := nodes[2]
+		kept := filepath.Join(last.config.Dir, "kept")
+		if err := errors.Join(os.Mkdir(kept, 0o700), os.WriteFile(filepath.Join(kept, "file"), nil, 0o600), last.Close()); err != nil {
+			t.Fatal(err)
+		}
+		flip(t, last.config.Dir, "log/*.log", rand.New(rand.NewPCG(1, 1)))
+		again := restart(t, last, with, nodes)
+		if again.Identity() == last.Identity() {
+			t.Fatal("the node votes with a log that was damaged")
+		}
+		if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("it has what the former server kept: %v", err)
+		}
+		if _, err := os.Stat(filepath.Join(last.config.Dir, "damaged", "kept", "file")); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A node that has noticed damage takes its time to end. Who starts it again meanwhile leaves its files
 // where they are, and its word of the damage.
 func TestDamageWaitsForTheNodeToEnd(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.FS = storage.NewMemFS()
-	n := startNode(t, config)
-	note := filepath.Join(config.Dir, "damage.json")
-	if err := storage.WriteFile(config.FS, note, []byte(`{"folder":"index","file":"a","reason":"b"}`)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Start(t.Context(), config); !errors.Is(err, storage.ErrInUse) {
-		t.Errorf("started twice: %v", err)
-	}
-	if _, err := config.FS.Stat(note); err != nil {
-		t.Errorf("the damage is forgotten: %v", err)
-	}
-	if _, err := os.Stat(filepath.Join(config.Dir, "index")); err != nil {
-		t.Error(err)
-	}
-	closeNode(t, n)
-	again := startNode(t, config)
-	if _, err := config.FS.Stat(note); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("not mended: %v", err)
-	}
-	closeNode(t, again)
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.FS = storage.NewMemFS()
+		n := startNode(t, config)
+		note := filepath.Join(config.Dir, "damage.json")
+		if err := storage.WriteFile(config.FS, note, []byte(`{"folder":"index","file":"a","reason":"b"}`)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Start(t.Context(), config); !errors.Is(err, storage.ErrInUse) {
+			t.Errorf("started twice: %v", err)
+		}
+		if _, err := config.FS.Stat(note); err != nil {
+			t.Errorf("the damage is forgotten: %v", err)
+		}
+		if _, err := os.Stat(filepath.Join(config.Dir, "index")); err != nil {
+			t.Error(err)
+		}
+		closeNode(t, n)
+		again := startNode(t, config)
+		if _, err := config.FS.Stat(note); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("not mended: %v", err)
+		}
+		closeNode(t, again)
+	})
 }
 
 // A log that lacks entries, as after a wrong byte in the last record of its list, is damaged like any other.
 func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
-	t.Parallel()
-	for _, lost := range [][2]uint64{{2, 2}, {1, 2}} { // in the middle, at the start
-		nodes := startCluster(t, 3)
-		populate(t, nodes[0], 20)
-		settle(t, nodes[0])
-		was := nodes[2]
-		closeNode(t, was)
-		store, err := storage.Open(was.config.Dir, storage.Options{FS: was.config.FS})
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		for _, lost := range [][2]uint64{{2, 2}, {1, 2}} { // in the middle, at the start
+			nodes := startCluster(t, 3)
+			populate(t, nodes[0], 20)
+			settle(t, nodes[0])
+			was := nodes[2]
+			closeNode(t, was)
+			store, err := storage.Open(was.config.Dir, storage.Options{FS: was.config.FS})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(store.Log(0).DeleteRange(lost[0], lost[1]), store.Close()); err != nil {
+				t.Fatal(err)
+			}
+			if again := restart(t, was, func(*Config) {}, nodes); again.Identity() == was.Identity() {
+				t.Errorf("without the entries %v it is the same raft server", lost)
+			}
 		}
-		if err := errors.Join(store.Log(0).DeleteRange(lost[0], lost[1]), store.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if again := restart(t, was, func(*Config) {}, nodes); again.Identity() == was.Identity() {
-			t.Errorf("without the entries %v it is the same raft server", lost)
-		}
-	}
+	})
 }
 
 // A node that stands alone has nobody to get anything from.
 func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	n := startNode(t, testConfig(dir))
-	populate(t, n, 20)
-	closeNode(t, n)
-	r := rand.New(rand.NewPCG(1, 1))
-	file := flip(t, dir, "log/*.log", r)
-	before := treeOf(t, dir)
-	if _, err := Start(t.Context(), testConfig(dir)); !errors.Is(err, folder.ErrDamaged) || !strings.Contains(err.Error(), file) {
-		t.Fatalf("started, or did not name %s: %v", file, err)
-	}
-	if after := treeOf(t, dir); after != before {
-		t.Fatalf("changed:\n%s\nwas\n%s", after, before)
-	}
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNode(t, testConfig(dir))
+		populate(t, n, 20)
+		closeNode(t, n)
+		r := rand.New(rand.NewPCG(1, 1))
+		file := flip(t, dir, "log/*.log", r)
+		before := treeOf(t, dir)
+		if _, err := Start(t.Context(), testConfig(dir)); !errors.Is(err, folder.ErrDamaged) || !strings.Contains(err.Error(), file) {
+			t.Fatalf("started, or did not name %s: %v", file, err)
+		}
+		if after := treeOf(t, dir); after != before {
+			t.Fatalf("changed:\n%s\nwas\n%s", after, before)
+		}
+	})
 }
 
 // treeOf lists what is in a folder.
@@ -273,137 +275,140 @@ func treeOf(t testing.TB, dir string) string {
 // TestUnreadSearchIndex: a disk that cannot give a page of the search index has others search, and the node begin
 // again with another index.
 func TestUnreadSearchIndex(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	const people = 60
-	populate(t, nodes[0], people)
-	settle(t, nodes[0])
-	last := nodes[2]
-	searched := func(n *Node) func() bool {
-		return func() bool { _, away := n.Searchers(); return len(away) == 0 }
-	}
-	until(t, "it is searched", searched(last))
-	if err := last.Indexer.Settle(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	files, err := filepath.Glob(filepath.Join(last.config.Dir, "index", "*.zap"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("the files are %q, %v", files, err)
-	}
-	for _, file := range files {
-		if err := os.Truncate(file, 0); err != nil { // read through a mapping, it gives the signal that a bad sector does
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		const people = 60
+		populate(t, nodes[0], people)
+		settle(t, nodes[0])
+		last := nodes[2]
+		searched := func(n *Node) func() bool {
+			return func() bool { _, away := n.Searchers(); return len(away) == 0 }
+		}
+		until(t, "it is searched", searched(last))
+		if err := last.Indexer.Settle(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if of, _ := find(t, last, fieldTown, "leeds", people); len(of) != people {
-		t.Errorf("%d of %d found", len(of), people)
-	}
-	if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
-		t.Fatalf("the node goes on: %v", err)
-	}
-	last.failedGroup(nil, errors.New("applying")) // a group that meets the damage may be the first to end the node
-	if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
-		t.Errorf("the group's failure does not name the damage: %v", err)
-	}
-	_ = last.Close()
-	nodes[2] = restart(t, last, func(*Config) {}, nodes)
-	until(t, "it is searched again", searched(nodes[2]))
-	if of, _ := find(t, nodes[2], fieldTown, "leeds", people); len(of) != people {
-		t.Errorf("%d of %d found in the index that was made anew", len(of), people)
-	}
+		files, err := filepath.Glob(filepath.Join(last.config.Dir, "index", "*.zap"))
+		if err != nil || len(files) == 0 {
+			t.Fatalf("the files are %q, %v", files, err)
+		}
+		for _, file := range files {
+			if err := os.Truncate(file, 0); err != nil { // read through a mapping, it gives the signal that a bad sector does
+				t.Fatal(err)
+			}
+		}
+		if of, _ := find(t, last, fieldTown, "leeds", people); len(of) != people {
+			t.Errorf("%d of %d found", len(of), people)
+		}
+		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
+			t.Fatalf("the node goes on: %v", err)
+		}
+		last.failedGroup(nil, errors.New("applying")) // a group that meets the damage may be the first to end the node
+		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
+			t.Errorf("the group's failure does not name the damage: %v", err)
+		}
+		_ = last.Close()
+		nodes[2] = restart(t, last, func(*Config) {}, nodes)
+		until(t, "it is searched again", searched(nodes[2]))
+		if of, _ := find(t, nodes[2], fieldTown, "leeds", people); len(of) != people {
+			t.Errorf("%d of %d found in the index that was made anew", len(of), people)
+		}
+	})
 }
 
 // TestEncryptedFolderHoldsNobody: with keys no file has a name or a town of anybody, nor
 // who they are; the same search finds them where there are none.
 func TestEncryptedFolderHoldsNobody(t *testing.T) {
-	t.Parallel()
-	for _, encrypted := range []bool{false, true} {
-		dir := t.TempDir()
-		config := testConfig(dir)
-		if encrypted {
-			config.Keys = keyring(t, &storeKeys{[]int{1}})
-		}
-		n := startNode(t, config)
-		for i := range 50 {
-			subject := record.Subject(fmt.Sprintf("9990000%03d", i))
-			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
-		}
-		if err := errors.Join(n.Store.RollLogs(), n.Indexer.Settle(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-		for i := range 20 { // in the log that is written now, and not only in tables
-			subject := record.Subject(fmt.Sprintf("9990000%03d", i))
-			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
-		}
-		found := map[string]int{}
-		count := func() {
-			tree := os.DirFS(dir)
-			err := fs.WalkDir(tree, ".", func(path string, d fs.DirEntry, err error) error {
-				if err != nil || d.IsDir() {
-					return err
-				}
-				content, err := fs.ReadFile(tree, path)
-				for _, word := range []string{"9990000", "Zebedee", "wolverhampton"} {
-					if strings.Contains(string(content), word) {
-						found[filepath.Dir(path)+" "+word]++
-					}
-				}
-				return err
-			})
-			if err != nil {
+	simulate(t, func(t *testing.T) {
+		for _, encrypted := range []bool{false, true} {
+			dir := t.TempDir()
+			config := testConfig(dir)
+			if encrypted {
+				config.Keys = keyring(t, &storeKeys{[]int{1}})
+			}
+			n := startNode(t, config)
+			for i := range 50 {
+				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
+				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
+			}
+			if err := errors.Join(n.Store.RollLogs(), n.Indexer.Settle(t.Context())); err != nil {
 				t.Fatal(err)
 			}
+			for i := range 20 { // in the log that is written now, and not only in tables
+				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
+				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
+			}
+			found := map[string]int{}
+			count := func() {
+				tree := os.DirFS(dir)
+				err := fs.WalkDir(tree, ".", func(path string, d fs.DirEntry, err error) error {
+					if err != nil || d.IsDir() {
+						return err
+					}
+					content, err := fs.ReadFile(tree, path)
+					for _, word := range []string{"9990000", "Zebedee", "wolverhampton"} {
+						if strings.Contains(string(content), word) {
+							found[filepath.Dir(path)+" "+word]++
+						}
+					}
+					return err
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			count()
+			closeNode(t, n)
+			count()
+			if encrypted != (len(found) == 0) {
+				t.Errorf("encrypted %v: found %v", encrypted, found)
+			}
+			if !encrypted && (found["log 9990000"] == 0 || found["index 9990000"] == 0) {
+				t.Errorf("the search does not find what is there: %v", found)
+			}
 		}
-		count()
-		closeNode(t, n)
-		count()
-		if encrypted != (len(found) == 0) {
-			t.Errorf("encrypted %v: found %v", encrypted, found)
-		}
-		if !encrypted && (found["log 9990000"] == 0 || found["index 9990000"] == 0) {
-			t.Errorf("the search does not find what is there: %v", found)
-		}
-	}
+	})
 }
 
 // TestKeysOfAFolder: wrong, missing and older keys are told at the start, and nothing is
 // changed.
 func TestKeysOfAFolder(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	with := func(versions ...int) Config {
-		config := testConfig(dir)
-		if len(versions) > 0 {
-			config.Keys = keyring(t, &storeKeys{versions})
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		with := func(versions ...int) Config {
+			config := testConfig(dir)
+			if len(versions) > 0 {
+				config.Keys = keyring(t, &storeKeys{versions})
+			}
+			return config
 		}
-		return config
-	}
-	n := startNode(t, with(2))
-	populate(t, n, 10)
-	closeNode(t, n)
-	before := treeOf(t, dir)
-	wrong := testConfig(dir)
-	wrong.Keys = keyring(t, wrongKeys{})
-	for name, c := range map[string]struct {
-		config Config
-		want   error
-	}{
-		"no key":          {with(), sealed.ErrNoKey},
-		"wrong key":       {wrong, sealed.ErrWrongKey},
-		"missing version": {with(1, 3), sealed.ErrVersionMissing},
-	} {
-		if _, err := Start(t.Context(), c.config); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", name, err)
+		n := startNode(t, with(2))
+		populate(t, n, 10)
+		closeNode(t, n)
+		before := treeOf(t, dir)
+		wrong := testConfig(dir)
+		wrong.Keys = keyring(t, wrongKeys{})
+		for name, c := range map[string]struct {
+			config Config
+			want   error
+		}{
+			"no key":          {with(), sealed.ErrNoKey},
+			"wrong key":       {wrong, sealed.ErrWrongKey},
+			"missing version": {with(1, 3), sealed.ErrVersionMissing},
+		} {
+			if _, err := Start(t.Context(), c.config); !errors.Is(err, c.want) {
+				t.Errorf("%s: %v", name, err)
+			}
+			if after := treeOf(t, dir); after != before {
+				t.Fatalf("%s: something was changed", name)
+			}
 		}
-		if after := treeOf(t, dir); after != before {
-			t.Fatalf("%s: something was changed", name)
+		n = startNode(t, with(2, 3))
+		defer closeNode(t, n)
+		if body, _ := get(t, n, "s7", Freshness{}); body != "name7|leeds" {
+			t.Fatalf("read %q", body)
 		}
-	}
-	n = startNode(t, with(2, 3))
-	defer closeNode(t, n)
-	if body, _ := get(t, n, "s7", Freshness{}); body != "name7|leeds" {
-		t.Fatalf("read %q", body)
-	}
+	})
 }
 
 type wrongKeys struct{}
@@ -416,55 +421,56 @@ func (wrongKeys) Read(context.Context) ([]byte, error) {
 // TestKeysAreRotated: a folder in the clear is encrypted beside the node's work, then brought
 // to another version of the key, and the first one can go; all without a restart.
 func TestKeysAreRotated(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	n := startNode(t, testConfig(dir))
-	populate(t, n, 20)
-	closeNode(t, n)
-	source := &storeKeys{[]int{1}}
-	config := testConfig(dir)
-	config.Keys = keyring(t, source)
-	if _, err := Start(t.Context(), config); !errors.Is(err, sealed.ErrPlain) {
-		t.Fatalf("a folder in the clear was opened with a key: %v", err)
-	}
-	config.EncryptExisting = true
-	n = startNode(t, config)
-	defer func() { closeNode(t, n) }()
-	needs := func(versions ...uint32) func() bool {
-		return func() bool {
-			s, err := n.Encryption()
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, v := range versions {
-				if s.Files[v] == 0 {
-					return false
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNode(t, testConfig(dir))
+		populate(t, n, 20)
+		closeNode(t, n)
+		source := &storeKeys{[]int{1}}
+		config := testConfig(dir)
+		config.Keys = keyring(t, source)
+		if _, err := Start(t.Context(), config); !errors.Is(err, sealed.ErrPlain) {
+			t.Fatalf("a folder in the clear was opened with a key: %v", err)
+		}
+		config.EncryptExisting = true
+		n = startNode(t, config)
+		defer func() { closeNode(t, n) }()
+		needs := func(versions ...uint32) func() bool {
+			return func() bool {
+				s, err := n.Encryption()
+				if err != nil {
+					t.Fatal(err)
 				}
+				for _, v := range versions {
+					if s.Files[v] == 0 {
+						return false
+					}
+				}
+				return len(s.Files) == len(versions)
 			}
-			return len(s.Files) == len(versions)
 		}
-	}
-	until(t, "nothing is in the clear", needs(1))
-	populate(t, n, 30)
-	source.versions = []int{1, 2}
-	if err := n.ReloadKeys(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	until(t, "no file needs the first version", needs(2))
-	source.versions = []int{2}
-	if err := n.ReloadKeys(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 30 {
-		if body, _ := get(t, n, record.Subject(fmt.Sprint("s", i)), Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
-			t.Fatalf("read %q", body)
+		until(t, "nothing is in the clear", needs(1))
+		populate(t, n, 30)
+		source.versions = []int{1, 2}
+		if err := n.ReloadKeys(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	closeNode(t, n)
-	config.EncryptExisting = false
-	config.Keys = keyring(t, &storeKeys{[]int{2}})
-	n = startNode(t, config)
-	if of, _ := find(t, n, fieldTown, "leeds", 100); len(of) != 30 {
-		t.Fatalf("%d are found", len(of))
-	}
+		until(t, "no file needs the first version", needs(2))
+		source.versions = []int{2}
+		if err := n.ReloadKeys(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 30 {
+			if body, _ := get(t, n, record.Subject(fmt.Sprint("s", i)), Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
+				t.Fatalf("read %q", body)
+			}
+		}
+		closeNode(t, n)
+		config.EncryptExisting = false
+		config.Keys = keyring(t, &storeKeys{[]int{2}})
+		n = startNode(t, config)
+		if of, _ := find(t, n, fieldTown, "leeds", 100); len(of) != 30 {
+			t.Fatalf("%d are found", len(of))
+		}
+	})
 }

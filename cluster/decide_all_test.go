@@ -13,107 +13,110 @@ import (
 // Decisions taken together are answered as they would be alone, through every node: whoever
 // leads, and also where several are on one subject or a rule refuses.
 func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	refused := errors.New("no")
-	for k, n := range nodes {
-		subject := func(i int) record.Subject { return record.Subject(fmt.Sprintf("n%d-%d", k, i)) }
-		id := record.RequestID{byte(k + 1)}
-		remembered := func(v record.Reader) (record.Mutation, error) {
-			m, err := put(subject(1), "ann", "leeds")(v)
-			m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version}
-			return m, err
-		}
-		asks := []Ask{
-			{Subject: subject(0), Rule: put(subject(0), "ann", "leeds")},
-			{Subject: subject(1), Request: id, Rule: remembered},
-			{Subject: subject(2), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refused }},
-			{Subject: subject(3), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, nil }},
-			{Subject: subject(0), Rule: put(subject(0), "bea", "york")},
-			{Subject: subject(4), Rule: put(subject(5), "of another shard, or subject", "")},
-		}
-		if n.ShardOf(subject(4)) == n.ShardOf(subject(5)) {
-			asks = asks[:5]
-		}
-		for round := range 2 {
-			answers := n.DecideAll(t.Context(), asks)
-			for i, a := range answers {
-				switch want := []error{nil, nil, refused, nil, nil, a.Err}[i]; {
-				case !errors.Is(a.Err, want), i == 5 && a.Err == nil:
-					t.Errorf("node %d, round %d, decision %d: %v", k+1, round, i, a.Err)
-				case a.Err == nil && a.Position.IsZero():
-					t.Errorf("node %d, round %d, decision %d: no position", k+1, round, i)
-				case (a.Replay != nil) != (i == 1 && round == 1):
-					t.Errorf("node %d, round %d, decision %d: replay %+v", k+1, round, i, a.Replay)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		refused := errors.New("no")
+		for k, n := range nodes {
+			subject := func(i int) record.Subject { return record.Subject(fmt.Sprintf("n%d-%d", k, i)) }
+			id := record.RequestID{byte(k + 1)}
+			remembered := func(v record.Reader) (record.Mutation, error) {
+				m, err := put(subject(1), "ann", "leeds")(v)
+				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version}
+				return m, err
+			}
+			asks := []Ask{
+				{Subject: subject(0), Rule: put(subject(0), "ann", "leeds")},
+				{Subject: subject(1), Request: id, Rule: remembered},
+				{Subject: subject(2), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refused }},
+				{Subject: subject(3), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, nil }},
+				{Subject: subject(0), Rule: put(subject(0), "bea", "york")},
+				{Subject: subject(4), Rule: put(subject(5), "of another shard, or subject", "")},
+			}
+			if n.ShardOf(subject(4)) == n.ShardOf(subject(5)) {
+				asks = asks[:5]
+			}
+			for round := range 2 {
+				answers := n.DecideAll(t.Context(), asks)
+				for i, a := range answers {
+					switch want := []error{nil, nil, refused, nil, nil, a.Err}[i]; {
+					case !errors.Is(a.Err, want), i == 5 && a.Err == nil:
+						t.Errorf("node %d, round %d, decision %d: %v", k+1, round, i, a.Err)
+					case a.Err == nil && a.Position.IsZero():
+						t.Errorf("node %d, round %d, decision %d: no position", k+1, round, i)
+					case (a.Replay != nil) != (i == 1 && round == 1):
+						t.Errorf("node %d, round %d, decision %d: replay %+v", k+1, round, i, a.Replay)
+					}
+				}
+			}
+			for i, want := range []uint64{4, 1, 0, 0} {
+				if _, version := get(t, nodes[(k+1)%3], subject(i), Freshness{}); version != want {
+					t.Errorf("node %d: decision %d left version %d, not %d", k+1, i, version, want)
 				}
 			}
 		}
-		for i, want := range []uint64{4, 1, 0, 0} {
-			if _, version := get(t, nodes[(k+1)%3], subject(i), Freshness{}); version != want {
-				t.Errorf("node %d: decision %d left version %d, not %d", k+1, i, version, want)
-			}
-		}
-	}
+	})
 }
 
 // Batches of several nodes on the same people at once lose no update: what clashes is taken
 // again alone.
 func TestDecideAllLosesNoUpdate(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	const people, rounds = 20, 8
-	var deciding sync.WaitGroup
-	for _, n := range nodes {
-		deciding.Go(func() {
-			for range rounds {
-				asks := make([]Ask, people)
-				for i := range asks {
-					subject := record.Subject(fmt.Sprint("s", i))
-					asks[i] = Ask{Subject: subject, Rule: put(subject, "ann", "leeds")}
-				}
-				for _, a := range n.DecideAll(t.Context(), asks) {
-					if a.Err != nil {
-						t.Error(a.Err)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		const people, rounds = 20, 8
+		var deciding sync.WaitGroup
+		for _, n := range nodes {
+			deciding.Go(func() {
+				for range rounds {
+					asks := make([]Ask, people)
+					for i := range asks {
+						subject := record.Subject(fmt.Sprint("s", i))
+						asks[i] = Ask{Subject: subject, Rule: put(subject, "ann", "leeds")}
+					}
+					for _, a := range n.DecideAll(t.Context(), asks) {
+						if a.Err != nil {
+							t.Error(a.Err)
+						}
 					}
 				}
-			}
-		})
-	}
-	deciding.Wait()
-	for i := range people {
-		if _, version := get(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)), Freshness{}); version != rounds*uint64(len(nodes)) {
-			t.Errorf("person %d has version %d", i, version)
+			})
 		}
-	}
+		deciding.Wait()
+		for i := range people {
+			if _, version := get(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)), Freshness{}); version != rounds*uint64(len(nodes)) {
+				t.Errorf("person %d has version %d", i, version)
+			}
+		}
+	})
 }
 
 // What is too large is refused through every node, also where nothing else is decided with it.
 func TestDecideAllRefusesWhatIsTooLarge(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	large := func(record.Reader) (record.Mutation, error) {
-		return record.Mutation{Writes: []record.Write{{Key: person("large"), Version: 1, Body: make([]byte, record.MaxMutationBytes)}}}, nil
-	}
-	for k, n := range nodes {
-		for _, asks := range [][]Ask{
-			{{Subject: "large", Rule: large}},
-			{{Subject: "large", Rule: large}, {Subject: "small", Rule: put("small", "ann", "leeds")}},
-		} {
-			var answers []shard.Answer
-			whenLed(t, func() (lost error) {
-				answers = n.DecideAll(t.Context(), asks)
-				for _, a := range answers {
-					if !errors.Is(a.Err, record.ErrTooLarge) {
-						lost = errors.Join(lost, a.Err)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		large := func(record.Reader) (record.Mutation, error) {
+			return record.Mutation{Writes: []record.Write{{Key: person("large"), Version: 1, Body: make([]byte, record.MaxMutationBytes)}}}, nil
+		}
+		for k, n := range nodes {
+			for _, asks := range [][]Ask{
+				{{Subject: "large", Rule: large}},
+				{{Subject: "large", Rule: large}, {Subject: "small", Rule: put("small", "ann", "leeds")}},
+			} {
+				var answers []shard.Answer
+				whenLed(t, func() (lost error) {
+					answers = n.DecideAll(t.Context(), asks)
+					for _, a := range answers {
+						if !errors.Is(a.Err, record.ErrTooLarge) {
+							lost = errors.Join(lost, a.Err)
+						}
 					}
-				}
-				return lost
-			})
-			for _, a := range answers {
-				if errors.Is(a.Err, record.ErrTooLarge) != a.Position.IsZero() {
-					t.Errorf("node %d, %d together: %v", k+1, len(asks), a.Err)
+					return lost
+				})
+				for _, a := range answers {
+					if errors.Is(a.Err, record.ErrTooLarge) != a.Position.IsZero() {
+						t.Errorf("node %d, %d together: %v", k+1, len(asks), a.Err)
+					}
 				}
 			}
 		}
-	}
+	})
 }

@@ -19,93 +19,95 @@ import (
 // A node whose disk hangs does not hear that another leads the shard by now, and goes on with its outbox. What it
 // has left to wait it does not see, and must give nothing that comes behind it: the target would take all before for given.
 func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
-	t.Parallel()
-	const events = jobs.OutboxEvents + 10 // a round, and some for the next
-	p, released := newPost(), make(chan struct{})
-	var deposed atomic.Pointer[shard.Host]
-	nodes := startCluster(t, 3, func(c *Config) {
-		p.config(c)
-		c.Shards = 1
-		c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
-			if v.(*View).Of.Host != deposed.Load() {
-				<-released // who leads has not come to it yet
+	simulate(t, func(t *testing.T) {
+		const events = jobs.OutboxEvents + 10 // a round, and some for the next
+		p, released := newPost(), make(chan struct{})
+		var deposed atomic.Pointer[shard.Host]
+		nodes := startCluster(t, 3, func(c *Config) {
+			p.config(c)
+			c.Shards = 1
+			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+				if v.(*View).Of.Host != deposed.Load() {
+					<-released // who leads has not come to it yet
+				}
+				return p.match(v, e)
 			}
-			return p.match(v, e)
-		}
-	})
-	release := sync.OnceFunc(func() { close(released) })
-	t.Cleanup(release)
-	settle(t, nodes[0])
-	leader, _ := leading(t, nodes)
-	n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
-	deposed.Store(&n.Host)
-	p.shut("x", true)
-	var want []string
-	decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		m, err := put("s", "ann", "leeds")(v)
-		want = nil
-		for i := range events {
-			m.Events = append(m.Events, record.Event{Type: "told", Subject: "s", Body: fmt.Appendf(nil, "%d|x", i)})
-			want = append(want, fmt.Sprint("s ", i))
-		}
-		return m, err
-	})
-	get(t, n, "s", Freshness{})
-	r := n.Shards()[1].Held.Load()
-	r.Stall.Lock() // nothing becomes visible here
-	resume := sync.OnceFunc(r.Stall.Unlock)
-	defer resume() // or a test that fails never ends
-	run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
-	until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
+		})
+		release := sync.OnceFunc(func() { close(released) })
+		t.Cleanup(release)
+		settle(t, nodes[0])
+		leader, _ := leading(t, nodes)
+		n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
+		deposed.Store(&n.Host)
+		p.shut("x", true)
+		var want []string
+		decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			m, err := put("s", "ann", "leeds")(v)
+			want = nil
+			for i := range events {
+				m.Events = append(m.Events, record.Event{Type: "told", Subject: "s", Body: fmt.Appendf(nil, "%d|x", i)})
+				want = append(want, fmt.Sprint("s ", i))
+			}
+			return m, err
+		})
+		get(t, n, "s", Freshness{})
+		r := n.Shards()[1].Held.Load()
+		r.Stall.Lock() // nothing becomes visible here
+		resume := sync.OnceFunc(r.Stall.Unlock)
+		defer resume() // or a test that fails never ends
+		run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
+		until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
+			_, _, err := run.Round(t.Context())
+			run.Known = err == nil
+			return run.Known || errors.Is(err, shard.ErrNotLeader)
+		})
+		p.shut("x", false)
 		_, _, err := run.Round(t.Context())
-		run.Known = err == nil
-		return run.Known || errors.Is(err, shard.ErrNotLeader)
+		t.Log("the next round:", err)
+		_ = run.Moved()
+		resume()
+		release()
+		until(t, "all has arrived", func() bool { return len(inbox(t, leader, "x")) >= events })
+		if got := inbox(t, leader, "x"); !slices.Equal(got, want) {
+			t.Errorf("got %d deliveries, the first %q", len(got), got[0])
+		}
 	})
-	p.shut("x", false)
-	_, _, err := run.Round(t.Context())
-	t.Log("the next round:", err)
-	_ = run.Moved()
-	resume()
-	release()
-	until(t, "all has arrived", func() bool { return len(inbox(t, leader, "x")) >= events })
-	if got := inbox(t, leader, "x"); !slices.Equal(got, want) {
-		t.Errorf("got %d deliveries, the first %q", len(got), got[0])
-	}
 }
 
 // Nor does it see that what it has collected is gone. It must not go on for that, for as long as its disk hangs, nor wait
 // for it: the other shards that it leads are collected after this one.
 func TestADeposedLeaderCollectsOnce(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-	for version := range uint64(5) {
-		decide(t, nodes[0], "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
-			for i := range 1000 { // more than one collection takes away
-				key := record.Key{Subject: "s", Table: letters, Rest: fmt.Sprint(i)}
-				m.Writes = append(m.Writes, record.Write{Key: key, Version: version + 1})
-			}
-			return m, nil
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+		for version := range uint64(5) {
+			decide(t, nodes[0], "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
+				for i := range 1000 { // more than one collection takes away
+					key := record.Key{Subject: "s", Table: letters, Rest: fmt.Sprint(i)}
+					m.Writes = append(m.Writes, record.Write{Key: key, Version: version + 1})
+				}
+				return m, nil
+			})
+		}
+		leader, _ := leading(t, nodes)
+		n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
+		get(t, n, "s", Freshness{})
+		r, collection := n.Shards()[1].Held.Load(), record.Command{Kind: record.KindCollect}
+		collection.Floor = r.Visible.Load()
+		whenLed(t, func() error {
+			_, err := r.Shard.Propose(t.Context(), collection, shard.Turn{})
+			return err
 		})
-	}
-	leader, _ := leading(t, nodes)
-	n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
-	get(t, n, "s", Freshness{})
-	r, collection := n.Shards()[1].Held.Load(), record.Command{Kind: record.KindCollect}
-	collection.Floor = r.Visible.Load()
-	whenLed(t, func() error {
-		_, err := r.Shard.Propose(t.Context(), collection, shard.Turn{})
-		return err
+		get(t, n, "s", Freshness{})
+		r.Stall.Lock() // nothing becomes visible here
+		defer r.Stall.Unlock()
+		before := leader.Shards()[1].Held.Load().Visible.Load()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) })  // or the next shard's turn comes late
+		if made := leader.Shards()[1].Held.Load().Visible.Load() - before; made > 20 { // an election has entries, too
+			t.Errorf("%d collections", made)
+		}
 	})
-	get(t, n, "s", Freshness{})
-	r.Stall.Lock() // nothing becomes visible here
-	defer r.Stall.Unlock()
-	before := leader.Shards()[1].Held.Load().Visible.Load()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) })  // or the next shard's turn comes late
-	if made := leader.Shards()[1].Held.Load().Visible.Load() - before; made > 20 { // an election has entries, too
-		t.Errorf("%d collections", made)
-	}
 }
 
 // What an earlier build wrote last stands in front of the note with which a shard begins to be reindexed or backfilled.
@@ -117,7 +119,7 @@ func TestADeposedLeaderWalksThroughNothing(t *testing.T) {
 	settle(t, nodes[0])
 	sick, _ := leading(t, nodes)
 	healthy := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != sick })]
-	disks.set(t, sick, labdisk.Faults{FsyncDelay: labdisk.Duration(gapMost)})
+	disks.set(t, sick, labdisk.Faults{FsyncDelay: labdisk.Duration(time.Hour)})
 	decide(t, healthy, "s", record.RequestID{}, put("s", "ann", "leeds"))
 	r := sick.Shards()[1].Held.Load()
 	if !r.Established() {

@@ -25,77 +25,80 @@ func (c lookingClock) After(d time.Duration) <-chan time.Time {
 
 // A node whose folder is deleted under it ends, and does not go on acknowledging what nobody will find.
 func TestANodeWithoutItsFolderFails(t *testing.T) {
-	t.Parallel()
-	config := testConfig(filepath.Join(t.TempDir(), "data"))
-	config.Clock = lookingClock{}
-	n := startNode(t, config)
-	if err := os.RemoveAll(config.Dir); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case err := <-n.Failed():
-		if !errors.Is(err, storage.ErrTakenAway) {
-			t.Errorf("failed: %v", err)
+	simulate(t, func(t *testing.T) {
+		config := testConfig(filepath.Join(t.TempDir(), "data"))
+		config.Clock = lookingClock{}
+		n := startNode(t, config)
+		if err := os.RemoveAll(config.Dir); err != nil {
+			t.Fatal(err)
 		}
-	case <-time.After(time.Minute):
-		t.Fatal("it goes on")
-	}
-	if err := n.Close(); !errors.Is(err, storage.ErrTakenAway) {
-		t.Errorf("closed: %v", err)
-	}
+		select {
+		case err := <-n.Failed():
+			if !errors.Is(err, storage.ErrTakenAway) {
+				t.Errorf("failed: %v", err)
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("it goes on")
+		}
+		if err := n.Close(); !errors.Is(err, storage.ErrTakenAway) {
+			t.Errorf("closed: %v", err)
+		}
+	})
 }
 
 // A node that stands alone does not wait for others to give it the state that it lost.
 func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
-	t.Parallel()
-	config := testConfig(filepath.Join(t.TempDir(), "data"))
-	compactOften(&config)
-	n := startNode(t, config)
-	populate(t, n, 200)
-	crashed := config
-	crashed.Dir += ".crashed"
-	until(t, "the log is compacted", func() bool {
-		first, _, err := n.Store.Log(1).Bounds()
-		return err == nil && first > 1
+	simulate(t, func(t *testing.T) {
+		config := testConfig(filepath.Join(t.TempDir(), "data"))
+		compactOften(&config)
+		n := startNode(t, config)
+		populate(t, n, 200)
+		crashed := config
+		crashed.Dir += ".crashed"
+		until(t, "the log is compacted", func() bool {
+			first, _, err := n.Store.Log(1).Bounds()
+			return err == nil && first > 1
+		})
+		if err := os.CopyFS(crashed.Dir, os.DirFS(config.Dir)); err != nil {
+			t.Fatal(err)
+		}
+		closeNode(t, n)
+		if err := os.RemoveAll(filepath.Join(crashed.Dir, storage.StateFolder)); err != nil {
+			t.Fatal(err)
+		}
+		n, err := Start(t.Context(), crashed)
+		if !errors.Is(err, folder.ErrDamaged) {
+			t.Errorf("started: %v", err)
+		}
+		if err == nil {
+			_ = n.Close()
+		}
 	})
-	if err := os.CopyFS(crashed.Dir, os.DirFS(config.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	closeNode(t, n)
-	if err := os.RemoveAll(filepath.Join(crashed.Dir, storage.StateFolder)); err != nil {
-		t.Fatal(err)
-	}
-	n, err := Start(t.Context(), crashed)
-	if !errors.Is(err, folder.ErrDamaged) {
-		t.Errorf("started: %v", err)
-	}
-	if err == nil {
-		_ = n.Close()
-	}
 }
 
 // A node whose log was deleted while it was stopped forms no cluster: were all of them in that state, they
 // would form one without any data.
 func TestANodeWithoutItsLogFormsNoCluster(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	founder := func(c *Config) { c.Clock, c.Network.Expect = hastyClock{}, 1 }
-	config := networkConfig(t, dir, "n1", founder)
-	n := startNode(t, config)
-	populate(t, n, 5)
-	closeNode(t, n)
-	if err := os.RemoveAll(filepath.Join(config.Dir, storage.LogFolder)); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	config = networkConfig(t, dir, "n1", founder)
-	config.Network.OnWaiting = func(string) { cancel() }
-	n, err := Start(ctx, config)
-	if err == nil {
-		t.Error("it formed a cluster")
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		founder := func(c *Config) { c.Clock, c.Network.Expect = hastyClock{}, 1 }
+		config := networkConfig(t, dir, "n1", founder)
+		n := startNode(t, config)
+		populate(t, n, 5)
 		closeNode(t, n)
-	} else if !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+		if err := os.RemoveAll(filepath.Join(config.Dir, storage.LogFolder)); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		config = networkConfig(t, dir, "n1", founder)
+		config.Network.OnWaiting = func(string) { cancel() }
+		n, err := Start(ctx, config)
+		if err == nil {
+			t.Error("it formed a cluster")
+			closeNode(t, n)
+		} else if !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+	})
 }

@@ -31,103 +31,105 @@ func comeBack(t testing.TB, was *Node, other *Node) *Node {
 // A disk comes back as it was, and with a node that was away it is a majority without what was acknowledged meanwhile. The
 // node that has that says so, keeps it, and has what the others have.
 func TestADivergedReplicaIsReplaced(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	populate(t, n1, 20)
-	closeNode(t, n3)
-	backup := t.TempDir()
-	if err := os.CopyFS(backup, os.DirFS(n3.config.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	n3 = comeBack(t, n3, n1)
-	ready(t, n3)
-	closeNode(t, n2)
-	for i := range 10 {
-		decide(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
-	}
-	if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // it may have had nothing to say meanwhile
-		t.Fatal(err)
-	}
-	closeNode(t, n1)
-	closeNode(t, n3)
-	if err := os.RemoveAll(n3.config.Dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(n3.config.Dir, os.DirFS(backup)); err != nil {
-		t.Fatal(err)
-	}
-	n2 = comeBack(t, n2, n1)
-	n3 = comeBack(t, n3, n2)
-	ready(t, n2)
-	populate(t, n2, 30)
-	n1 = comeBack(t, n1, n2)
-	ready(t, n1)
-	until(t, "n1 has replaced both replicas", func() bool {
-		copies := n1.notices()
-		return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards()[1].Serving() != nil && n1.Shards()[0].Serving() != nil
-	})
-	compareAll(t, n2)
-	everyone(t, []*Node{n1, n2, n3}, 30)
-	status, err := n2.Status(t.Context())
-	if err != nil || status.Healthy || !strings.Contains(status.Text(), "n1 (dc-n1): shards went on without writes that it had") {
-		t.Errorf("%v\n%s", err, status.Text())
-	}
-
-	copied := filepath.Join(n1.config.Dir, "damaged", "diverged")
-	kept, err := storage.Open(copied, storage.Options{ReadOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	shard, err := kept.Shard(1, n1.Shards()[1].Slots.Low, n1.Shards()[1].Slots.High)
-	if err != nil {
-		t.Fatal(err)
-	}
-	view, err := shard.View(shard.AppliedIndex())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 10 {
-		if found, ok, err := view.Get(person(record.Subject(fmt.Sprint("lost", i)))); err != nil || !ok || string(found.Body) != "ann|york" {
-			t.Errorf("the copy has %q of lost%d, %v", found.Body, i, err)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+		n1, n2, n3 := nodes[0], nodes[1], nodes[2]
+		populate(t, n1, 20)
+		closeNode(t, n3)
+		backup := t.TempDir()
+		if err := os.CopyFS(backup, os.DirFS(n3.config.Dir)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	view.Close()
-	if err := kept.Close(); err != nil {
-		t.Error(err)
-	}
-	// It may diverge again, and then has two copies.
-	if err := n1.folder.KeepDiverged(1, shard.AppliedIndex()+1); err != nil {
-		t.Fatal(err)
-	}
-	copies := n1.notices()
-	if len(copies) != 2 || !strings.Contains(copies[0].Text, "damaged/diverged of") || !strings.Contains(copies[1].Text, "damaged/diverged-") {
-		t.Errorf("copies that the status names: %v", copies)
-	}
-	earlier, err := filepath.Glob(copied + "-*")
-	if err != nil || len(earlier) != 1 {
-		t.Fatal(earlier, err)
-	}
-	if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(earlier[0])); err != nil {
-		t.Fatal(err)
-	}
-	if status, err = n2.Status(t.Context()); err != nil || !status.Healthy && strings.Contains(status.Text(), "went on without") {
-		t.Errorf("when the copies are removed: %v\n%s", err, status.Text())
-	}
+		n3 = comeBack(t, n3, n1)
+		ready(t, n3)
+		closeNode(t, n2)
+		for i := range 10 {
+			decide(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
+		}
+		if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // it may have had nothing to say meanwhile
+			t.Fatal(err)
+		}
+		closeNode(t, n1)
+		closeNode(t, n3)
+		if err := os.RemoveAll(n3.config.Dir); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.CopyFS(n3.config.Dir, os.DirFS(backup)); err != nil {
+			t.Fatal(err)
+		}
+		n2 = comeBack(t, n2, n1)
+		n3 = comeBack(t, n3, n2)
+		ready(t, n2)
+		populate(t, n2, 30)
+		n1 = comeBack(t, n1, n2)
+		ready(t, n1)
+		until(t, "n1 has replaced both replicas", func() bool {
+			copies := n1.notices()
+			return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards()[1].Serving() != nil && n1.Shards()[0].Serving() != nil
+		})
+		compareAll(t, n2)
+		everyone(t, []*Node{n1, n2, n3}, 30)
+		status, err := n2.Status(t.Context())
+		if err != nil || status.Healthy || !strings.Contains(status.Text(), "n1 (dc-n1): shards went on without writes that it had") {
+			t.Errorf("%v\n%s", err, status.Text())
+		}
+
+		copied := filepath.Join(n1.config.Dir, "damaged", "diverged")
+		kept, err := storage.Open(copied, storage.Options{ReadOnly: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		shard, err := kept.Shard(1, n1.Shards()[1].Slots.Low, n1.Shards()[1].Slots.High)
+		if err != nil {
+			t.Fatal(err)
+		}
+		view, err := shard.View(shard.AppliedIndex())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 10 {
+			if found, ok, err := view.Get(person(record.Subject(fmt.Sprint("lost", i)))); err != nil || !ok || string(found.Body) != "ann|york" {
+				t.Errorf("the copy has %q of lost%d, %v", found.Body, i, err)
+			}
+		}
+		view.Close()
+		if err := kept.Close(); err != nil {
+			t.Error(err)
+		}
+		// It may diverge again, and then has two copies.
+		if err := n1.folder.KeepDiverged(1, shard.AppliedIndex()+1); err != nil {
+			t.Fatal(err)
+		}
+		copies := n1.notices()
+		if len(copies) != 2 || !strings.Contains(copies[0].Text, "damaged/diverged of") || !strings.Contains(copies[1].Text, "damaged/diverged-") {
+			t.Errorf("copies that the status names: %v", copies)
+		}
+		earlier, err := filepath.Glob(copied + "-*")
+		if err != nil || len(earlier) != 1 {
+			t.Fatal(earlier, err)
+		}
+		if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(earlier[0])); err != nil {
+			t.Fatal(err)
+		}
+		if status, err = n2.Status(t.Context()); err != nil || !status.Healthy && strings.Contains(status.Text(), "went on without") {
+			t.Errorf("when the copies are removed: %v\n%s", err, status.Text())
+		}
+	})
 }
 
 // A node that ends while it replaces a diverged replica goes on with that when it starts: the shard counts on it.
 func TestReplacingADivergedReplicaOutlivesAnEnd(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-	populate(t, nodes[0], 20)
-	n := nodes[2]
-	if err := n.noteHolding(1, holding{How: erasing, Leader: &consensus.LogEnd{}}); err != nil {
-		t.Fatal(err)
-	}
-	closeNode(t, n)
-	n = comeBack(t, n, nodes[0])
-	ready(t, n)
-	until(t, "it has its replica again", func() bool { return n.Shards()[1].Serving() != nil })
-	compareAll(t, n)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+		populate(t, nodes[0], 20)
+		n := nodes[2]
+		if err := n.noteHolding(1, holding{How: erasing, Leader: &consensus.LogEnd{}}); err != nil {
+			t.Fatal(err)
+		}
+		closeNode(t, n)
+		n = comeBack(t, n, nodes[0])
+		ready(t, n)
+		until(t, "it has its replica again", func() bool { return n.Shards()[1].Serving() != nil })
+		compareAll(t, n)
+	})
 }

@@ -8,8 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
+
+// leaderChurnPause returns the mean time between two calls of handOver.
+func leaderChurnPause() time.Duration { return testenv.Size(20*time.Millisecond, 2*time.Millisecond) }
 
 // handOver moves the leadership of every shard to the next node, as far as it can be
 // moved now.
@@ -27,54 +31,57 @@ func handOver(ctx context.Context, nodes []*Node, round int) {
 // Leaders change all the time while timers come due, on every shard: each fires, and none
 // twice. The move of the clock waits for them on all nodes.
 func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, withAlarms, func(c *Config) { c.Shards = 4 })
-	const subjects, each = 60, 3
-	ctx, stop := context.WithCancel(t.Context())
-	var moving sync.WaitGroup
-	moving.Go(func() {
-		for round := 0; ctx.Err() == nil; round++ {
-			handOver(ctx, nodes, round)
-		}
-	})
-	for i := range subjects {
-		for k := range each {
-			key := alarmKey(record.Subject(fmt.Sprint("s", i)), fmt.Sprint("a", k))
-			setAlarm(t, nodes[(i+k)%3], key, fmt.Sprintf("%f", float64(i%10)/10), "0", "3600")
-		}
-	}
-	for i := range subjects {
-		subject := record.Subject(fmt.Sprint("s", i))
-		until(t, "rung", func() bool { return len(rung(t, nodes[i%3], subject)) >= 2*each })
-	}
-	advance(t, nodes[1], time.Hour)
-	stop()
-	moving.Wait()
-	for i := range subjects {
-		lines := rung(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)))
-		slices.Sort(lines)
-		var want []string
-		for k := range each {
-			for version := range 3 {
-				want = append(want, fmt.Sprintf("a%d %d", k, version+1))
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, withAlarms, func(c *Config) { c.Shards = 4 })
+		const subjects, each = 60, 3
+		ctx, stop := context.WithCancel(t.Context())
+		var moving sync.WaitGroup
+		moving.Go(func() {
+			for round := 0; ctx.Err() == nil; round++ {
+				handOver(ctx, nodes, round)
+				thinkTime(t, leaderChurnPause())
+			}
+		})
+		for i := range subjects {
+			for k := range each {
+				key := alarmKey(record.Subject(fmt.Sprint("s", i)), fmt.Sprint("a", k))
+				setAlarm(t, nodes[(i+k)%3], key, fmt.Sprintf("%f", float64(i%10)/10), "0", "3600")
 			}
 		}
-		if !slices.Equal(lines, want) {
-			t.Errorf("s%d: %q", i, lines)
+		for i := range subjects {
+			subject := record.Subject(fmt.Sprint("s", i))
+			until(t, "rung", func() bool { return len(rung(t, nodes[i%3], subject)) >= 2*each })
 		}
-	}
+		advance(t, nodes[1], time.Hour)
+		stop()
+		moving.Wait()
+		for i := range subjects {
+			lines := rung(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)))
+			slices.Sort(lines)
+			var want []string
+			for k := range each {
+				for version := range 3 {
+					want = append(want, fmt.Sprintf("a%d %d", k, version+1))
+				}
+			}
+			if !slices.Equal(lines, want) {
+				t.Errorf("s%d: %q", i, lines)
+			}
+		}
+	})
 }
 
 // A node that closes, and one that comes back, leave no timer behind.
 func TestTimersOutliveALeader(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, withAlarms)
-	for i := range 30 {
-		setAlarm(t, nodes[0], alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "1")
-	}
-	closeNode(t, nodes[0])
-	for i := range 30 {
-		subject := record.Subject(fmt.Sprint("s", i))
-		until(t, "rung", func() bool { return len(rung(t, nodes[1], subject)) == 1 })
-	}
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, withAlarms)
+		for i := range 30 {
+			setAlarm(t, nodes[0], alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "1")
+		}
+		closeNode(t, nodes[0])
+		for i := range 30 {
+			subject := record.Subject(fmt.Sprint("s", i))
+			until(t, "rung", func() bool { return len(rung(t, nodes[1], subject)) == 1 })
+		}
+	})
 }

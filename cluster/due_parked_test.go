@@ -28,85 +28,89 @@ func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, erro
 // However often its record is written while a job is under way, none begins beside it;
 // when it is over, what has come due meanwhile is done.
 func TestARecordsJobsRunOneAtATime(t *testing.T) {
-	var begun atomic.Int64
-	first := make(chan struct{})
-	n := alarmNode(t, func(c *Config) {
-		c.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
-			nth := begun.Add(1)
-			return func(context.Context) TimerRule {
-				if nth == 1 {
-					<-first
-				}
-				return forget
-			}, nil
-		}}
-	})
-	key := record.Key{Subject: "s", Table: calls}
-	due := n.Now()
-	writeCall(t, n, key, 1, due)
-	until(t, "begun", func() bool { return begun.Load() == 1 })
-	for i, again := range []time.Time{due, due, n.Now()} {
-		writeCall(t, n, key, uint64(i+2), again)
-		setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "0") // which is due after it
-		until(t, "rung", func() bool { return len(rung(t, n, "s")) == i+1 })
-		if jobs := begun.Load(); jobs != 1 {
-			t.Errorf("write %d: %d jobs at once", i, jobs)
+	simulate(t, func(t *testing.T) {
+		var begun atomic.Int64
+		first := make(chan struct{})
+		n := alarmNode(t, func(c *Config) {
+			c.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
+				nth := begun.Add(1)
+				return func(context.Context) TimerRule {
+					if nth == 1 {
+						<-first
+					}
+					return forget
+				}, nil
+			}}
+		})
+		key := record.Key{Subject: "s", Table: calls}
+		due := n.Now()
+		writeCall(t, n, key, 1, due)
+		until(t, "begun", func() bool { return begun.Load() == 1 })
+		for i, again := range []time.Time{due, due, n.Now()} {
+			writeCall(t, n, key, uint64(i+2), again)
+			setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "0") // which is due after it
+			until(t, "rung", func() bool { return len(rung(t, n, "s")) == i+1 })
+			if jobs := begun.Load(); jobs != 1 {
+				t.Errorf("write %d: %d jobs at once", i, jobs)
+			}
 		}
-	}
-	close(first)
-	until(t, "what came due meanwhile is done", func() bool {
-		v, err := n.View(t.Context(), "s", Freshness{})
-		if err != nil {
-			t.Fatal(err)
+		close(first)
+		until(t, "what came due meanwhile is done", func() bool {
+			v, err := n.View(t.Context(), "s", Freshness{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer v.Close()
+			_, there, err := v.Get(key)
+			return err == nil && !there
+		})
+		if jobs := begun.Load(); jobs != 2 {
+			t.Errorf("%d jobs in all", jobs)
 		}
-		defer v.Close()
-		_, there, err := v.Get(key)
-		return err == nil && !there
 	})
-	if jobs := begun.Load(); jobs != 2 {
-		t.Errorf("%d jobs in all", jobs)
-	}
 }
 
 // A node closes though more jobs have ended than the loop, which is busy, has heard of.
 func TestANodeClosesWhoseJobsNobodyHears(t *testing.T) {
-	const jobs = jobs.JobsAtOnce + jobs.JobsAtOnce/2
-	var begun, ended atomic.Int64
-	release := make(chan struct{})
-	config := testConfig(t.TempDir())
-	config.Shards = 1
-	config.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
-		nth := begun.Add(1)
-		for ended.Load() < nth-1 { // so that there is a place for the next
-			<-time.After(time.Millisecond)
+	simulate(t, func(t *testing.T) {
+		const jobs = jobs.JobsAtOnce + jobs.JobsAtOnce/2
+		var begun, ended atomic.Int64
+		release := make(chan struct{})
+		config := testConfig(t.TempDir())
+		config.Shards = 1
+		config.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
+			nth := begun.Add(1)
+			for ended.Load() < nth-1 { // so that there is a place for the next
+				pause(t, time.Millisecond)
+			}
+			if nth == jobs {
+				<-release
+			}
+			return func(context.Context) TimerRule {
+				ended.Add(1)
+				return forget
+			}, nil
+		}}
+		n := startNode(t, config)
+		decide(t, n, "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
+			for i := range jobs {
+				key := record.Key{Subject: "s", Table: calls, Rest: fmt.Sprint(i)}
+				m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Postings: []record.Posting{record.Due(n.Now())}})
+			}
+			return m, nil
+		})
+		until(t, "all begun", func() bool { return begun.Load() == jobs })
+		closed := make(chan error, 1)
+		go func() { closed <- n.Close() }()
+		<-n.ShardOf("s").Held.Load().Ctx.Done()
+		close(release)
+		select {
+		case err := <-closed:
+			if err != nil {
+				t.Error(err)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatal("the node does not close")
 		}
-		if nth == jobs {
-			<-release
-		}
-		return func(context.Context) TimerRule {
-			ended.Add(1)
-			return forget
-		}, nil
-	}}
-	n := startNode(t, config)
-	decide(t, n, "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
-		for i := range jobs {
-			key := record.Key{Subject: "s", Table: calls, Rest: fmt.Sprint(i)}
-			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Postings: []record.Posting{record.Due(n.Now())}})
-		}
-		return m, nil
 	})
-	until(t, "all begun", func() bool { return begun.Load() == jobs })
-	closed := make(chan error, 1)
-	go func() { closed <- n.Close() }()
-	<-n.ShardOf("s").Held.Load().Ctx.Done()
-	close(release)
-	select {
-	case err := <-closed:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(20 * time.Second):
-		t.Fatal("the node does not close")
-	}
 }

@@ -108,81 +108,85 @@ func advance(t testing.TB, n *Node, by time.Duration) {
 // What is due when the clock has been moved has run when the move answers: on every
 // shard, once, and what it set itself within that time too. What is not due has not.
 func TestTheClocksMoveRunsWhatIsDue(t *testing.T) {
-	t.Parallel()
-	n := alarmNode(t)
-	for i := range 40 {
-		setAlarm(t, n, alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "3600", "0", "0", "7200")
-	}
-	advance(t, n, 59*time.Minute)
-	for i := range 40 {
-		if lines := rung(t, n, record.Subject(fmt.Sprint("s", i))); len(lines) != 0 {
-			t.Fatalf("s%d: %q a minute early", i, lines)
-		}
-	}
-	for step, want := range []int{3, 3, 4, 4} {
-		advance(t, n, time.Hour)
+	simulate(t, func(t *testing.T) {
+		n := alarmNode(t)
 		for i := range 40 {
-			if lines := rung(t, n, record.Subject(fmt.Sprint("s", i))); len(lines) != want {
-				t.Fatalf("step %d s%d: %q, want %d", step, i, lines, want)
+			setAlarm(t, n, alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "3600", "0", "0", "7200")
+		}
+		advance(t, n, 59*time.Minute)
+		for i := range 40 {
+			if lines := rung(t, n, record.Subject(fmt.Sprint("s", i))); len(lines) != 0 {
+				t.Fatalf("s%d: %q a minute early", i, lines)
 			}
 		}
-	}
+		for step, want := range []int{3, 3, 4, 4} {
+			advance(t, n, time.Hour)
+			for i := range 40 {
+				if lines := rung(t, n, record.Subject(fmt.Sprint("s", i))); len(lines) != want {
+					t.Fatalf("step %d s%d: %q, want %d", step, i, lines, want)
+				}
+			}
+		}
+	})
 }
 
 // Without anybody moving the clock a timer fires when it is due, also one that is set to an
 // earlier time than the loop sleeps until.
 func TestATimerFiresByItself(t *testing.T) {
-	t.Parallel()
-	n := alarmNode(t)
-	setAlarm(t, n, alarmKey("s", "late"), "3600")
-	began := time.Now()
-	setAlarm(t, n, alarmKey("s", "soon"), "0.2")
-	until(t, "rung", func() bool { return len(rung(t, n, "s")) == 1 })
-	if took := time.Since(began); took < 200*time.Millisecond || took > jobs.TimerSleep/2 {
-		t.Errorf("a timer of 0.2 s took %v", took)
-	}
+	simulate(t, func(t *testing.T) {
+		n := alarmNode(t)
+		setAlarm(t, n, alarmKey("s", "late"), "3600")
+		began := time.Now()
+		setAlarm(t, n, alarmKey("s", "soon"), "0.2")
+		until(t, "rung", func() bool { return len(rung(t, n, "s")) == 1 })
+		if took := time.Since(began); took < 200*time.Millisecond || took > jobs.TimerSleep/2 {
+			t.Errorf("a timer of 0.2 s took %v", took)
+		}
+	})
 }
 
 // A record that was written anew, or deleted, has no timer but what it says now.
 func TestAChangedRecordsTimerIsOver(t *testing.T) {
-	t.Parallel()
-	n := alarmNode(t)
-	setAlarm(t, n, alarmKey("s", "later"), "60")
-	setAlarm(t, n, alarmKey("s", "later"), "600")
-	setAlarm(t, n, alarmKey("s", "sooner"), "600")
-	setAlarm(t, n, alarmKey("s", "sooner"), "60")
-	setAlarm(t, n, alarmKey("s", "never"), "60")
-	setAlarm(t, n, alarmKey("s", "never"))
-	setAlarm(t, n, alarmKey("s", "gone"), "60")
-	setAlarm(t, n, alarmKey("s", "back"), "60")
-	setAlarm(t, n, alarmKey("s", "back"), "600")
-	setAlarm(t, n, alarmKey("s", "back"), "60")
-	decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return record.Mutation{Writes: []record.Write{{Key: alarmKey("s", "gone")}}}, nil
+	simulate(t, func(t *testing.T) {
+		n := alarmNode(t)
+		setAlarm(t, n, alarmKey("s", "later"), "60")
+		setAlarm(t, n, alarmKey("s", "later"), "600")
+		setAlarm(t, n, alarmKey("s", "sooner"), "600")
+		setAlarm(t, n, alarmKey("s", "sooner"), "60")
+		setAlarm(t, n, alarmKey("s", "never"), "60")
+		setAlarm(t, n, alarmKey("s", "never"))
+		setAlarm(t, n, alarmKey("s", "gone"), "60")
+		setAlarm(t, n, alarmKey("s", "back"), "60")
+		setAlarm(t, n, alarmKey("s", "back"), "600")
+		setAlarm(t, n, alarmKey("s", "back"), "60")
+		decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return record.Mutation{Writes: []record.Write{{Key: alarmKey("s", "gone")}}}, nil
+		})
+		advance(t, n, 61*time.Second)
+		if lines := rung(t, n, "s"); len(lines) != 2 || !slices.Contains(lines, "sooner 2") || !slices.Contains(lines, "back 3") {
+			t.Errorf("after a minute %q", lines)
+		}
+		advance(t, n, 600*time.Second)
+		if lines := rung(t, n, "s"); len(lines) != 3 || lines[2] != "later 2" {
+			t.Errorf("after ten %q", lines)
+		}
 	})
-	advance(t, n, 61*time.Second)
-	if lines := rung(t, n, "s"); len(lines) != 2 || !slices.Contains(lines, "sooner 2") || !slices.Contains(lines, "back 3") {
-		t.Errorf("after a minute %q", lines)
-	}
-	advance(t, n, 600*time.Second)
-	if lines := rung(t, n, "s"); len(lines) != 3 || lines[2] != "later 2" {
-		t.Errorf("after ten %q", lines)
-	}
 }
 
 // Those of one subject run in the order of their times.
 func TestTimersOfASubjectRunInOrder(t *testing.T) {
-	t.Parallel()
-	n := alarmNode(t)
-	var want []string
-	for i := range 50 { // each due a minute before the last: to set one can take seconds
-		setAlarm(t, n, alarmKey("s", fmt.Sprint("a", 49-i)), fmt.Sprint(60*(55-i)))
-		want = append(want, fmt.Sprintf("a%d 1", i))
-	}
-	advance(t, n, time.Hour)
-	if lines := rung(t, n, "s"); !slices.Equal(lines, want) {
-		t.Errorf("%q", lines)
-	}
+	simulate(t, func(t *testing.T) {
+		n := alarmNode(t)
+		var want []string
+		for i := range 50 { // each due a minute before the last: to set one can take seconds
+			setAlarm(t, n, alarmKey("s", fmt.Sprint("a", 49-i)), fmt.Sprint(60*(55-i)))
+			want = append(want, fmt.Sprintf("a%d 1", i))
+		}
+		advance(t, n, time.Hour)
+		if lines := rung(t, n, "s"); !slices.Equal(lines, want) {
+			t.Errorf("%q", lines)
+		}
+	})
 }
 
 // A rule that fails, in any of the ways there are, holds up nobody, is asked again, and not
@@ -201,8 +205,7 @@ func TestAFailingRuleHoldsUpNobody(t *testing.T) {
 		},
 	}
 	for name, fails := range rules {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			var mu sync.Mutex
 			asked, healthy := 0, false
 			n := alarmNode(t, func(c *Config) {
@@ -245,157 +248,161 @@ func TestAFailingRuleHoldsUpNobody(t *testing.T) {
 
 // A node that starts runs what has come due while it was away.
 func TestWhatCameDueMeanwhileIsDone(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	n := startNode(t, config) // without rules: nothing is done
-	for i := range 20 {
-		setAlarm(t, n, alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "0")
-	}
-	closeNode(t, n)
-	withAlarms(&config)
-	n = startNode(t, config)
-	defer closeNode(t, n)
-	if err := n.RunTimers(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 20 {
-		if lines := rung(t, n, record.Subject(fmt.Sprint("s", i))); len(lines) != 1 {
-			t.Errorf("s%d: %q", i, lines)
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		n := startNode(t, config) // without rules: nothing is done
+		for i := range 20 {
+			setAlarm(t, n, alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "0")
 		}
-	}
+		closeNode(t, n)
+		withAlarms(&config)
+		n = startNode(t, config)
+		defer closeNode(t, n)
+		if err := n.RunTimers(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 20 {
+			if lines := rung(t, n, record.Subject(fmt.Sprint("s", i))); len(lines) != 1 {
+				t.Errorf("s%d: %q", i, lines)
+			}
+		}
+	})
 }
 
 // A job does its work outside; what it returns is written once, and it is done again only
 // when it is due again.
 func TestAJobIsDoneAndWrittenDown(t *testing.T) {
-	t.Parallel()
-	var mu sync.Mutex
-	done := map[string]int{}
-	n := alarmNode(t, func(c *Config) {
-		c.Tasks = map[record.Table]TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (Job, error) {
-			old, _, err := v.Get(key)
-			return func(ctx context.Context) TimerRule {
-				mu.Lock()
-				done[key.Rest]++
-				mu.Unlock()
-				return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-					w := record.Write{Key: key, Version: old.Version + 1}
-					if old.Version < 3 {
-						w.Postings = []record.Posting{record.Due(now)}
+	simulate(t, func(t *testing.T) {
+		var mu sync.Mutex
+		done := map[string]int{}
+		n := alarmNode(t, func(c *Config) {
+			c.Tasks = map[record.Table]TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (Job, error) {
+				old, _, err := v.Get(key)
+				return func(ctx context.Context) TimerRule {
+					mu.Lock()
+					done[key.Rest]++
+					mu.Unlock()
+					return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+						w := record.Write{Key: key, Version: old.Version + 1}
+						if old.Version < 3 {
+							w.Postings = []record.Posting{record.Due(now)}
+						}
+						return record.Mutation{Writes: []record.Write{w}}, nil
 					}
-					return record.Mutation{Writes: []record.Write{w}}, nil
-				}
-			}, err
-		}}
-	})
-	for i := range 100 { // more than run at once
-		subject := record.Subject(fmt.Sprint("s", i%7))
-		decide(t, n, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{
-				Key: record.Key{Subject: subject, Table: calls, Rest: fmt.Sprint(i)}, Version: 1, Postings: []record.Posting{record.Due(n.Now())},
-			}}}, nil
+				}, err
+			}}
 		})
-	}
-	until(t, "all done three times", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		total := 0
-		for _, times := range done {
-			total += times
+		for i := range 100 { // more than run at once
+			subject := record.Subject(fmt.Sprint("s", i%7))
+			decide(t, n, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{
+					Key: record.Key{Subject: subject, Table: calls, Rest: fmt.Sprint(i)}, Version: 1, Postings: []record.Posting{record.Due(n.Now())},
+				}}}, nil
+			})
 		}
-		return len(done) == 100 && total == 300
+		until(t, "all done three times", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			total := 0
+			for _, times := range done {
+				total += times
+			}
+			return len(done) == 100 && total == 300
+		})
 	})
 }
 
 // Jobs that wait for something slow take no places of another kind, be it of their table or of another.
 func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
-	t.Parallel()
-	const others record.Table = 204
-	var mu sync.Mutex
-	begun := map[string]int{}
-	count := func(kind string) int {
-		mu.Lock()
-		defer mu.Unlock()
-		return begun[kind]
-	}
-	stuck := make(chan struct{})
-	defer close(stuck)
-	task := func(_ record.Reader, key record.Key, _ time.Time) (Job, error) {
-		kind, _, _ := strings.Cut(key.Rest, "/")
-		if kind == "later" && count(kind) == 0 {
+	simulate(t, func(t *testing.T) {
+		const others record.Table = 204
+		var mu sync.Mutex
+		begun := map[string]int{}
+		count := func(kind string) int {
 			mu.Lock()
 			defer mu.Unlock()
-			begun[kind]++
-			return nil, ErrLater
+			return begun[kind]
 		}
-		return func(ctx context.Context) TimerRule {
-			mu.Lock()
-			begun[kind]++
-			mu.Unlock()
-			if kind == "slow" {
-				select {
-				case <-stuck:
-				case <-ctx.Done():
+		stuck := make(chan struct{})
+		defer close(stuck)
+		task := func(_ record.Reader, key record.Key, _ time.Time) (Job, error) {
+			kind, _, _ := strings.Cut(key.Rest, "/")
+			if kind == "later" && count(kind) == 0 {
+				mu.Lock()
+				defer mu.Unlock()
+				begun[kind]++
+				return nil, ErrLater
+			}
+			return func(ctx context.Context) TimerRule {
+				mu.Lock()
+				begun[kind]++
+				mu.Unlock()
+				if kind == "slow" {
+					select {
+					case <-stuck:
+					case <-ctx.Done():
+					}
 				}
+				return forget
+			}, nil
+		}
+		n := alarmNode(t, func(c *Config) {
+			c.Shards = 1
+			c.Tasks = map[record.Table]TimerTask{calls: task, others: task}
+			c.TaskKind = func(key record.Key) TaskKind {
+				if strings.HasPrefix(key.Rest, "slow") {
+					return TaskKind{Name: "slow", Places: 5}
+				}
+				return TaskKind{}
 			}
-			return forget
-		}, nil
-	}
-	n := alarmNode(t, func(c *Config) {
-		c.Shards = 1
-		c.Tasks = map[record.Table]TimerTask{calls: task, others: task}
-		c.TaskKind = func(key record.Key) TaskKind {
-			if strings.HasPrefix(key.Rest, "slow") {
-				return TaskKind{Name: "slow", Places: 5}
-			}
-			return TaskKind{}
+		})
+		write := func(table record.Table, rest string) {
+			writeCall(t, n, record.Key{Subject: "s", Table: table, Rest: rest}, 1, n.Now())
+		}
+		for i := range 8 {
+			write(calls, fmt.Sprint("slow/", i))
+		}
+		until(t, "the slow ones have their places", func() bool { return count("slow") == 5 })
+		write(calls, "quick")
+		write(others, "other")
+		write(calls, "later")
+		until(t, "the others are done", func() bool { return count("quick") == 1 && count("other") == 1 && count("later") == 2 })
+		if slow := count("slow"); slow != 5 {
+			t.Errorf("%d slow ones at once", slow)
 		}
 	})
-	write := func(table record.Table, rest string) {
-		writeCall(t, n, record.Key{Subject: "s", Table: table, Rest: rest}, 1, n.Now())
-	}
-	for i := range 8 {
-		write(calls, fmt.Sprint("slow/", i))
-	}
-	until(t, "the slow ones have their places", func() bool { return count("slow") == 5 })
-	write(calls, "quick")
-	write(others, "other")
-	write(calls, "later")
-	until(t, "the others are done", func() bool { return count("quick") == 1 && count("other") == 1 && count("later") == 2 })
-	if slow := count("slow"); slow != 5 {
-		t.Errorf("%d slow ones at once", slow)
-	}
 }
 
 // The clock's move waits for jobs too, and for those that come due when they are done.
 func TestTheClocksMoveWaitsForJobs(t *testing.T) {
-	t.Parallel()
-	var done atomic.Int64
-	n := alarmNode(t, func(c *Config) {
-		c.Tasks = map[record.Table]TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (Job, error) {
-			old, _, err := v.Get(key)
-			return func(ctx context.Context) TimerRule {
-				<-time.After(20 * time.Millisecond)
-				done.Add(1)
-				return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-					w := record.Write{Key: key, Version: old.Version + 1}
-					if old.Version < 5 {
-						w.Postings = []record.Posting{record.Due(now)}
+	simulate(t, func(t *testing.T) {
+		var done atomic.Int64
+		n := alarmNode(t, func(c *Config) {
+			c.Tasks = map[record.Table]TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (Job, error) {
+				old, _, err := v.Get(key)
+				return func(ctx context.Context) TimerRule {
+					pause(t, 20*time.Millisecond)
+					done.Add(1)
+					return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+						w := record.Write{Key: key, Version: old.Version + 1}
+						if old.Version < 5 {
+							w.Postings = []record.Posting{record.Due(now)}
+						}
+						return record.Mutation{Writes: []record.Write{w}}, nil
 					}
-					return record.Mutation{Writes: []record.Write{w}}, nil
-				}
-			}, err
-		}}
+				}, err
+			}}
+		})
+		decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return record.Mutation{Writes: []record.Write{{
+				Key: record.Key{Subject: "s", Table: calls}, Version: 1, Postings: []record.Posting{record.Due(n.Now().Add(time.Hour))},
+			}}}, nil
+		})
+		advance(t, n, time.Hour)
+		if times := done.Load(); times != 5 {
+			t.Errorf("done %d times", times)
+		}
 	})
-	decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return record.Mutation{Writes: []record.Write{{
-			Key: record.Key{Subject: "s", Table: calls}, Version: 1, Postings: []record.Posting{record.Due(n.Now().Add(time.Hour))},
-		}}}, nil
-	})
-	advance(t, n, time.Hour)
-	if times := done.Load(); times != 5 {
-		t.Errorf("done %d times", times)
-	}
 }
 
 func TestAProfileMayNotSearchWhatIsDue(t *testing.T) {

@@ -8,31 +8,32 @@ import (
 
 // Between the store's batch and what follows from it nothing may raise V: a new leadership, or a leader's word, can come just then.
 func TestNothingIsVisibleThatWasNotFed(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-	r := n.ShardOf("s1").Held.Load()
-	r.Stall.Lock()
-	done := make(chan error, 1)
-	go func() {
-		_, err := n.Decide(t.Context(), "s1", record.RequestID{}, put("s1", "ann", "hull"))
-		done <- err
-	}()
-	until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Fed.Load() })
-	r.Announce(r.State.AppliedIndex())
-	r.Expose()
-	visible, fed := r.Visible.Load(), r.Fed.Load()
-	body, _ := get(t, n, "s1", Freshness{})
-	found, _ := find(t, n, fieldTown, "leeds", 5)
-	r.Stall.Unlock()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if visible > fed || body != "ann|leeds" || len(found) != 1 {
-		t.Errorf("visible %d, fed %d: reads %q, finds %d in leeds", visible, fed, body, len(found))
-	}
-	if found, _ := find(t, n, fieldTown, "hull", 5); len(found) != 1 {
-		t.Errorf("%d are found in hull", len(found))
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
+		r := n.ShardOf("s1").Held.Load()
+		r.Stall.Lock()
+		done := make(chan error, 1)
+		go func() {
+			_, err := n.Decide(t.Context(), "s1", record.RequestID{}, put("s1", "ann", "hull"))
+			done <- err
+		}()
+		until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Fed.Load() })
+		r.Announce(r.State.AppliedIndex())
+		r.Expose()
+		visible, fed := r.Visible.Load(), r.Fed.Load()
+		body, _ := get(t, n, "s1", Freshness{})
+		found, _ := find(t, n, fieldTown, "leeds", 5)
+		r.Stall.Unlock()
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		if visible > fed || body != "ann|leeds" || len(found) != 1 {
+			t.Errorf("visible %d, fed %d: reads %q, finds %d in leeds", visible, fed, body, len(found))
+		}
+		if found, _ := find(t, n, fieldTown, "hull", 5); len(found) != 1 {
+			t.Errorf("%d are found in hull", len(found))
+		}
+	})
 }

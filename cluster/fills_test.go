@@ -63,94 +63,96 @@ func (r *restores) Handle(_ context.Context, line slog.Record) error {
 // A shard that is written while it is copied, by far more than its log usually keeps, is
 // copied once: the rest comes from the log.
 func TestACopyIsNotOutrunByWriters(t *testing.T) {
-	t.Parallel()
-	small := func(c *Config) {
-		c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
-		c.Shards, c.Voters = 1, 3
-	}
-	nodes := startCluster(t, 2, small)
-	populate(t, nodes[0], 60)
-	disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
-	config := networkConfig(t, t.TempDir(), "n3", small, func(c *Config) { c.FS = disk })
-	counted := &restores{}
-	config.Logger = slog.New(counted)
-	joined := join(t, nodes[0], config)
-	select {
-	case <-disk.arrived:
-	case <-time.After(30 * time.Second):
-		t.Fatal("no state is sent")
-	}
-	term := replicaOf(nodes[0], 1).Group().Term()
-	leader, _ := leading(t, nodes)
-	before := leader.Shards()[1].Held.Load().Group().LastIndex()
-	for i := range 300 {
-		subject := record.Subject(fmt.Sprint("s", i%60))
-		decide(t, leader, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i%60), "leeds"))
-	}
-	written := leader.Shards()[1].Held.Load().Group().LastIndex() - before
-	close(disk.open)
-	leaders := 0 // on a busy machine they change meanwhile, and each may send its state
-	until(t, "it votes", func() bool {
-		leaders = 1 + int(replicaOf(nodes[0], 1).Group().Term()-term)
-		r := replicaOf(joined, 1)
-		return r != nil && r.Votes()
-	})
-	settle(t, nodes[0])
-	everyone(t, []*Node{joined}, 60)
-	counted.mu.Lock()
-	defer counted.mu.Unlock()
-	if counted.count < 1 || counted.count > leaders || written < 300 {
-		t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
-	}
-	first, last, err := leader.Store.Log(1).Bounds()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := 0; last-first > 100; i++ { // what was kept goes with the next entries
-		if i == 100 {
-			t.Fatalf("the log still has %d to %d", first, last)
+	simulate(t, func(t *testing.T) {
+		small := func(c *Config) {
+			c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
+			c.Shards, c.Voters = 1, 3
 		}
-		decide(t, leader, "s1", record.RequestID{}, put("s1", "name1", "leeds"))
-		if first, last, err = leader.Store.Log(1).Bounds(); err != nil {
+		nodes := startCluster(t, 2, small)
+		populate(t, nodes[0], 60)
+		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
+		config := networkConfig(t, t.TempDir(), "n3", small, func(c *Config) { c.FS = disk })
+		counted := &restores{}
+		config.Logger = slog.New(counted)
+		joined := join(t, nodes[0], config)
+		select {
+		case <-disk.arrived:
+		case <-time.After(30 * time.Second):
+			t.Fatal("no state is sent")
+		}
+		term := replicaOf(nodes[0], 1).Group().Term()
+		leader, _ := leading(t, nodes)
+		before := leader.Shards()[1].Held.Load().Group().LastIndex()
+		for i := range 300 {
+			subject := record.Subject(fmt.Sprint("s", i%60))
+			decide(t, leader, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i%60), "leeds"))
+		}
+		written := leader.Shards()[1].Held.Load().Group().LastIndex() - before
+		close(disk.open)
+		leaders := 0 // on a busy machine they change meanwhile, and each may send its state
+		until(t, "it votes", func() bool {
+			leaders = 1 + int(replicaOf(nodes[0], 1).Group().Term()-term)
+			r := replicaOf(joined, 1)
+			return r != nil && r.Votes()
+		})
+		settle(t, nodes[0])
+		everyone(t, []*Node{joined}, 60)
+		counted.mu.Lock()
+		defer counted.mu.Unlock()
+		if counted.count < 1 || counted.count > leaders || written < 300 {
+			t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
+		}
+		first, last, err := leader.Store.Log(1).Bounds()
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
+		for i := 0; last-first > 100; i++ { // what was kept goes with the next entries
+			if i == 100 {
+				t.Fatalf("the log still has %d to %d", first, last)
+			}
+			decide(t, leader, "s1", record.RequestID{}, put("s1", "name1", "leeds"))
+			if first, last, err = leader.Store.Log(1).Bounds(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
 }
 
 // A replica that comes back to a node gets no vote for what the one before it had.
 func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
-	t.Parallel()
-	disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
-	nodes := startCluster(t, 3, func(c *Config) {
-		c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
-		c.Shards = 1
-		if c.NodeID == "n3" {
-			c.FS = disk
+	simulate(t, func(t *testing.T) {
+		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
+		nodes := startCluster(t, 3, func(c *Config) {
+			c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
+			c.Shards = 1
+			if c.NodeID == "n3" {
+				c.FS = disk
+			}
+		})
+		t.Cleanup(sync.OnceFunc(func() { close(disk.open) })) // before the nodes are closed
+		populate(t, nodes[0], 2*shard.CaughtUpBy)             // an empty replica lacks more than may be lacked
+		settle(t, nodes[0])
+		until(t, "n1 leads", func() bool { // the planner may be handing over just now
+			return nodes[0].TransferLeader(t.Context(), 1, "n1") == nil
+		})
+		if _, err := nodes[0].MoveReplica(t.Context(), 1, "n3", ""); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-disk.arrived:
+		case <-time.After(30 * time.Second):
+			t.Fatal("no state is sent")
+		}
+		leader, _ := leading(t, nodes)
+		raw, err := leader.Control.Answer(t.Context(), shard.CallGroups, nil)
+		var says struct{ Leads []placement.Group }
+		if err = errors.Join(err, json.Unmarshal(raw, &says)); err != nil || len(says.Leads) == 0 {
+			t.Fatalf("%s, %v", raw, err)
+		}
+		for _, g := range says.Leads {
+			if g.Shard == 1 && slices.ContainsFunc(g.CaughtUp, func(s placement.Server) bool { return s.Node == "n3" }) {
+				t.Error("it is to vote, and has nothing")
+			}
 		}
 	})
-	t.Cleanup(sync.OnceFunc(func() { close(disk.open) })) // before the nodes are closed
-	populate(t, nodes[0], 2*shard.CaughtUpBy)             // an empty replica lacks more than may be lacked
-	settle(t, nodes[0])
-	until(t, "n1 leads", func() bool { // the planner may be handing over just now
-		return nodes[0].TransferLeader(t.Context(), 1, "n1") == nil
-	})
-	if _, err := nodes[0].MoveReplica(t.Context(), 1, "n3", ""); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-disk.arrived:
-	case <-time.After(30 * time.Second):
-		t.Fatal("no state is sent")
-	}
-	leader, _ := leading(t, nodes)
-	raw, err := leader.Control.Answer(t.Context(), shard.CallGroups, nil)
-	var says struct{ Leads []placement.Group }
-	if err = errors.Join(err, json.Unmarshal(raw, &says)); err != nil || len(says.Leads) == 0 {
-		t.Fatalf("%s, %v", raw, err)
-	}
-	for _, g := range says.Leads {
-		if g.Shard == 1 && slices.ContainsFunc(g.CaughtUp, func(s placement.Server) bool { return s.Node == "n3" }) {
-			t.Error("it is to vote, and has nothing")
-		}
-	}
 }

@@ -10,50 +10,52 @@ import (
 
 // A planner or a group that is out of date asks late to open what votes by now.
 func TestALateOpenErasesNoVoter(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	populate(t, nodes[0], 20)
-	until(t, "stored", func() bool { return nodes[0].Directory.Load().Stored })
-	version := nodes[0].Directory.Load().Placement.Version
-	for _, n := range nodes {
-		r := n.Shards()[1].Held.Load()
-		if r.Established() {
-			continue
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		populate(t, nodes[0], 20)
+		until(t, "stored", func() bool { return nodes[0].Directory.Load().Stored })
+		version := nodes[0].Directory.Load().Placement.Version
+		for _, n := range nodes {
+			r := n.Shards()[1].Held.Load()
+			if r.Established() {
+				continue
+			}
+			before, term := r.Group().LastIndex(), r.Group().Term()
+			err := n.openEmpty(t.Context(), control.OpenRequest{Shard: 1, Version: version})
+			if now := n.Shards()[1].Held.Load(); now != r {
+				t.Fatalf("%v: a voter with a log up to %d in term %d was erased; it has %d, term %d", err, before, term, now.Group().LastIndex(), now.Group().Term())
+			}
+			return
 		}
-		before, term := r.Group().LastIndex(), r.Group().Term()
-		err := n.openEmpty(t.Context(), control.OpenRequest{Shard: 1, Version: version})
-		if now := n.Shards()[1].Held.Load(); now != r {
-			t.Fatalf("%v: a voter with a log up to %d in term %d was erased; it has %d, term %d", err, before, term, now.Group().LastIndex(), now.Group().Term())
-		}
-		return
-	}
+	})
 }
 
 // A replica that was erased and comes back to its node owes its group what it promised before: there may be servers
 // that still count on it.
 func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	s := n.Shards()[1]
-	before := s.Held.Load().Group().Term()
-	n.mu.Lock()
-	err := n.erase(t.Context(), s.ID, holding{How: added})
-	n.mu.Unlock()
-	if err != nil {
-		t.Fatal(err)
-	}
-	back, err := n.openReplica(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Held.Store(back)
-	if err := back.Join(nil); err != nil {
-		t.Fatal(err)
-	}
-	if g := back.Group(); before == 0 || g.Term() != before || g.LastIndex() != 0 {
-		t.Errorf("it is in term %d with a log up to %d, and was in term %d", g.Term(), g.LastIndex(), before)
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		s := n.Shards()[1]
+		before := s.Held.Load().Group().Term()
+		n.mu.Lock()
+		err := n.erase(t.Context(), s.ID, holding{How: added})
+		n.mu.Unlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		back, err := n.openReplica(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Held.Store(back)
+		if err := back.Join(nil); err != nil {
+			t.Fatal(err)
+		}
+		if g := back.Group(); before == 0 || g.Term() != before || g.LastIndex() != 0 {
+			t.Errorf("it is in term %d with a log up to %d, and was in term %d", g.Term(), g.LastIndex(), before)
+		}
+	})
 }
 
 // A node that joins and dies before it follows the control group is not waited for: its

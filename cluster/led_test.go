@@ -10,33 +10,34 @@ import (
 
 // Clients are told of the leaders that they can save a hop to: in their data centre, and with an address.
 func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
-	t.Parallel()
-	addresses := map[string]string{"n1": "n1:9090", "n2": "n2:9090", "n3": "0.0.0.0:9090", "n4": "n4:9090"}
-	nodes := startCluster(t, 4, func(c *Config) {
-		c.Shards, c.Network.GRPC = 8, addresses[c.NodeID]
-		if c.DataCentre = "leeds"; c.NodeID == "n4" {
-			c.DataCentre = "slough"
-		}
-	})
-	settle(t, nodes[0])
-	for _, at := range nodes {
-		until(t, "it knows who leads", func() bool {
-			if at.Ready(t.Context()) != nil { // who has no replica knows whom it asked last
-				return false
+	simulate(t, func(t *testing.T) {
+		addresses := map[string]string{"n1": "n1:9090", "n2": "n2:9090", "n3": "0.0.0.0:9090", "n4": "n4:9090"}
+		nodes := startCluster(t, 4, func(c *Config) {
+			c.Shards, c.Network.GRPC = 8, addresses[c.NodeID]
+			if c.DataCentre = "leeds"; c.NodeID == "n4" {
+				c.DataCentre = "slough"
 			}
-			var want []Led
-			for id := placement.ShardID(1); id <= 8; id++ {
-				of, _ := at.Directory.Load().Placement.Shard(id)
-				leads := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[id].Leads() != nil })
-				if leads < 0 {
+		})
+		settle(t, nodes[0])
+		for _, at := range nodes {
+			until(t, "it knows who leads", func() bool {
+				if at.Ready(t.Context()) != nil { // who has no replica knows whom it asked last
 					return false
 				}
-				leader := nodes[leads].identity.Node
-				if leader != "n3" && (leader == "n4") == (at.identity.Node == "n4") {
-					want = append(want, Led{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
+				var want []Led
+				for id := placement.ShardID(1); id <= 8; id++ {
+					of, _ := at.Directory.Load().Placement.Shard(id)
+					leads := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[id].Leads() != nil })
+					if leads < 0 {
+						return false
+					}
+					leader := nodes[leads].identity.Node
+					if leader != "n3" && (leader == "n4") == (at.identity.Node == "n4") {
+						want = append(want, Led{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
+					}
 				}
-			}
-			return slices.Equal(at.Leaders(), want)
-		})
-	}
+				return slices.Equal(at.Leaders(), want)
+			})
+		}
+	})
 }

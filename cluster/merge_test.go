@@ -171,64 +171,65 @@ func TestMergeOfALoneNode(t *testing.T) {
 // Deliveries that wait in either shard come before later ones. Events of both can be replayed, under the ids that they had, and
 // are not delivered again by themselves.
 func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
-	t.Parallel()
-	var ids sync.Map // by what the event says
-	n, p := postNode(t, twoShards, func(c *Config) {
-		match := c.Outbox.Match
-		c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
-			if first, _ := ids.LoadOrStore(string(e.Subject)+string(e.Body), e.EventID); first != e.EventID {
-				t.Errorf("the event %v has become %v", first, e.EventID)
+	simulate(t, func(t *testing.T) {
+		var ids sync.Map // by what the event says
+		n, p := postNode(t, twoShards, func(c *Config) {
+			match := c.Outbox.Match
+			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+				if first, _ := ids.LoadOrStore(string(e.Subject)+string(e.Body), e.EventID); first != e.EventID {
+					t.Errorf("the event %v has become %v", first, e.EventID)
+				}
+				return match(v, e)
 			}
-			return match(v, e)
-		}
-	})
-	const people = 12
-	tellAll := func(text string) {
-		for i := range people {
-			to := []string{"both", "first", "second"}
-			if text == "1" { // one mailbox waits in both shards, and one in each alone
-				to = []string{"both", to[n.Shard(trafficSubject(i))]}
+		})
+		const people = 12
+		tellAll := func(text string) {
+			for i := range people {
+				to := []string{"both", "first", "second"}
+				if text == "1" { // one mailbox waits in both shards, and one in each alone
+					to = []string{"both", to[n.Shard(trafficSubject(i))]}
+				}
+				tell(t, n, trafficSubject(i), text, to...)
 			}
-			tell(t, n, trafficSubject(i), text, to...)
 		}
-	}
-	mailboxes := []record.Subject{"both", "first", "second"}
-	shut := func(closed bool) {
+		mailboxes := []record.Subject{"both", "first", "second"}
+		shut := func(closed bool) {
+			for _, m := range mailboxes {
+				p.shut(m, closed)
+			}
+		}
+		began := n.Now()
+		shut(true)
+		tellAll("1")
+		whenLed(t, func() error { return n.Delivered(t.Context()) })
+		for range 8 { // the queues rest longer each time
+			advance(t, n, time.Hour)
+		}
+		last := merge(t, n, 1, 2)
+		shut(false) // what comes now would be taken at once, before the queues are tried again
+		tellAll("2")
+		split(t, n, last)
+		tellAll("3")
+		arrived := 0
+		until(t, "all has arrived", func() bool {
+			advance(t, n, time.Hour)
+			arrived = len(inbox(t, n, "both")) + len(inbox(t, n, "first")) + len(inbox(t, n, "second"))
+			return arrived >= 8*people
+		})
 		for _, m := range mailboxes {
-			p.shut(m, closed)
-		}
-	}
-	began := n.Now()
-	shut(true)
-	tellAll("1")
-	whenLed(t, func() error { return n.Delivered(t.Context()) })
-	for range 8 { // the queues rest longer each time
-		advance(t, n, time.Hour)
-	}
-	last := merge(t, n, 1, 2)
-	shut(false) // what comes now would be taken at once, before the queues are tried again
-	tellAll("2")
-	split(t, n, last)
-	tellAll("3")
-	arrived := 0
-	until(t, "all has arrived", func() bool {
-		advance(t, n, time.Hour)
-		arrived = len(inbox(t, n, "both")) + len(inbox(t, n, "first")) + len(inbox(t, n, "second"))
-		return arrived >= 8*people
-	})
-	for _, m := range mailboxes {
-		lines := inbox(t, n, m)
-		for i := range people {
-			of := string(trafficSubject(i)) + " "
-			got := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, of) })
-			if !slices.IsSorted(got) || arrived != 8*people {
-				t.Errorf("%s has %q, and all have %d", m, got, arrived)
+			lines := inbox(t, n, m)
+			for i := range people {
+				of := string(trafficSubject(i)) + " "
+				got := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, of) })
+				if !slices.IsSorted(got) || arrived != 8*people {
+					t.Errorf("%s has %q, and all have %d", m, got, arrived)
+				}
 			}
 		}
-	}
-	if again, err := n.Replay(t.Context(), "both", began); again != 3*people || err != nil {
-		t.Errorf("%d are replayed: %v", again, err)
-	}
+		if again, err := n.Replay(t.Context(), "both", began); again != 3*people || err != nil {
+			t.Errorf("%d are replayed: %v", again, err)
+		}
+	})
 }
 
 // Three nodes merge under traffic, while a fourth that holds no shard takes requests too. With replicas on all four, the shards
@@ -236,7 +237,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 func TestMergeOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
-		t.Run(fmt.Sprint("leases ", leases), func(t *testing.T) {
+		runSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
 			changes := []func(*Config){newPost().config, func(c *Config) { c.Shards, c.ReadLeases = 3, leases }}
 			nodes := startCluster(t, 3, changes...)
 			nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", changes...)))
@@ -260,7 +261,7 @@ func TestMergeOfThreeNodes(t *testing.T) {
 func TestMergeWhileANodeIsAway(t *testing.T) {
 	t.Parallel()
 	for name, log := range map[string]func(*Config){"by the log": twoShards, "by copies": compactOften} {
-		t.Run(name, func(t *testing.T) {
+		runSimulated(t, name, func(t *testing.T) {
 			const people = 60
 			nodes := startCluster(t, 3, log, twoShards)
 			populate(t, nodes[0], people)
@@ -298,204 +299,208 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 // A node that was away for the freeze meets the merge in the log of the shard that goes on, and gets a copy in its place. Until it
 // has that, its folder is nothing to recover the shard from.
 func TestAMergeThatANodeCannotApply(t *testing.T) {
-	t.Parallel()
-	const people = 60
-	nodes := startCluster(t, 3, twoShards)
-	populate(t, nodes[0], people)
-	settle(t, nodes[0])
-	config := nodes[2].config
-	closeNode(t, nodes[2])
-	last := merge(t, nodes[0], 1, 2)
-	populate(t, nodes[0], 2*people)
-	ready(t, nodes[0])
+	simulate(t, func(t *testing.T) {
+		const people = 60
+		nodes := startCluster(t, 3, twoShards)
+		populate(t, nodes[0], people)
+		settle(t, nodes[0])
+		config := nodes[2].config
+		closeNode(t, nodes[2])
+		last := merge(t, nodes[0], 1, 2)
+		populate(t, nodes[0], 2*people)
+		ready(t, nodes[0])
 
-	// Its log of that shard is given the entries that it would get first.
-	store, err := folder.OpenStopped(config.Dir, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	from, to := nodes[0].Store.Log(uint32(last)), store.Log(uint32(last))
-	_, has, err := to.Bounds()
-	var entries [][]byte
-	for index := has + 1; index <= replicaOf(nodes[0], last).State.Bounds().Since && err == nil; index++ {
-		var entry []byte
-		entry, err = from.Get(index)
-		entries = append(entries, entry)
-	}
-	if err := errors.Join(err, to.Append(has+1, entries), store.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := Recover(t.Context(), config.Dir, nil); !errors.Is(err, errIncomplete) {
-		t.Fatalf("a recovery from its folder: %v", err)
-	}
+		// Its log of that shard is given the entries that it would get first.
+		store, err := folder.OpenStopped(config.Dir, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		from, to := nodes[0].Store.Log(uint32(last)), store.Log(uint32(last))
+		_, has, err := to.Bounds()
+		var entries [][]byte
+		for index := has + 1; index <= replicaOf(nodes[0], last).State.Bounds().Since && err == nil; index++ {
+			var entry []byte
+			entry, err = from.Get(index)
+			entries = append(entries, entry)
+		}
+		if err := errors.Join(err, to.Append(has+1, entries), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if err := Recover(t.Context(), config.Dir, nil); !errors.Is(err, errIncomplete) {
+			t.Fatalf("a recovery from its folder: %v", err)
+		}
 
-	config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
-	nodes[2] = follow(t, nodes[0], config)
-	everyone(t, nodes, 2*people)
-	folded(t, nodes...)
-	compareAll(t, nodes[2])
+		config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
+		nodes[2] = follow(t, nodes[0], config)
+		everyone(t, nodes, 2*people)
+		folded(t, nodes...)
+		compareAll(t, nodes[2])
+	})
 }
 
 // A frozen shard answers no read. The leader that was to absorb it is lost, and the next one does it. A folder from that moment is
 // recovered with both shards.
 func TestMergeOutlivesItsLeader(t *testing.T) {
-	t.Parallel()
-	const people = 60
-	p := newPost()
-	nodes := startCluster(t, 3, twoShards, p.config)
-	populate(t, nodes[0], people)
-	planned, release := holdAtFreeze(t, p, nodes...)
-	for _, n := range nodes {
-		ends := replicaOf(n, planned.Shard)
-		v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().Own("any"), Freshness{}, nil)
-		if err == nil {
-			v.Close()
+	simulate(t, func(t *testing.T) {
+		const people = 60
+		p := newPost()
+		nodes := startCluster(t, 3, twoShards, p.config)
+		populate(t, nodes[0], people)
+		planned, release := holdAtFreeze(t, p, nodes...)
+		for _, n := range nodes {
+			ends := replicaOf(n, planned.Shard)
+			v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().Own("any"), Freshness{}, nil)
+			if err == nil {
+				v.Close()
+			}
+			if !errors.Is(err, shard.ErrMoved) {
+				t.Errorf("a read of the frozen shard at %s: %v", n.identity.Node, err)
+			}
 		}
-		if !errors.Is(err, shard.ErrMoved) {
-			t.Errorf("a read of the frozen shard at %s: %v", n.identity.Node, err)
+		into := replicaOf(nodes[0], planned.Into)
+		voters := []raft.Server{{ID: raft.ServerID(into.Server)}, {ID: "n8@1"}, {ID: "n9@1"}}
+		frozen := shard.MergeRequest{Shard: ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().Frozen}
+		if err := (shard.Merger{Replica: into}).Ready(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
+			t.Errorf("with the frozen state on one of three voters: %v", err)
 		}
-	}
-	into := replicaOf(nodes[0], planned.Into)
-	voters := []raft.Server{{ID: raft.ServerID(into.Server)}, {ID: "n8@1"}, {ID: "n9@1"}}
-	frozen := shard.MergeRequest{Shard: ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().Frozen}
-	if err := (shard.Merger{Replica: into}).Ready(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
-		t.Errorf("with the frozen state on one of three voters: %v", err)
-	}
-	lost := slices.IndexFunc(nodes, func(n *Node) bool { return replicaOf(n, planned.Into).Established() })
-	config := nodes[max(lost, 0)].config
-	closeNode(t, nodes[max(lost, 0)])
-	nodes = slices.Delete(nodes, max(lost, 0), max(lost, 0)+1)
-	release()
-	awaitMerge(t, nodes[0], planned)
-	everyone(t, nodes, people)
-	for _, n := range nodes {
-		closeNode(t, n)
-	}
-	if err := Recover(t.Context(), config.Dir, nil); err != nil {
-		t.Fatal(err)
-	}
-	config.Network = networkConfig(t, t.TempDir(), config.NodeID).Network
-	alone := startNode(t, config)
-	defer closeNode(t, alone)
-	populate(t, alone, people)
-	merge(t, alone, 1, 2)
-	everyone(t, []*Node{alone}, people)
+		lost := slices.IndexFunc(nodes, func(n *Node) bool { return replicaOf(n, planned.Into).Established() })
+		config := nodes[max(lost, 0)].config
+		closeNode(t, nodes[max(lost, 0)])
+		nodes = slices.Delete(nodes, max(lost, 0), max(lost, 0)+1)
+		release()
+		awaitMerge(t, nodes[0], planned)
+		everyone(t, nodes, people)
+		for _, n := range nodes {
+			closeNode(t, n)
+		}
+		if err := Recover(t.Context(), config.Dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		config.Network = networkConfig(t, t.TempDir(), config.NodeID).Network
+		alone := startNode(t, config)
+		defer closeNode(t, alone)
+		populate(t, alone, people)
+		merge(t, alone, 1, 2)
+		everyone(t, []*Node{alone}, people)
+	})
 }
 
 // The power is lost at each step of a merge. The node finishes it by itself, and has all that it had acknowledged.
 func TestMergeSurvivesALossOfPower(t *testing.T) {
-	t.Parallel()
-	const people = 40
-	config, p := testConfig(t.TempDir()), newPost()
-	twoShards(&config)
-	p.config(&config)
-	disk := storage.NewCrashableMemFS()
-	config.FS = disk
-	n := startNode(t, config)
-	crashes := map[string]*storage.CrashableFS{}
-	crash := func(step string) { // with the state as it happens to be on disk, and flushed
-		crashes[step] = storage.CrashClone(disk, 50, 1)
-		if err := n.Store.Flush(); err != nil {
+	simulate(t, func(t *testing.T) {
+		const people = 40
+		config, p := testConfig(t.TempDir()), newPost()
+		twoShards(&config)
+		p.config(&config)
+		disk := storage.NewCrashableMemFS()
+		config.FS = disk
+		n := startNode(t, config)
+		crashes := map[string]*storage.CrashableFS{}
+		crash := func(step string) { // with the state as it happens to be on disk, and flushed
+			crashes[step] = storage.CrashClone(disk, 50, 1)
+			if err := n.Store.Flush(); err != nil {
+				t.Fatal(err)
+			}
+			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
+		}
+		populate(t, n, people)
+		planned, release := holdAtFreeze(t, p, n)
+		crash("frozen")
+		n.holder.mu.Lock() // so the shard that ends is not erased
+		release()
+		until(t, "the merge is visible", n.Numbered(ShardID(planned.Shard)).IsRetired)
+		populate(t, n, people)
+		crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
+		has, err := n.holdings()
+		ends, erased := replicaOf(n, planned.Shard), make(chan error)
+		ends.Work.Add(1) // so it is not closed
+		go func() { erased <- n.eraseEnded(t.Context(), ends.ID) }()
+		<-ends.Ctx.Done()
+		if merged := replicaOf(n, planned.Into).State; merged.DurableIndex() < merged.Bounds().Since {
+			t.Error("the shard is noted as being erased while the disk has it frozen") // a node would lose it, and never be ready
+		} else {
+			crashes["being erased"] = storage.CrashClone(disk, 0, 1)
+		}
+		ends.Work.Done()
+		err = errors.Join(err, <-erased)
+		crash("erased")
+		err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsNote, nil))
+		raw, failed := json.Marshal(has)
+		err = errors.Join(err, failed, n.Store.Log(0).SetStable(holdingsNote, raw))
+		crash("absorbed, and not noted")
+		if n.holder.mu.Unlock(); err != nil {
 			t.Fatal(err)
 		}
-		crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
-	}
-	populate(t, n, people)
-	planned, release := holdAtFreeze(t, p, n)
-	crash("frozen")
-	n.holder.mu.Lock() // so the shard that ends is not erased
-	release()
-	until(t, "the merge is visible", n.Numbered(ShardID(planned.Shard)).IsRetired)
-	populate(t, n, people)
-	crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
-	has, err := n.holdings()
-	ends, erased := replicaOf(n, planned.Shard), make(chan error)
-	ends.Work.Add(1) // so it is not closed
-	go func() { erased <- n.eraseEnded(t.Context(), ends.ID) }()
-	<-ends.Ctx.Done()
-	if merged := replicaOf(n, planned.Into).State; merged.DurableIndex() < merged.Bounds().Since {
-		t.Error("the shard is noted as being erased while the disk has it frozen") // a node would lose it, and never be ready
-	} else {
-		crashes["being erased"] = storage.CrashClone(disk, 0, 1)
-	}
-	ends.Work.Done()
-	err = errors.Join(err, <-erased)
-	crash("erased")
-	err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsNote, nil))
-	raw, failed := json.Marshal(has)
-	err = errors.Join(err, failed, n.Store.Log(0).SetStable(holdingsNote, raw))
-	crash("absorbed, and not noted")
-	if n.holder.mu.Unlock(); err != nil {
-		t.Fatal(err)
-	}
-	closeNode(t, n)
-	for step, disk := range crashes {
-		t.Run(step, func(t *testing.T) {
+		closeNode(t, n)
+		for step, disk := range crashes {
+			t.Log("power lost at the step:", step)
 			config.FS = disk
 			if err := os.RemoveAll(config.Dir); err != nil { // the search index, which is on the machine's disk
 				t.Fatal(err)
 			}
 			n := startNode(t, config)
-			defer closeNode(t, n)
 			awaitMerge(t, n, planned)
 			folded(t, n)
 			everyone(t, []*Node{n}, people)
-		})
-	}
+			closeNode(t, n)
+		}
+	})
 }
 
 // A backup of a frozen shard is restored with both shards. A schedule goes on behind a merge with a new base, and what is restored
 // from that knows which shards the cluster began with.
 func TestBackupsAcrossAMerge(t *testing.T) {
-	t.Parallel()
-	const people = 100
-	p := newPost()
-	n, job := aloneWithPeople(t, people, p.config), backup.Job{Archive: t.TempDir()}
-	a := openArchive(t, job.Archive, nil)
-	takeBackup(t, n, job)
-	planned, release := holdAtFreeze(t, p, n)
-	during := takeBackup(t, n, job)
-	whenLed(t, func() error {
-		return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
-	})
-	release()
-	awaitMerge(t, n, planned)
-	populate(t, n, 2*people)
-	written := replicaOf(n, planned.Into).Visible.Load()
-	until(t, "the archive has the merged shard, and what was written to it", func() bool {
-		m, err := a.Find(t.Context(), archive.Choice{})
-		return err == nil && len(m.Cut.Shards) == 2 && m.Cut.Shards[1].Index >= written
-	})
-	for has, want := range map[int]archive.Choice{people: {Backup: during.ID}, 2 * people: {}} {
-		restored := restoreAlone(t, restorationOf(t, a, want))
-		ready(t, restored)
-		everyone(t, []*Node{restored}, has)
-		populate(t, restored, has)
-		folded(t, restored)
-		if len(holds(restored)) != 3-has/people || restored.Formed().Shards != 2 {
-			t.Errorf("%+v has %v, and began with %d shards", want, holds(restored), restored.Formed().Shards)
+	simulate(t, func(t *testing.T) {
+		const people = 100
+		p := newPost()
+		n, job := aloneWithPeople(t, people, p.config), backup.Job{Archive: t.TempDir()}
+		a := openArchive(t, job.Archive, nil)
+		takeBackup(t, n, job)
+		planned, release := holdAtFreeze(t, p, n)
+		during := takeBackup(t, n, job)
+		whenLed(t, func() error {
+			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
+		})
+		release()
+		awaitMerge(t, n, planned)
+		populate(t, n, 2*people)
+		written := replicaOf(n, planned.Into).Visible.Load()
+		until(t, "the archive has the merged shard, and what was written to it", func() bool {
+			m, err := a.Find(t.Context(), archive.Choice{})
+			return err == nil && len(m.Cut.Shards) == 2 && m.Cut.Shards[1].Index >= written
+		})
+		for has, want := range map[int]archive.Choice{people: {Backup: during.ID}, 2 * people: {}} {
+			restored := restoreAlone(t, restorationOf(t, a, want))
+			ready(t, restored)
+			everyone(t, []*Node{restored}, has)
+			populate(t, restored, has)
+			folded(t, restored)
+			if len(holds(restored)) != 3-has/people || restored.Formed().Shards != 2 {
+				t.Errorf("%+v has %v, and began with %d shards", want, holds(restored), restored.Formed().Shards)
+			}
 		}
-	}
+	})
 }
 
 func TestMergesThatAreRefused(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.Shards = 4
-	n := startNode(t, config)
-	defer closeNode(t, n)
-	replicaOf(n, 4).Searchable.Store(false) // so it is not ready
-	beginMerge(t, n, 3, 4)
-	for shards, want := range map[[2]placement.ShardID]string{
-		{0, 4}: "control group", {1, 1}: "two shards", {1, 3}: "only neighbours", {1, 9}: "no such shard", {2, 3}: "merge of shard 3 is under way",
-	} {
-		_, err := n.MergeShards(t.Context(), shards[0], shards[1])
-		_, dry := n.Preview(placement.Intent{Verb: "merge", Shard: shards[0], With: shards[1]})
-		if err == nil || !strings.Contains(err.Error(), want) || dry == nil || dry.Error() != err.Error() {
-			t.Errorf("%v: %v, and in a dry run %v; want %q", shards, err, dry, want)
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.Shards = 4
+		n := startNode(t, config)
+		defer closeNode(t, n)
+		replicaOf(n, 4).Searchable.Store(false) // so it is not ready
+		beginMerge(t, n, 3, 4)
+		for shards, want := range map[[2]placement.ShardID]string{
+			{0, 4}: "control group", {1, 1}: "two shards", {1, 3}: "only neighbours", {1, 9}: "no such shard", {2, 3}: "merge of shard 3 is under way",
+		} {
+			_, err := n.MergeShards(t.Context(), shards[0], shards[1])
+			_, dry := n.Preview(placement.Intent{Verb: "merge", Shard: shards[0], With: shards[1]})
+			if err == nil || !strings.Contains(err.Error(), want) || dry == nil || dry.Error() != err.Error() {
+				t.Errorf("%v: %v, and in a dry run %v; want %q", shards, err, dry, want)
+			}
 		}
-	}
-	if _, err := n.SplitShard(t.Context(), 4); err == nil || !strings.Contains(err.Error(), "merge of shard 4") {
-		t.Errorf("a split during a merge: %v", err)
-	}
+		if _, err := n.SplitShard(t.Context(), 4); err == nil || !strings.Contains(err.Error(), "merge of shard 4") {
+			t.Errorf("a split during a merge: %v", err)
+		}
+	})
 }

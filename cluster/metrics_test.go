@@ -8,26 +8,27 @@ import (
 
 // A series that came and went with the leadership would leave alerts without a value on most nodes.
 func TestFollowersHaveTheSeriesOfLeaders(t *testing.T) {
-	t.Parallel()
-	for k, n := range startCluster(t, 3) {
-		registry := prometheus.NewRegistry()
-		registry.MustRegister(n.Collector())
-		families, err := registry.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
-		series := map[string]int{}
-		for _, f := range families {
-			series[f.GetName()] = len(f.GetMetric())
-		}
-		for name, want := range map[string]int{
-			"vertebra_cluster_timer_overdue_seconds": len(n.Shards()),
-			"vertebra_cluster_outbox_behind_seconds": len(n.Shards()),
-			"vertebra_cluster_follower_lag_entries":  2 * len(n.Shards()),
-		} {
-			if series[name] != want {
-				t.Errorf("node %d: %d series of %s, want %d", k+1, series[name], name, want)
+	simulate(t, func(t *testing.T) {
+		for k, n := range startCluster(t, 3) {
+			registry := prometheus.NewRegistry()
+			registry.MustRegister(n.Collector())
+			families, err := registry.Gather()
+			if err != nil {
+				t.Fatal(err)
+			}
+			series := map[string]int{}
+			for _, f := range families {
+				series[f.GetName()] = len(f.GetMetric())
+			}
+			for name, want := range map[string]int{
+				"vertebra_cluster_timer_overdue_seconds": len(n.Shards()),
+				"vertebra_cluster_outbox_behind_seconds": len(n.Shards()),
+				"vertebra_cluster_follower_lag_entries":  2 * len(n.Shards()),
+			} {
+				if series[name] != want {
+					t.Errorf("node %d: %d series of %s, want %d", k+1, series[name], name, want)
+				}
 			}
 		}
-	}
+	})
 }

@@ -36,73 +36,75 @@ func walked(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, 
 
 // A moment stays what it was while people change and a shard is split, on nodes with and without replicas.
 func TestAMomentStaysWhatItWas(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 4, func(c *Config) { c.Shards = 2 })
-	write := func(from, to int, town string) map[record.Subject]string {
-		wrote, asks := map[record.Subject]string{}, []Ask{}
-		for i := from; i < to; i++ {
-			subject := record.Subject(fmt.Sprint("s", i))
-			wrote[subject], asks = "ann|"+town, append(asks, Ask{Subject: subject, Rule: put(subject, "ann", town)})
-		}
-		for _, a := range asks {
-			decide(t, nodes[0], a.Subject, record.RequestID{}, a.Rule)
-		}
-		return wrote
-	}
-	want := write(0, 150, "leeds")
-	var m record.Moment
-	whenLed(t, func() (err error) { m, err = nodes[1].Moment(t.Context()); return err })
-	write(100, 170, "hull")
-	awaitSplit(t, nodes[0], beginSplit(t, nodes[0], 1))
-	write(0, 20, "york")
-	for _, n := range nodes {
-		whenLed(t, func() error {
-			got, err := walked(t, n, m)
-			if err == nil && !maps.Equal(got, want) {
-				t.Errorf("%s reads %d people, and not all as they were", n.identity.Node, len(got))
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 4, func(c *Config) { c.Shards = 2 })
+		write := func(from, to int, town string) map[record.Subject]string {
+			wrote, asks := map[record.Subject]string{}, []Ask{}
+			for i := from; i < to; i++ {
+				subject := record.Subject(fmt.Sprint("s", i))
+				wrote[subject], asks = "ann|"+town, append(asks, Ask{Subject: subject, Rule: put(subject, "ann", town)})
 			}
-			return err
-		})
-		whenLed(t, func() error {
-			return n.LookAt(t.Context(), m, "s3", func(r record.Reader) error {
-				rec, _, err := r.Get(person("s3"))
-				if err == nil && string(rec.Body) != "ann|leeds" {
-					t.Errorf("%s reads %q", n.identity.Node, rec.Body)
+			for _, a := range asks {
+				decide(t, nodes[0], a.Subject, record.RequestID{}, a.Rule)
+			}
+			return wrote
+		}
+		want := write(0, 150, "leeds")
+		var m record.Moment
+		whenLed(t, func() (err error) { m, err = nodes[1].Moment(t.Context()); return err })
+		write(100, 170, "hull")
+		awaitSplit(t, nodes[0], beginSplit(t, nodes[0], 1))
+		write(0, 20, "york")
+		for _, n := range nodes {
+			whenLed(t, func() error {
+				got, err := walked(t, n, m)
+				if err == nil && !maps.Equal(got, want) {
+					t.Errorf("%s reads %d people, and not all as they were", n.identity.Node, len(got))
 				}
 				return err
 			})
-		})
-	}
+			whenLed(t, func() error {
+				return n.LookAt(t.Context(), m, "s3", func(r record.Reader) error {
+					rec, _, err := r.Get(person("s3"))
+					if err == nil && string(rec.Body) != "ann|leeds" {
+						t.Errorf("%s reads %q", n.identity.Node, rec.Body)
+					}
+					return err
+				})
+			})
+		}
+	})
 }
 
 // A moment that is kept says how far collections may go, and one that was collected is refused.
 func TestKeptMoments(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-	m, err := n.Moment(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	key := record.Key{Subject: record.ControlPrefix + "kept", Table: record.KeptMoments}
-	decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-		body, err := json.Marshal(m)
-		return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: body}}}, err
-	})
-	decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "hull"))
-	r := n.ShardOf("s1").Held.Load()
-	low, high := r.State.Slots()
-	kept, err := n.Kept(t.Context(), low, high)
-	if err != nil || kept != m.Of(low).Index {
-		t.Fatalf("kept from %d, %v; want %d", kept, err, m.Of(low).Index)
-	}
-	for _, floor := range []uint64{kept, r.Visible.Load()} {
-		if err := jobs.Of(r).Collect(t.Context(), floor); err != nil {
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
+		m, err := n.Moment(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := walked(t, n, m); floor == kept && got["s1"] != "ann|leeds" || floor > kept && !errors.Is(err, record.ErrMomentGone) {
-			t.Errorf("collected to %d, kept from %d: %v, %v", floor, kept, len(got), err)
+		key := record.Key{Subject: record.ControlPrefix + "kept", Table: record.KeptMoments}
+		decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+			body, err := json.Marshal(m)
+			return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: body}}}, err
+		})
+		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "hull"))
+		r := n.ShardOf("s1").Held.Load()
+		low, high := r.State.Slots()
+		kept, err := n.Kept(t.Context(), low, high)
+		if err != nil || kept != m.Of(low).Index {
+			t.Fatalf("kept from %d, %v; want %d", kept, err, m.Of(low).Index)
 		}
-	}
+		for _, floor := range []uint64{kept, r.Visible.Load()} {
+			if err := jobs.Of(r).Collect(t.Context(), floor); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := walked(t, n, m); floor == kept && got["s1"] != "ann|leeds" || floor > kept && !errors.Is(err, record.ErrMomentGone) {
+				t.Errorf("collected to %d, kept from %d: %v, %v", floor, kept, len(got), err)
+			}
+		}
+	})
 }

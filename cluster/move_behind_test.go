@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"net"
 	"slices"
 	"sync"
@@ -30,14 +29,7 @@ func (w *ways) line(from, to string) *cutLine {
 
 func (w *ways) lay(c *Config) {
 	from := c.NodeID
-	c.Network.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-		var d net.Dialer
-		conn, err := d.DialContext(ctx, "tcp", address)
-		if err != nil {
-			return nil, err
-		}
-		return w.line(from, address).conn(conn), nil
-	}
+	wrapDialled(c, func(conn net.Conn, address string) net.Conn { return w.line(from, address).conn(conn) })
 }
 
 // set cuts two nodes off from each other, and from nobody else, or connects them again.
@@ -49,54 +41,55 @@ func (w *ways) set(a, b *Node, cut bool) {
 // A replica that its leader does not reach, and that gossip has for alive, misses who got a vote meanwhile. It
 // would elect nobody whom it does not know: so the old voter stays until it has heard.
 func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
-	t.Parallel()
-	between := &ways{lines: map[string]*cutLine{}}
-	nodes := startCluster(t, 4, between.lay, func(c *Config) { c.Shards, c.Voters = 1, 3 })
-	populate(t, nodes[0], 3)
-	settle(t, nodes[0])
-	leader, subject := leading(t, nodes)
-	if err := leader.TransferLeader(t.Context(), 1, leader.identity.Node); err != nil { // and it stays there
-		t.Fatal(err)
-	}
-	var voters []*Node
-	var free *Node
-	for _, n := range nodes {
-		switch {
-		case n == leader:
-		case slices.Contains(holds(n), 1):
-			voters = append(voters, n)
-		default:
-			free = n
+	simulate(t, func(t *testing.T) {
+		between := &ways{lines: map[string]*cutLine{}}
+		nodes := startCluster(t, 4, between.lay, func(c *Config) { c.Shards, c.Voters = 1, 3 })
+		populate(t, nodes[0], 3)
+		settle(t, nodes[0])
+		leader, subject := leading(t, nodes)
+		if err := leader.TransferLeader(t.Context(), 1, leader.identity.Node); err != nil { // and it stays there
+			t.Fatal(err)
 		}
-	}
-	behind, leaves := voters[0], voters[1]
-	until(t, "who plans reaches both", func() bool {
-		for _, n := range []*Node{leaves, free} {
-			_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // one of them may not vote
-			if n.Shards()[0].Held.Load().Established() && leader.Shards()[1].Held.Load().Established() {
-				return true
+		var voters []*Node
+		var free *Node
+		for _, n := range nodes {
+			switch {
+			case n == leader:
+			case slices.Contains(holds(n), 1):
+				voters = append(voters, n)
+			default:
+				free = n
 			}
 		}
-		return false
-	})
-	t.Cleanup(func() {
-		for _, n := range nodes {
-			between.set(leader, n, false)
+		behind, leaves := voters[0], voters[1]
+		until(t, "who plans reaches both", func() bool {
+			for _, n := range []*Node{leaves, free} {
+				_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // one of them may not vote
+				if n.Shards()[0].Held.Load().Established() && leader.Shards()[1].Held.Load().Established() {
+					return true
+				}
+			}
+			return false
+		})
+		t.Cleanup(func() {
+			for _, n := range nodes {
+				between.set(leader, n, false)
+			}
+		})
+		between.set(leader, behind, true)
+		move, err := leaves.MoveReplica(t.Context(), 1, leaves.identity.Node, free.identity.Node)
+		if err != nil {
+			t.Fatal(err)
 		}
+		until(t, "the move is over, or waits", func() bool {
+			status, err := leaves.Status(t.Context())
+			at := slices.IndexFunc(status.Moves, func(m placement.MoveStatus) bool { return m.Shard == 1 })
+			known := leaves.Directory.Load().Placement.NextMove > move.ID
+			return err == nil && known && (at < 0 || status.Moves[at].Step.Kind == placement.Hold)
+		})
+		for _, n := range nodes { // it dies, and hands nothing over
+			between.set(leader, n, true)
+		}
+		decide(t, free, subject, record.RequestID{}, put(subject, "after", "leeds"))
 	})
-	between.set(leader, behind, true)
-	move, err := leaves.MoveReplica(t.Context(), 1, leaves.identity.Node, free.identity.Node)
-	if err != nil {
-		t.Fatal(err)
-	}
-	until(t, "the move is over, or waits", func() bool {
-		status, err := leaves.Status(t.Context())
-		at := slices.IndexFunc(status.Moves, func(m placement.MoveStatus) bool { return m.Shard == 1 })
-		known := leaves.Directory.Load().Placement.NextMove > move.ID
-		return err == nil && known && (at < 0 || status.Moves[at].Step.Kind == placement.Hold)
-	})
-	for _, n := range nodes { // it dies, and hands nothing over
-		between.set(leader, n, true)
-	}
-	decide(t, free, subject, record.RequestID{}, put(subject, "after", "leeds"))
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,20 +19,9 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
-
-// until waits for a condition, and fails the test with what it says when it does not
-// come true.
-func until(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(60 * time.Second); !holds(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("never came true: %s", what)
-		}
-		<-time.After(20 * time.Millisecond)
-	}
-}
 
 // atRest reports whether the cluster has nothing to move, with what is wrong.
 func atRest(t testing.TB, n *Node) bool {
@@ -123,84 +111,87 @@ func populate(t testing.TB, n *Node, people int) {
 
 // A log that nothing has compacted yet is not sent whole.
 func TestANewReplicaGetsTheState(t *testing.T) {
-	t.Parallel()
-	rarely := func(c *Config) {
-		c.limits = consensus.Limits{SnapshotEntries: 1 << 20, TrailingEntries: 5}
-		c.Shards, c.Voters = 1, 2
-	}
-	nodes := startCluster(t, 2, rarely)
-	populate(t, nodes[0], 60)
-	n := join(t, nodes[0], networkConfig(t, t.TempDir(), "n3", rarely))
-	if err := nodes[0].DrainNode(t.Context(), "n2"); err != nil {
-		t.Fatal(err)
-	}
-	until(t, "the new node has the shard", func() bool {
-		r := n.Shards()[1].Held.Load()
-		return r != nil && r.Current.Load()
+	simulate(t, func(t *testing.T) {
+		rarely := func(c *Config) {
+			c.limits = consensus.Limits{SnapshotEntries: 1 << 20, TrailingEntries: 5}
+			c.Shards, c.Voters = 1, 2
+		}
+		nodes := startCluster(t, 2, rarely)
+		populate(t, nodes[0], 60)
+		n := join(t, nodes[0], networkConfig(t, t.TempDir(), "n3", rarely))
+		if err := nodes[0].DrainNode(t.Context(), "n2"); err != nil {
+			t.Fatal(err)
+		}
+		until(t, "the new node has the shard", func() bool {
+			r := n.Shards()[1].Held.Load()
+			return r != nil && r.Current.Load()
+		})
+		if first, _, err := n.Store.Log(1).Bounds(); err != nil || first == 1 {
+			t.Errorf("its log begins at %d: %v", first, err)
+		}
 	})
-	if first, _, err := n.Store.Log(1).Bounds(); err != nil || first == 1 {
-		t.Errorf("its log begins at %d: %v", first, err)
-	}
 }
 
 // Three nodes become five, and one of the first goes: every node reads and finds
 // everybody throughout, nothing is held where it should not be, and replicas are equal.
 func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, compactOften)
-	const people = 120
-	populate(t, nodes[0], people)
-	dir := t.TempDir()
-	for _, id := range []string{"n4", "n5"} {
-		nodes = append(nodes, join(t, nodes[0], networkConfig(t, dir, id, compactOften)))
-	}
-	stop := make(chan struct{})
-	var reading sync.WaitGroup
-	for k, n := range nodes[:3] {
-		reading.Go(func() {
-			for i := 0; ; i++ {
-				select {
-				case <-stop:
-					return
-				default:
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, compactOften)
+		const people = 120
+		populate(t, nodes[0], people)
+		dir := t.TempDir()
+		for _, id := range []string{"n4", "n5"} {
+			nodes = append(nodes, join(t, nodes[0], networkConfig(t, dir, id, compactOften)))
+		}
+		stop := make(chan struct{})
+		var reading sync.WaitGroup
+		for k, n := range nodes[:3] {
+			reading.Go(func() {
+				for i := 0; ; i++ {
+					select {
+					case <-stop:
+						return
+					default:
+					}
+					thinkTime(t, testenv.Size(20*time.Millisecond, time.Millisecond))
+					subject := record.Subject(fmt.Sprint("s", (7*k+i)%people))
+					v, err := n.View(context.Background(), subject, Freshness{})
+					if err != nil {
+						t.Errorf("a read during the moves: %v", err)
+						return
+					}
+					if _, found, err := v.Get(person(subject)); !found || err != nil {
+						t.Errorf("a read during the moves: found %v, %v", found, err)
+					}
+					v.Close()
 				}
-				subject := record.Subject(fmt.Sprint("s", (7*k+i)%people))
-				v, err := n.View(context.Background(), subject, Freshness{})
-				if err != nil {
-					t.Errorf("a read during the moves: %v", err)
-					return
-				}
-				if _, found, err := v.Get(person(subject)); !found || err != nil {
-					t.Errorf("a read during the moves: found %v, %v", found, err)
-				}
-				v.Close()
-			}
+			})
+		}
+		settle(t, nodes[0])
+		until(t, "the new nodes hold shards and no node holds all", func() bool {
+			return len(holds(nodes[3])) > 0 && len(holds(nodes[4])) > 0 && len(holds(nodes[0])) < 4
 		})
-	}
-	settle(t, nodes[0])
-	until(t, "the new nodes hold shards and no node holds all", func() bool {
-		return len(holds(nodes[3])) > 0 && len(holds(nodes[4])) > 0 && len(holds(nodes[0])) < 4
-	})
-	close(stop)
-	reading.Wait()
-	everyone(t, nodes, people)
-	compareAll(t, nodes[4])
+		close(stop)
+		reading.Wait()
+		everyone(t, nodes, people)
+		compareAll(t, nodes[4])
 
-	if err := nodes[3].DrainNode(t.Context(), "n1"); err != nil {
-		t.Fatal(err)
-	}
-	if err := nodes[3].RemoveNode(t.Context(), "n1", false); err == nil {
-		t.Fatal("a node was removed that holds replicas")
-	}
-	until(t, "the drained node holds nothing", func() bool { return len(holds(nodes[0])) == 0 && atRest(t, nodes[3]) })
-	until(t, "it can be removed", func() bool { return nodes[3].RemoveNode(t.Context(), "n1", false) == nil })
-	if err := nodes[0].Close(); err != nil {
-		t.Fatal(err)
-	}
-	settle(t, nodes[3])
-	everyone(t, nodes[1:], people)
-	populate(t, nodes[4], people)
-	compareAll(t, nodes[1])
+		if err := nodes[3].DrainNode(t.Context(), "n1"); err != nil {
+			t.Fatal(err)
+		}
+		if err := nodes[3].RemoveNode(t.Context(), "n1", false); err == nil {
+			t.Fatal("a node was removed that holds replicas")
+		}
+		until(t, "the drained node holds nothing", func() bool { return len(holds(nodes[0])) == 0 && atRest(t, nodes[3]) })
+		until(t, "it can be removed", func() bool { return nodes[3].RemoveNode(t.Context(), "n1", false) == nil })
+		if err := nodes[0].Close(); err != nil {
+			t.Fatal(err)
+		}
+		settle(t, nodes[3])
+		everyone(t, nodes[1:], people)
+		populate(t, nodes[4], people)
+		compareAll(t, nodes[1])
+	})
 }
 
 func compareAll(t testing.TB, n *Node) {
@@ -246,189 +237,183 @@ func (c openingClock) After(d time.Duration) <-chan time.Time {
 
 // Comparing replicas waits for one that its node is still opening.
 func TestAReplicaThatOpensIsWaitedFor(t *testing.T) {
-	t.Parallel()
-	var closed atomic.Pointer[shard.Replica]
-	var opens func()
-	nodes := startCluster(t, 3, func(c *Config) {
-		c.Clock = openingClock{open: func() { opens() }}
-	})
-	var held *atomic.Pointer[shard.Replica]
-	opens = func() {
-		if r := closed.Swap(nil); r != nil {
-			held.Store(r)
+	simulate(t, func(t *testing.T) {
+		var closed atomic.Pointer[shard.Replica]
+		var opens func()
+		nodes := startCluster(t, 3, func(c *Config) {
+			c.Clock = openingClock{open: func() { opens() }}
+		})
+		var held *atomic.Pointer[shard.Replica]
+		opens = func() {
+			if r := closed.Swap(nil); r != nil {
+				held.Store(r)
+			}
 		}
-	}
-	populate(t, nodes[0], 10)
-	settle(t, nodes[0])
-	follows := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[1].Leads() == nil }) // without a leader nothing is compared
-	held = &nodes[follows].Shards()[1].Held
-	closed.Store(held.Swap(nil))
-	compareAll(t, nodes[0])
-	if closed.Load() != nil {
-		t.Error("the comparison did not wait")
-	}
+		populate(t, nodes[0], 10)
+		settle(t, nodes[0])
+		follows := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[1].Leads() == nil }) // without a leader nothing is compared
+		held = &nodes[follows].Shards()[1].Held
+		closed.Store(held.Swap(nil))
+		compareAll(t, nodes[0])
+		if closed.Load() != nil {
+			t.Error("the comparison did not wait")
+		}
+	})
 }
 
 // A node that was never added, and went, keeps nobody from comparing what the others have.
 func TestWhoOnlyFollowedIsNotCompared(t *testing.T) {
-	t.Parallel()
-	n := startCluster(t, 1)[0]
-	joins := follow(t, n, networkConfig(t, t.TempDir(), "n2"))
-	until(t, "it follows the control group", func() bool { return len(n.Directory.Load().Placement.ReplicasOf(0)) == 2 })
-	if err := joins.Close(); err != nil {
-		t.Fatal(err)
-	}
-	until(t, "it is missed", func() bool { return !n.Peers.Alive(placement.Server(joins.identity)) })
-	if err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
-		if c.Err != nil || len(c.Replicas) != 1 {
-			t.Errorf("shard %d: %v, replicas %v", c.Shard, c.Err, c.Replicas)
+	simulate(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		joins := follow(t, n, networkConfig(t, t.TempDir(), "n2"))
+		until(t, "it follows the control group", func() bool { return len(n.Directory.Load().Placement.ReplicasOf(0)) == 2 })
+		if err := joins.Close(); err != nil {
+			t.Fatal(err)
 		}
-	}); err != nil {
-		t.Error(err)
-	}
+		until(t, "it is missed", func() bool { return !n.Peers.Alive(placement.Server(joins.identity)) })
+		if err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
+			if c.Err != nil || len(c.Replicas) != 1 {
+				t.Errorf("shard %d: %v, replicas %v", c.Shard, c.Err, c.Replicas)
+			}
+		}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Comparing replicas does not wait for one that is silent: the others are compared, and it is named.
 func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	n, leaves := nodes[0], placement.Server(nodes[2].identity)
-	if err := nodes[2].Close(); err != nil {
-		t.Fatal(err)
-	}
-	until(t, "it is missed", func() bool { return !n.Peers.Alive(leaves) })
-	for _, s := range n.Shards() {
-		until(t, "others lead", func() bool { _, err := s.VisibleNow(t.Context()); return err == nil })
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	named := map[placement.ShardID]bool{}
-	err := n.CompareReplicas(ctx, func(c control.Comparison) {
-		named[c.Shard] = c.Err != nil && strings.HasPrefix(c.Err.Error(), "n3, silent")
-		if len(c.Replicas) != 2 || len(c.Differ) > 0 {
-			t.Errorf("shard %d: %+v", c.Shard, c)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		n, leaves := nodes[0], placement.Server(nodes[2].identity)
+		if err := nodes[2].Close(); err != nil {
+			t.Fatal(err)
+		}
+		until(t, "it is missed", func() bool { return !n.Peers.Alive(leaves) })
+		for _, s := range n.Shards() {
+			until(t, "others lead", func() bool { _, err := s.VisibleNow(t.Context()); return err == nil })
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		named := map[placement.ShardID]bool{}
+		err := n.CompareReplicas(ctx, func(c control.Comparison) {
+			named[c.Shard] = c.Err != nil && strings.HasPrefix(c.Err.Error(), "n3, silent")
+			if len(c.Replicas) != 2 || len(c.Differ) > 0 {
+				t.Errorf("shard %d: %+v", c.Shard, c)
+			}
+		})
+		if err != nil || len(named) != len(n.Shards()) || slices.Contains(slices.Collect(maps.Values(named)), false) {
+			t.Errorf("named for %v: %v", named, err)
 		}
 	})
-	if err != nil || len(named) != len(n.Shards()) || slices.Contains(slices.Collect(maps.Values(named)), false) {
-		t.Errorf("named for %v: %v", named, err)
-	}
-}
-
-// at has a node listen where another did. Who calls that one meanwhile may have been given
-// its port, as the caller's own, for a moment.
-func at(t testing.TB, address string) func(*Config) {
-	return func(c *Config) {
-		_ = c.Network.Peer.Close()
-		until(t, "the address is free", func() bool {
-			peer, err := net.Listen("tcp", address)
-			c.Network.Peer, c.Network.PeerAddress = peer, address
-			return err == nil
-		})
-	}
 }
 
 // A node whose disk was emptied comes back under its old command line and at its old
 // address: as another raft server, and gets everything again.
 func TestAnEmptiedNodeComesBack(t *testing.T) {
-	t.Parallel()
-	quick := func(c *Config) { compactOften(c); c.Grace = time.Millisecond }
-	nodes := startCluster(t, 3, quick)
-	const people = 80
-	populate(t, nodes[0], people)
-	gone := nodes[2]
-	if err := gone.Close(); err != nil {
-		t.Fatal(err)
-	}
-	config := networkConfig(t, t.TempDir(), "n3", quick, at(t, gone.config.Network.PeerAddress)) // another folder is an empty one
-	config.Network.Expect = 3
-	back := follow(t, nodes[0], config)
-	if back.identity.Incarnation == gone.identity.Incarnation {
-		t.Fatal("the same server")
-	}
-	settle(t, nodes[0])
-	until(t, "it holds all shards", func() bool { return len(holds(back)) == 4 })
-	until(t, "it is searched", func() bool { here, away := back.Searchers(); return len(here) == 4 && len(away) == 0 })
-	everyone(t, []*Node{back}, people)
-	compareAll(t, back)
+	simulate(t, func(t *testing.T) {
+		quick := func(c *Config) { compactOften(c); c.Grace = time.Millisecond }
+		nodes := startCluster(t, 3, quick)
+		const people = 80
+		populate(t, nodes[0], people)
+		gone := nodes[2]
+		if err := gone.Close(); err != nil {
+			t.Fatal(err)
+		}
+		config := networkConfig(t, t.TempDir(), "n3", quick, at(t, gone.config.Network.PeerAddress)) // another folder is an empty one
+		config.Network.Expect = 3
+		back := follow(t, nodes[0], config)
+		if back.identity.Incarnation == gone.identity.Incarnation {
+			t.Fatal("the same server")
+		}
+		settle(t, nodes[0])
+		until(t, "it holds all shards", func() bool { return len(holds(back)) == 4 })
+		until(t, "it is searched", func() bool { here, away := back.Searchers(); return len(here) == 4 && len(away) == 0 })
+		everyone(t, []*Node{back}, people)
+		compareAll(t, back)
+	})
 }
 
 // A founder that crashes before it has noted how the cluster was formed comes back after the others
 // were restarted, and holds what they count on.
 func TestAFounderThatForgotComesBack(t *testing.T) {
-	t.Parallel()
-	one := func(c *Config) { c.Shards = 1 }
-	early := networkConfig(t, t.TempDir(), "n3", one)
-	early.Network.Expect = 3
-	ctx, cancel := context.WithCancel(t.Context())
-	early.Network.OnGossip = func(string) { cancel() }
-	if n, err := Start(ctx, early); err == nil {
-		closeNode(t, n)
-		t.Fatal("formed alone")
-	}
-	forgot := filepath.Join(t.TempDir(), "n3") // knows who it is, and nothing else
-	if err := os.CopyFS(forgot, os.DirFS(early.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	nodes := startCluster(t, 3, one, func(c *Config) {
-		if c.NodeID == "n3" {
-			c.Dir = early.Dir
+	simulate(t, func(t *testing.T) {
+		one := func(c *Config) { c.Shards = 1 }
+		early := networkConfig(t, t.TempDir(), "n3", one)
+		early.Network.Expect = 3
+		ctx, cancel := context.WithCancel(t.Context())
+		early.Network.OnGossip = func(string) { cancel() }
+		if n, err := Start(ctx, early); err == nil {
+			closeNode(t, n)
+			t.Fatal("formed alone")
 		}
+		forgot := filepath.Join(t.TempDir(), "n3") // knows who it is, and nothing else
+		if err := os.CopyFS(forgot, os.DirFS(early.Dir)); err != nil {
+			t.Fatal(err)
+		}
+		nodes := startCluster(t, 3, one, func(c *Config) {
+			if c.NodeID == "n3" {
+				c.Dir = early.Dir
+			}
+		})
+		settle(t, nodes[0])
+		closeNode(t, nodes[2])
+		for i := range 2 {
+			closeNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], one, []*Node{nodes[1-i]})
+		}
+		ready(t, nodes[0])
+		nodes[2].config.Dir = forgot
+		back := restart(t, nodes[2], one, nodes)
+		if back.identity != nodes[2].identity {
+			t.Fatal("not the same server")
+		}
+		until(t, "it has the shard", func() bool { r := back.Shards()[1].Held.Load(); return r != nil && r.Current.Load() })
+		settle(t, nodes[0])
 	})
-	settle(t, nodes[0])
-	closeNode(t, nodes[2])
-	for i := range 2 {
-		closeNode(t, nodes[i])
-		nodes[i] = restart(t, nodes[i], one, []*Node{nodes[1-i]})
-	}
-	ready(t, nodes[0])
-	nodes[2].config.Dir = forgot
-	back := restart(t, nodes[2], one, nodes)
-	if back.identity != nodes[2].identity {
-		t.Fatal("not the same server")
-	}
-	until(t, "it has the shard", func() bool { r := back.Shards()[1].Held.Load(); return r != nil && r.Current.Load() })
-	settle(t, nodes[0])
 }
 
 // A node that was removed while it was away ends when it is started again.
 func TestARemovedNodeComesBack(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 4, func(c *Config) { c.Shards = 1 })
-	settle(t, nodes[0])
-	closeNode(t, nodes[3])
-	until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
-	settle(t, nodes[0])
-	// Another leader sends it nothing: the one that removed it would go on for a minute.
-	for i, n := range nodes[:3] {
-		if n.Shards()[0].Held.Load().Established() {
-			closeNode(t, n)
-			nodes[i] = restart(t, n, func(c *Config) { c.Shards = 1 }, []*Node{nodes[(i+1)%3]})
-			break
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 4, func(c *Config) { c.Shards = 1 })
+		settle(t, nodes[0])
+		closeNode(t, nodes[3])
+		until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
+		settle(t, nodes[0])
+		// Another leader sends it nothing: the one that removed it would go on for a minute.
+		for i, n := range nodes[:3] {
+			if n.Shards()[0].Held.Load().Established() {
+				closeNode(t, n)
+				nodes[i] = restart(t, n, func(c *Config) { c.Shards = 1 }, []*Node{nodes[(i+1)%3]})
+				break
+			}
 		}
-	}
-	back := restart(t, nodes[3], func(c *Config) { c.Shards = 1 }, nodes)
-	if err := <-back.Failed(); !errors.Is(err, control.ErrRemoved) {
-		t.Errorf("it ended with %v", err)
-	}
+		back := restart(t, nodes[3], func(c *Config) { c.Shards = 1 }, nodes)
+		if err := <-back.Failed(); !errors.Is(err, control.ErrRemoved) {
+			t.Errorf("it ended with %v", err)
+		}
+	})
 }
 
 // A folder that was copied while its node runs is refused.
 func TestACopiedFolderIsRefused(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	config := networkConfig(t, t.TempDir(), "n3")
-	config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	n, err := Start(ctx, config)
-	if err == nil {
-		err = <-n.Failed()
-		_ = n.Close()
-	}
-	if !strings.Contains(err.Error(), control.ErrCopied.Error()) && !strings.Contains(err.Error(), control.ErrNotAdmitted.Error()) {
-		t.Fatalf("refused with %v", err)
-	}
-	everyoneAlive(t, nodes)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		config := networkConfig(t, t.TempDir(), "n3")
+		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		n, err := Start(ctx, config)
+		if err == nil {
+			err = <-n.Failed()
+			_ = n.Close()
+		}
+		if !strings.Contains(err.Error(), control.ErrCopied.Error()) && !strings.Contains(err.Error(), control.ErrNotAdmitted.Error()) {
+			t.Fatalf("refused with %v", err)
+		}
+		everyoneAlive(t, nodes)
+	})
 }
 
 func everyoneAlive(t testing.TB, nodes []*Node) {
@@ -445,27 +430,28 @@ func everyoneAlive(t testing.TB, nodes []*Node) {
 // A node is removed that is cut off, and that the others do not reach at its address when it is back. The
 // next leader sends it nothing, and it has to ask.
 func TestARemovedNodeAsks(t *testing.T) {
-	t.Parallel()
-	lines := map[string]*cutLine{}
-	nodes := startCluster(t, 4, lined(lines), func(c *Config) {
-		if c.Shards = 1; c.NodeID == "n4" {
-			c.Network.PeerAddress = "127.0.0.1:1"
+	simulate(t, func(t *testing.T) {
+		lines := map[string]*cutLine{}
+		nodes := startCluster(t, 4, lined(lines), func(c *Config) {
+			if c.Shards = 1; c.NodeID == "n4" {
+				c.Network.PeerAddress = "127.0.0.1:1"
+			}
+		})
+		settle(t, nodes[0])
+		t.Cleanup(func() { lines["n4"].set(false) })
+		lines["n4"].set(true)
+		until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
+		settle(t, nodes[0])
+		to := "n1"
+		if nodes[0].Shards()[0].Leads() != nil {
+			to = "n2"
+		}
+		if err := nodes[0].TransferLeader(t.Context(), 0, to); err != nil {
+			t.Fatal(err)
+		}
+		lines["n4"].set(false)
+		if err := <-nodes[3].Failed(); !errors.Is(err, control.ErrRemoved) {
+			t.Errorf("it ended with %v", err)
 		}
 	})
-	settle(t, nodes[0])
-	t.Cleanup(func() { lines["n4"].set(false) })
-	lines["n4"].set(true)
-	until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
-	settle(t, nodes[0])
-	to := "n1"
-	if nodes[0].Shards()[0].Leads() != nil {
-		to = "n2"
-	}
-	if err := nodes[0].TransferLeader(t.Context(), 0, to); err != nil {
-		t.Fatal(err)
-	}
-	lines["n4"].set(false)
-	if err := <-nodes[3].Failed(); !errors.Is(err, control.ErrRemoved) {
-		t.Errorf("it ended with %v", err)
-	}
 }

@@ -160,141 +160,148 @@ func decide(t testing.TB, n *Node, subject record.Subject, id record.RequestID, 
 // What was acknowledged is read, found by posting and by bleve at once, and is
 // still there after the node was closed and started again.
 func TestNodeServesWhatItAcknowledged(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	n := startNode(t, testConfig(dir))
-	for i := range 300 {
-		subject := record.Subject(fmt.Sprint("s", i))
-		decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
-		if body, version := get(t, n, subject, Freshness{}); body != fmt.Sprintf("name%d|leeds", i) || version != 1 {
-			t.Fatalf("%d: read %q version %d", i, body, version)
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNode(t, testConfig(dir))
+		for i := range 300 {
+			subject := record.Subject(fmt.Sprint("s", i))
+			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
+			if body, version := get(t, n, subject, Freshness{}); body != fmt.Sprintf("name%d|leeds", i) || version != 1 {
+				t.Fatalf("%d: read %q version %d", i, body, version)
+			}
+			if of, _ := find(t, n, fieldName, fmt.Sprint("name", i), 5); len(of) != 1 || of[0] != string(subject) {
+				t.Fatalf("%d: found by name %q", i, of)
+			}
+			if of, _ := find(t, n, fieldTown, "leeds", 1000); len(of) != i+1 {
+				t.Fatalf("%d: %d found by town", i, len(of))
+			}
 		}
-		if of, _ := find(t, n, fieldName, fmt.Sprint("name", i), 5); len(of) != 1 || of[0] != string(subject) {
-			t.Fatalf("%d: found by name %q", i, of)
+		if _, tooMany := find(t, n, fieldTown, "leeds", 299); !tooMany {
+			t.Error("300 matches are not too many for a limit of 299")
 		}
-		if of, _ := find(t, n, fieldTown, "leeds", 1000); len(of) != i+1 {
-			t.Fatalf("%d: %d found by town", i, len(of))
+		closeNode(t, n)
+		n = startNode(t, testConfig(dir))
+		defer closeNode(t, n)
+		if of, _ := find(t, n, fieldTown, "leeds", 1000); len(of) != 300 {
+			t.Errorf("after a restart %d are found by town", len(of))
 		}
-	}
-	if _, tooMany := find(t, n, fieldTown, "leeds", 299); !tooMany {
-		t.Error("300 matches are not too many for a limit of 299")
-	}
-	closeNode(t, n)
-	n = startNode(t, testConfig(dir))
-	defer closeNode(t, n)
-	if of, _ := find(t, n, fieldTown, "leeds", 1000); len(of) != 300 {
-		t.Errorf("after a restart %d are found by town", len(of))
-	}
+	})
 }
 
 // A changed record is found by what it is now and not by what it was, by either
 // way of finding.
 func TestSearchIsAsFreshAsARead(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	for i := range 200 {
-		town, before := fmt.Sprint("town", i), fmt.Sprint("town", i-1)
-		decide(t, n, "s", record.RequestID{}, put("s", town, town))
-		for _, field := range []index.Field{fieldName, fieldTown} {
-			if of, _ := find(t, n, field, town, 5); len(of) != 1 {
-				t.Fatalf("%d: field %d: new value finds %q", i, field, of)
-			}
-			if of, _ := find(t, n, field, before, 5); len(of) != 0 {
-				t.Fatalf("%d: field %d: old value finds %q", i, field, of)
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		for i := range 200 {
+			town, before := fmt.Sprint("town", i), fmt.Sprint("town", i-1)
+			decide(t, n, "s", record.RequestID{}, put("s", town, town))
+			for _, field := range []index.Field{fieldName, fieldTown} {
+				if of, _ := find(t, n, field, town, 5); len(of) != 1 {
+					t.Fatalf("%d: field %d: new value finds %q", i, field, of)
+				}
+				if of, _ := find(t, n, field, before, 5); len(of) != 0 {
+					t.Fatalf("%d: field %d: old value finds %q", i, field, of)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestDecideAnswersARetryWithTheFirstOutcome(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	id := record.RequestID{7}
-	remembered := func(town string) shard.Rule {
-		return func(v record.Reader) (record.Mutation, error) {
-			m, err := put("s", "ann", town)(v)
-			m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: "s"}
-			return m, err
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		id := record.RequestID{7}
+		remembered := func(town string) shard.Rule {
+			return func(v record.Reader) (record.Mutation, error) {
+				m, err := put("s", "ann", town)(v)
+				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: "s"}
+				return m, err
+			}
 		}
-	}
-	if d := decide(t, n, "s", id, remembered("leeds")); d.Replay != nil {
-		t.Fatalf("the first is answered as a retry: %+v", d.Replay)
-	}
-	decide(t, n, "s", record.RequestID{}, put("s", "ann", "york"))
-	d := decide(t, n, "s", id, remembered("hull"))
-	if d.Replay == nil || d.Replay.Version != 1 || d.Replay.Status != 200 {
-		t.Fatalf("the retry got %+v", d.Replay)
-	}
-	if body, version := get(t, n, "s", Freshness{Level: Positioned, Position: d.Position}); body != "ann|york" || version != 2 {
-		t.Errorf("the retry changed the record: %q version %d", body, version)
-	}
+		if d := decide(t, n, "s", id, remembered("leeds")); d.Replay != nil {
+			t.Fatalf("the first is answered as a retry: %+v", d.Replay)
+		}
+		decide(t, n, "s", record.RequestID{}, put("s", "ann", "york"))
+		d := decide(t, n, "s", id, remembered("hull"))
+		if d.Replay == nil || d.Replay.Version != 1 || d.Replay.Status != 200 {
+			t.Fatalf("the retry got %+v", d.Replay)
+		}
+		if body, version := get(t, n, "s", Freshness{Level: Positioned, Position: d.Position}); body != "ann|york" || version != 2 {
+			t.Errorf("the retry changed the record: %q version %d", body, version)
+		}
+	})
 }
 
 func TestDecideReturnsTheRulesErrorAndChangesNothing(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	refusal := errors.New("refused")
-	_, err := n.Decide(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refusal })
-	if err != refusal {
-		t.Errorf("got %v", err)
-	}
-	if _, version := get(t, n, "s", Freshness{}); version != 0 {
-		t.Errorf("version %d", version)
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		refusal := errors.New("refused")
+		_, err := n.Decide(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refusal })
+		if err != refusal {
+			t.Errorf("got %v", err)
+		}
+		if _, version := get(t, n, "s", Freshness{}); version != 0 {
+			t.Errorf("version %d", version)
+		}
+	})
 }
 
 func TestARuleThatPanicsLeavesNothingBehind(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	func() {
-		defer func() { _ = recover() }()
-		_, _ = n.Decide(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { panic("a rule") })
-	}()
-	decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
-	closeNode(t, n) // waits for all views
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		func() {
+			defer func() { _ = recover() }()
+			_, _ = n.Decide(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { panic("a rule") })
+		}()
+		decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
+		closeNode(t, n) // waits for all views
+	})
 }
 
 // A replica may leave the node while a decision is about to read it: others answer then.
 func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	t.Cleanup(func() { _ = n.Close() })
-	if err := n.Store.DropShard(storage.ShardID(n.ShardOf("s").ID)); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_, err := n.Decide(ctx, "s", record.RequestID{}, put("s", "ann", "leeds"))
-	if again := (*RetryError)(nil); !errors.As(err, &again) {
-		t.Errorf("with nobody else to ask: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		t.Cleanup(func() { _ = n.Close() })
+		if err := n.Store.DropShard(storage.ShardID(n.ShardOf("s").ID)); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := n.Decide(ctx, "s", record.RequestID{}, put("s", "ann", "leeds"))
+		if again := (*RetryError)(nil); !errors.As(err, &again) {
+			t.Errorf("with nobody else to ask: %v", err)
+		}
+	})
 }
 
 // A request whose first attempt got lost may have been made: that the next one changes nothing is no
 // answer, but for a rule's own.
 func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	refusal := errors.New("refused")
-	for last, want := range map[error]error{
-		shard.Retry(ErrUnavailable, 0): ErrOutcomeUnknown,
-		shard.Retry(ErrOverloaded, 0):  ErrOutcomeUnknown,
-		shard.Retry(ErrReadOnly, 0):    ErrOutcomeUnknown,
-		ErrClosed:                      ErrOutcomeUnknown,
-		context.DeadlineExceeded:       ErrOutcomeUnknown,
-		refusal:                        refusal,
-	} {
-		d := &shard.Decision{Shard: n.ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Remembered: true,
-			Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, last }}
-		decided, err := d.Made(record.Result{}, ErrOutcomeUnknown)
-		if _, err = d.Settle(t.Context(), decided, err); !errors.Is(err, want) {
-			t.Errorf("after %v it is answered with %v", last, err)
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		refusal := errors.New("refused")
+		for last, want := range map[error]error{
+			shard.Retry(ErrUnavailable, 0): ErrOutcomeUnknown,
+			shard.Retry(ErrOverloaded, 0):  ErrOutcomeUnknown,
+			shard.Retry(ErrReadOnly, 0):    ErrOutcomeUnknown,
+			ErrClosed:                      ErrOutcomeUnknown,
+			context.DeadlineExceeded:       ErrOutcomeUnknown,
+			refusal:                        refusal,
+		} {
+			d := &shard.Decision{Shard: n.ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Remembered: true,
+				Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, last }}
+			decided, err := d.Made(record.Result{}, ErrOutcomeUnknown)
+			if _, err = d.Settle(t.Context(), decided, err); !errors.Is(err, want) {
+				t.Errorf("after %v it is answered with %v", last, err)
+			}
 		}
-	}
+	})
 }
 
 // Many writers on few people: versions count the acknowledged writes exactly.
@@ -322,86 +329,90 @@ func TestDecideLosesNoUpdate(t *testing.T) {
 }
 
 func TestViewRefusesAPositionFromElsewhere(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	d := decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
-	place := d.Position.Of(n.ShardOf("s").Held.Load().ID)
-	for _, bad := range []Place{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
-		_, err := n.View(t.Context(), "s", Freshness{Level: Positioned, Position: Position{}.With(bad)})
-		if !errors.Is(err, ErrBadPosition) {
-			t.Errorf("%v: %v", bad, err)
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		d := decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
+		place := d.Position.Of(n.ShardOf("s").Held.Load().ID)
+		for _, bad := range []Place{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
+			_, err := n.View(t.Context(), "s", Freshness{Level: Positioned, Position: Position{}.With(bad)})
+			if !errors.Is(err, ErrBadPosition) {
+				t.Errorf("%v: %v", bad, err)
+			}
 		}
-	}
+	})
 }
 
 func TestWipeEmptiesEverythingButWhatIsKept(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	token := record.Key{Subject: record.ControlPrefix + "token/1", Table: record.Tokens}
-	decide(t, n, token.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return record.Mutation{Writes: []record.Write{{Key: token, Version: 1, Body: []byte("kept")}}}, nil
-	})
-	for round := range 3 {
-		decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
-		began := time.Now()
-		if err := n.Wipe(t.Context(), record.Tokens); err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("wipe %d: %v", round, time.Since(began))
-		if _, version := get(t, n, "s", Freshness{}); version != 0 {
-			t.Errorf("version %d after a wipe", version)
-		}
-		for _, field := range []index.Field{fieldName, fieldTown} {
-			if of, _ := find(t, n, field, map[index.Field]string{fieldName: "ann", fieldTown: "leeds"}[field], 5); len(of) != 0 {
-				t.Errorf("field %d finds %q after a wipe", field, of)
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		token := record.Key{Subject: record.ControlPrefix + "token/1", Table: record.Tokens}
+		decide(t, n, token.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return record.Mutation{Writes: []record.Write{{Key: token, Version: 1, Body: []byte("kept")}}}, nil
+		})
+		for round := range 3 {
+			decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
+			began := time.Now()
+			if err := n.Wipe(t.Context(), record.Tokens); err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("wipe %d: %v", round, time.Since(began))
+			if _, version := get(t, n, "s", Freshness{}); version != 0 {
+				t.Errorf("version %d after a wipe", version)
+			}
+			for _, field := range []index.Field{fieldName, fieldTown} {
+				if of, _ := find(t, n, field, map[index.Field]string{fieldName: "ann", fieldTown: "leeds"}[field], 5); len(of) != 0 {
+					t.Errorf("field %d finds %q after a wipe", field, of)
+				}
 			}
 		}
-	}
-	v, err := n.View(t.Context(), token.Subject, Freshness{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer v.Close()
-	if r, found, err := v.Get(token); !found || err != nil || string(r.Body) != "kept" {
-		t.Errorf("the kept table lost its record: %v %v", found, err)
-	}
+		v, err := n.View(t.Context(), token.Subject, Freshness{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		if r, found, err := v.Get(token); !found || err != nil || string(r.Body) != "kept" {
+			t.Errorf("the kept table lost its record: %v %v", found, err)
+		}
+	})
 }
 
 func TestTheClusterClockMovesAndIsRemembered(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	n := startNode(t, testConfig(dir))
-	if err := n.AdvanceClock(t.Context(), 72*time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	if ahead := time.Until(n.Now()); ahead < 71*time.Hour {
-		t.Errorf("ahead by %v", ahead)
-	}
-	closeNode(t, n)
-	n = startNode(t, testConfig(dir))
-	defer closeNode(t, n)
-	if ahead := time.Until(n.Now()); ahead < 71*time.Hour {
-		t.Errorf("after a restart ahead by %v", ahead)
-	}
-	if err := n.ResetClock(t.Context()); err != nil || time.Until(n.Now()) > time.Second {
-		t.Errorf("reset: %v, ahead by %v", err, time.Until(n.Now()))
-	}
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startNode(t, testConfig(dir))
+		if err := n.AdvanceClock(t.Context(), 72*time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		if ahead := time.Until(n.Now()); ahead < 71*time.Hour {
+			t.Errorf("ahead by %v", ahead)
+		}
+		closeNode(t, n)
+		n = startNode(t, testConfig(dir))
+		defer closeNode(t, n)
+		if ahead := time.Until(n.Now()); ahead < 71*time.Hour {
+			t.Errorf("after a restart ahead by %v", ahead)
+		}
+		if err := n.ResetClock(t.Context()); err != nil || time.Until(n.Now()) > time.Second {
+			t.Errorf("reset: %v, ahead by %v", err, time.Until(n.Now()))
+		}
+	})
 }
 
 func TestStartRefusesAnotherNodesFolder(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	closeNode(t, startNode(t, testConfig(dir)))
-	for what, change := range map[string]func(*Config){
-		"n2":     func(c *Config) { c.NodeID = "n2" },
-		"shards": func(c *Config) { c.Shards = 5 },
-	} {
-		config := testConfig(dir)
-		change(&config)
-		if n, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), what) {
-			t.Errorf("%s: %v, %v", what, n, err)
+	simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		closeNode(t, startNode(t, testConfig(dir)))
+		for what, change := range map[string]func(*Config){
+			"n2":     func(c *Config) { c.NodeID = "n2" },
+			"shards": func(c *Config) { c.Shards = 5 },
+		} {
+			config := testConfig(dir)
+			change(&config)
+			if n, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), what) {
+				t.Errorf("%s: %v, %v", what, n, err)
+			}
 		}
-	}
+	})
 }

@@ -14,77 +14,80 @@ import (
 
 // The next plan leaves leaders where an operator has just put them.
 func TestATransferHolds(t *testing.T) {
-	t.Parallel()
-	n := startCluster(t, 3)[0]
-	settle(t, n)
-	for _, s := range n.Shards()[1:] {
-		until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
-	}
-	var e *control.Entries
-	until(t, "no node counts as slow", func() bool { // on a busy machine one may, and is given nothing to lead
-		e = n.Directory.Load()
-		return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
-	})
-	settings := e.Settings
-	led := func(after time.Duration) (count int) {
-		settings.Kept = e.KeptAt(n.Now().Add(after))
-		for _, l := range placement.Plan(e.Placement, e.Nodes, settings, n.Now()).Placement.Leaders {
-			if l.Shard > 0 && l.Node == "n1" {
-				count++
-			}
+	simulate(t, func(t *testing.T) {
+		n := startCluster(t, 3)[0]
+		settle(t, n)
+		for _, s := range n.Shards()[1:] {
+			until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 		}
-		return count
-	}
-	if all := len(n.Shards()) - 1; led(0) != all || led(time.Hour) == all {
-		t.Errorf("n1 is to lead %d of %d shards, and %d later", led(0), all, led(time.Hour))
-	}
+		var e *control.Entries
+		until(t, "no node counts as slow", func() bool { // on a busy machine one may, and is given nothing to lead
+			e = n.Directory.Load()
+			return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
+		})
+		settings := e.Settings
+		led := func(after time.Duration) (count int) {
+			settings.Kept = e.KeptAt(n.Now().Add(after))
+			for _, l := range placement.Plan(e.Placement, e.Nodes, settings, n.Now()).Placement.Leaders {
+				if l.Shard > 0 && l.Node == "n1" {
+					count++
+				}
+			}
+			return count
+		}
+		if all := len(n.Shards()) - 1; led(0) != all || led(time.Hour) == all {
+			t.Errorf("n1 is to lead %d of %d shards, and %d later", led(0), all, led(time.Hour))
+		}
+	})
 }
 
 // A node that does not answer is lost, and can be removed, though it still gossips.
 func TestAHungNodeIsRemoved(t *testing.T) {
-	t.Parallel()
-	lines := map[string]*cutLine{}
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, lined(lines))
-	settle(t, nodes[0])
-	t.Cleanup(func() { lines["n3"].set(false) })
-	lines["n3"].set(true)
-	until(t, "it is lost", func() bool {
-		n, _ := nodes[0].Directory.Load().Node("n3")
-		return n.State == placement.Lost
-	})
-	refused := func(err error, want string) {
-		t.Helper()
-		if !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want a refusal that says %q", err, want)
+	simulate(t, func(t *testing.T) {
+		lines := map[string]*cutLine{}
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, lined(lines))
+		settle(t, nodes[0])
+		t.Cleanup(func() { lines["n3"].set(false) })
+		lines["n3"].set(true)
+		until(t, "it is lost", func() bool {
+			n, _ := nodes[0].Directory.Load().Node("n3")
+			return n.State == placement.Lost
+		})
+		refused := func(err error, want string) {
+			t.Helper()
+			if !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v, want a refusal that says %q", err, want)
+			}
 		}
-	}
-	refused(nodes[0].RemoveNode(t.Context(), "n3", false), "remove it with --lost")
-	refused(nodes[0].DrainNode(t.Context(), "n3"), "remove it with --lost")
-	if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {
-		t.Error(err)
-	}
-	refused(nodes[0].AddNode(t.Context(), "n3"), "empty its data folder")
-	_, err := nodes[0].MoveReplica(t.Context(), 1, "", "n3")
-	refused(err, "only an active one")
+		refused(nodes[0].RemoveNode(t.Context(), "n3", false), "remove it with --lost")
+		refused(nodes[0].DrainNode(t.Context(), "n3"), "remove it with --lost")
+		if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {
+			t.Error(err)
+		}
+		refused(nodes[0].AddNode(t.Context(), "n3"), "empty its data folder")
+		_, err := nodes[0].MoveReplica(t.Context(), 1, "", "n3")
+		refused(err, "only an active one")
+	})
 }
 
 // A node that lags may not know yet that another one has got replicas.
 func TestWhoHoldsReplicasIsNotRemovedByANodeThatLags(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-	settle(t, nodes[0])
-	if err := nodes[0].DrainNode(t.Context(), "n3"); err != nil {
-		t.Fatal(err)
-	}
-	before := nodes[0].Directory.Load().Placement
-	before.Replicas = slices.DeleteFunc(slices.Clone(before.Replicas), func(r placement.Replica) bool { return r.Server.Node == "n3" })
-	body, err := placement.EncodePlacement(before)
-	if err != nil {
-		t.Fatal(err)
-	}
-	key := record.Key{Subject: record.ControlPrefix + placement.PlacementKey, Table: record.Settings}
-	nodes[0].FollowControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
-	if err := nodes[0].RemoveNode(t.Context(), "n3", false); !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), "still holds replicas") {
-		t.Errorf("%v, want a refusal since it holds replicas", err)
-	}
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+		settle(t, nodes[0])
+		if err := nodes[0].DrainNode(t.Context(), "n3"); err != nil {
+			t.Fatal(err)
+		}
+		before := nodes[0].Directory.Load().Placement
+		before.Replicas = slices.DeleteFunc(slices.Clone(before.Replicas), func(r placement.Replica) bool { return r.Server.Node == "n3" })
+		body, err := placement.EncodePlacement(before)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key := record.Key{Subject: record.ControlPrefix + placement.PlacementKey, Table: record.Settings}
+		nodes[0].FollowControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
+		if err := nodes[0].RemoveNode(t.Context(), "n3", false); !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), "still holds replicas") {
+			t.Errorf("%v, want a refusal since it holds replicas", err)
+		}
+	})
 }

@@ -17,35 +17,36 @@ import (
 
 // A delivery that cannot be taken is a dead letter alone; it is listed, and sent again.
 func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t)
-	p.mu.Lock()
-	p.refuse["s bad"] = true
-	p.mu.Unlock()
-	for _, text := range []string{"a", "bad", "b", "c"} {
-		tell(t, n, "s", text, "m1")
-	}
-	until(t, "the others there", func() bool { return len(inbox(t, n, "m1")) == 3 })
-	dead, err := n.DeadLetters(t.Context(), 10)
-	if err != nil || len(dead) != 1 || dead[0].To != "m1" || !strings.Contains(dead[0].Reason, "refused") {
-		t.Fatalf("%+v, %v", dead, err)
-	}
-	p.mu.Lock()
-	clear(p.refuse)
-	p.mu.Unlock()
-	if err := n.Resend(t.Context(), dead[0].ID); err != nil {
-		t.Fatal(err)
-	}
-	until(t, "sent again", func() bool { return len(inbox(t, n, "m1")) == 4 })
-	if lines := inbox(t, n, "m1"); !slices.Equal(lines, []string{"s a", "s b", "s c", "s bad"}) {
-		t.Errorf("%q", lines)
-	}
-	if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 0 {
-		t.Errorf("still dead: %+v, %v", dead, err)
-	}
-	if err := n.Resend(t.Context(), dead0(n)); !errors.Is(err, ErrNoDeadLetter) {
-		t.Errorf("sent again what there is not: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t)
+		p.mu.Lock()
+		p.refuse["s bad"] = true
+		p.mu.Unlock()
+		for _, text := range []string{"a", "bad", "b", "c"} {
+			tell(t, n, "s", text, "m1")
+		}
+		until(t, "the others there", func() bool { return len(inbox(t, n, "m1")) == 3 })
+		dead, err := n.DeadLetters(t.Context(), 10)
+		if err != nil || len(dead) != 1 || dead[0].To != "m1" || !strings.Contains(dead[0].Reason, "refused") {
+			t.Fatalf("%+v, %v", dead, err)
+		}
+		p.mu.Lock()
+		clear(p.refuse)
+		p.mu.Unlock()
+		if err := n.Resend(t.Context(), dead[0].ID); err != nil {
+			t.Fatal(err)
+		}
+		until(t, "sent again", func() bool { return len(inbox(t, n, "m1")) == 4 })
+		if lines := inbox(t, n, "m1"); !slices.Equal(lines, []string{"s a", "s b", "s c", "s bad"}) {
+			t.Errorf("%q", lines)
+		}
+		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 0 {
+			t.Errorf("still dead: %+v, %v", dead, err)
+		}
+		if err := n.Resend(t.Context(), dead0(n)); !errors.Is(err, ErrNoDeadLetter) {
+			t.Errorf("sent again what there is not: %v", err)
+		}
+	})
 }
 
 func dead0(n *Node) string {
@@ -54,194 +55,201 @@ func dead0(n *Node) string {
 
 // After days of trying a delivery is given up, and those after it are not.
 func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t)
-	p.shut("m1", true)
-	tell(t, n, "s", "old", "m1")
-	delivered(t, n)
-	advance(t, n, jobs.TargetPatience+time.Hour)
-	until(t, "given up", func() bool {
-		dead, err := n.DeadLetters(t.Context(), 10)
-		return err == nil && len(dead) == 1
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t)
+		p.shut("m1", true)
+		tell(t, n, "s", "old", "m1")
+		delivered(t, n)
+		advance(t, n, jobs.TargetPatience+time.Hour)
+		until(t, "given up", func() bool {
+			dead, err := n.DeadLetters(t.Context(), 10)
+			return err == nil && len(dead) == 1
+		})
+		tell(t, n, "s", "new", "m1")
+		delivered(t, n)
+		p.shut("m1", false)
+		advance(t, n, time.Hour)
+		until(t, "the new one there", func() bool { return slices.Equal(inbox(t, n, "m1"), []string{"s new"}) })
 	})
-	tell(t, n, "s", "new", "m1")
-	delivered(t, n)
-	p.shut("m1", false)
-	advance(t, n, time.Hour)
-	until(t, "the new one there", func() bool { return slices.Equal(inbox(t, n, "m1"), []string{"s new"}) })
 }
 
 // What is for a target that there is not is given up as fast as it comes, and not one after the other:
 // anybody may have subscribed with it, for everything that happens.
 func TestAllForATargetThatThereIsNotIsGivenUp(t *testing.T) {
-	t.Parallel()
-	const all = 3 * jobs.DeliveryCount
-	asked := atomic.Int64{}
-	n, _ := postNode(t, func(c *Config) {
-		c.Outbox.Deliver = func(record.Reader, record.Subject, []Delivery, time.Time) (record.Mutation, error) {
-			asked.Add(1)
-			return record.Mutation{}, ErrNoneDeliverable
+	simulate(t, func(t *testing.T) {
+		const all = 3 * jobs.DeliveryCount
+		asked := atomic.Int64{}
+		n, _ := postNode(t, func(c *Config) {
+			c.Outbox.Deliver = func(record.Reader, record.Subject, []Delivery, time.Time) (record.Mutation, error) {
+				asked.Add(1)
+				return record.Mutation{}, ErrNoneDeliverable
+			}
+		})
+		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+		rests, waits := make([]string, all), make([]Delivery, all)
+		for i := range all {
+			waits[i].Event.Index = uint64(i + 1)
+			rests[i] = jobs.PlaceRest(waits[i].Event, 0)
+		}
+		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.Queueing(v, key, "m1", n.Now(), 0, rests, waits)
+		})
+		until(t, "all are dead letters", func() bool {
+			dead, err := n.DeadLetters(t.Context(), 2*all)
+			return err == nil && len(dead) == all
+		})
+		if asked.Load() > 6 { // a decision may be taken again
+			t.Errorf("the target was asked %d times", asked.Load())
 		}
 	})
-	key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-	rests, waits := make([]string, all), make([]Delivery, all)
-	for i := range all {
-		waits[i].Event.Index = uint64(i + 1)
-		rests[i] = jobs.PlaceRest(waits[i].Event, 0)
-	}
-	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return jobs.Queueing(v, key, "m1", n.Now(), 0, rests, waits)
-	})
-	until(t, "all are dead letters", func() bool {
-		dead, err := n.DeadLetters(t.Context(), 2*all)
-		return err == nil && len(dead) == all
-	})
-	if asked.Load() > 6 { // a decision may be taken again
-		t.Errorf("the target was asked %d times", asked.Load())
-	}
 }
 
 // Each of those that cannot be taken is found by halves, and the others are given together before and after it.
 func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
-	t.Parallel()
-	const all, each = 10 * jobs.DeliveryCount, 200
-	asked := atomic.Int64{}
-	n, p := postNode(t, func(c *Config) {
-		deliver := c.Outbox.Deliver
-		c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
-			asked.Add(1)
-			return deliver(v, to, deliveries, now)
+	simulate(t, func(t *testing.T) {
+		const all, each = 10 * jobs.DeliveryCount, 200
+		asked := atomic.Int64{}
+		n, p := postNode(t, func(c *Config) {
+			deliver := c.Outbox.Deliver
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
+				asked.Add(1)
+				return deliver(v, to, deliveries, now)
+			}
+		})
+		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+		rests, waits, want := make([]string, all), make([]Delivery, all), []string{}
+		for i := range all {
+			waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
+			rests[i] = jobs.PlaceRest(waits[i].Event, 0)
+			if i%each == each/2 {
+				p.refuse[string(waits[i].Body)] = true
+			} else {
+				want = append(want, string(waits[i].Body))
+			}
+		}
+		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.Queueing(v, key, "m1", n.Now(), 0, rests, waits)
+		})
+		until(t, "all are given", func() bool { return len(inbox(t, n, "m1")) == len(want) })
+		if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
+			t.Errorf("%q", lines)
+		}
+		if dead, err := n.DeadLetters(t.Context(), all); err != nil || len(dead) != len(p.refuse) {
+			t.Errorf("%d dead letters, %v", len(dead), err)
+		}
+		if most := int64(all/jobs.DeliveryCount + 30*len(p.refuse)); asked.Load() > most {
+			t.Errorf("the target was asked %d times, want %d at most", asked.Load(), most)
 		}
 	})
-	key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-	rests, waits, want := make([]string, all), make([]Delivery, all), []string{}
-	for i := range all {
-		waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
-		rests[i] = jobs.PlaceRest(waits[i].Event, 0)
-		if i%each == each/2 {
-			p.refuse[string(waits[i].Body)] = true
-		} else {
-			want = append(want, string(waits[i].Body))
-		}
-	}
-	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return jobs.Queueing(v, key, "m1", n.Now(), 0, rests, waits)
-	})
-	until(t, "all are given", func() bool { return len(inbox(t, n, "m1")) == len(want) })
-	if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
-		t.Errorf("%q", lines)
-	}
-	if dead, err := n.DeadLetters(t.Context(), all); err != nil || len(dead) != len(p.refuse) {
-		t.Errorf("%d dead letters, %v", len(dead), err)
-	}
-	if most := int64(all/jobs.DeliveryCount + 30*len(p.refuse)); asked.Load() > most {
-		t.Errorf("the target was asked %d times, want %d at most", asked.Load(), most)
-	}
 }
 
 // What is to be sent again while it is being given stays in the queue; nor does a round of the outbox that is
 // done again take that back.
 func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
-	t.Parallel()
-	for _, failed := range []error{nil, ErrUndeliverable} {
-		n, _ := postNode(t)
-		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-		fill := func(again bool) {
+	simulate(t, func(t *testing.T) {
+		for _, failed := range []error{nil, ErrUndeliverable} {
+			n, _ := postNode(t)
+			key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+			fill := func(again bool) {
+				decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+					return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []Delivery{{Again: again}, {Again: again}})
+				})
+			}
+			look := func() (w jobs.Waiting) {
+				decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
+					w, err = jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
+					return record.Mutation{}, err
+				})
+				return w
+			}
+			fill(false)
+			given := look()
+			given.Keys, given.Deliveries = given.Keys[:1], given.Deliveries[:1]
+			fill(true)
+			fill(false)
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []Delivery{{Again: again}, {Again: again}})
+				return jobs.AfterGiving(v, key, n.Now().Add(time.Hour), given, failed) // so that it rests
 			})
+			if waits := look(); len(waits.Keys) != 2 || !waits.Deliveries[0].Again || !waits.Deliveries[1].Again {
+				t.Errorf("after %v wait %+v", failed, waits.Deliveries)
+			}
 		}
-		look := func() (w jobs.Waiting) {
-			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
-				w, err = jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
-				return record.Mutation{}, err
-			})
-			return w
-		}
-		fill(false)
-		given := look()
-		given.Keys, given.Deliveries = given.Keys[:1], given.Deliveries[:1]
-		fill(true)
-		fill(false)
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.AfterGiving(v, key, n.Now().Add(time.Hour), given, failed) // so that it rests
-		})
-		if waits := look(); len(waits.Keys) != 2 || !waits.Deliveries[0].Again || !waits.Deliveries[1].Again {
-			t.Errorf("after %v wait %+v", failed, waits.Deliveries)
-		}
-	}
+	})
 }
 
 // What waits for a target whose shard cannot be reached is not given up, however long that takes.
 func TestNoDeliveryIsGivenUpForItsShard(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-	long := n.Now().Add(-2 * jobs.TargetPatience)
-	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return jobs.Queueing(v, key, "m1", long, 3*jobs.TargetPatience, []string{"first"}, []Delivery{{To: "m1"}})
-	})
-	for failed, givesUp := range map[error]bool{
-		errors.New("closed"): true, shard.Retry(ErrUnavailable, time.Second): false, shard.Retry(ErrReadOnly, time.Second): false,
-	} {
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-			first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
-			if err == nil {
-				m, err = jobs.AfterGiving(v, key, n.Now(), first, failed)
-			}
-			buried := slices.ContainsFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.DeadLetters })
-			if buried != givesUp {
-				t.Errorf("%v: given up: %v", failed, buried)
-			}
-			return record.Mutation{}, err
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+		long := n.Now().Add(-2 * jobs.TargetPatience)
+		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.Queueing(v, key, "m1", long, 3*jobs.TargetPatience, []string{"first"}, []Delivery{{To: "m1"}})
 		})
-	}
+		for failed, givesUp := range map[error]bool{
+			errors.New("closed"): true, shard.Retry(ErrUnavailable, time.Second): false, shard.Retry(ErrReadOnly, time.Second): false,
+		} {
+			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+				first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
+				if err == nil {
+					m, err = jobs.AfterGiving(v, key, n.Now(), first, failed)
+				}
+				buried := slices.ContainsFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.DeadLetters })
+				if buried != givesUp {
+					t.Errorf("%v: given up: %v", failed, buried)
+				}
+				return record.Mutation{}, err
+			})
+		}
+	})
 }
 
 // One delivery that always fails as if its shard could not be reached, though that makes other changes, does not
 // hold up those behind it for good.
 func TestAStuckDeliveryIsGivenUp(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t, func(c *Config) {
-		deliver := c.Outbox.Deliver
-		c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
-			if slices.ContainsFunc(deliveries, func(d Delivery) bool { return string(d.Body) == "s stuck" }) {
-				return record.Mutation{}, shard.Retry(ErrOverloaded, time.Second)
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t, func(c *Config) {
+			deliver := c.Outbox.Deliver
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
+				if slices.ContainsFunc(deliveries, func(d Delivery) bool { return string(d.Body) == "s stuck" }) {
+					return record.Mutation{}, shard.Retry(ErrOverloaded, time.Second)
+				}
+				return deliver(v, to, deliveries, now)
 			}
-			return deliver(v, to, deliveries, now)
+		})
+		tell(t, n, "s", "stuck", "m1")
+		tell(t, n, "s", "behind", "m1")
+		delivered(t, n)
+		advance(t, n, jobs.TargetPatience+time.Hour)
+		tries := 0
+		for ; tries < 2*jobs.StuckTries && len(inbox(t, n, "m1")) == 0; tries++ {
+			advance(t, n, jobs.TargetSoon)
+		}
+		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 1 || tries < jobs.StuckTries/2 {
+			t.Errorf("%d dead letters after %d tries, %v", len(dead), tries, err)
 		}
 	})
-	tell(t, n, "s", "stuck", "m1")
-	tell(t, n, "s", "behind", "m1")
-	delivered(t, n)
-	advance(t, n, jobs.TargetPatience+time.Hour)
-	tries := 0
-	for ; tries < 2*jobs.StuckTries && len(inbox(t, n, "m1")) == 0; tries++ {
-		advance(t, n, jobs.TargetSoon)
-	}
-	if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 1 || tries < jobs.StuckTries/2 {
-		t.Errorf("%d dead letters after %d tries, %v", len(dead), tries, err)
-	}
 }
 
 // Of a target that takes nothing a shard keeps as many dead letters as operators are shown, and no more.
 func TestTheOldestDeadLettersGo(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t)
-	p.mu.Lock()
-	p.refuse["s bad"] = true
-	p.mu.Unlock()
-	queue := bury(t, n, 0, jobs.MaxBuried)
-	tell(t, n, "s", "bad", "m1")
-	var dead []DeadLetter
-	until(t, "it is dead, too", func() (found bool) {
-		var err error
-		dead, err = n.DeadLetters(t.Context(), 2*jobs.MaxBuried)
-		return err == nil && dead[len(dead)-1].Reason != ""
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t)
+		p.mu.Lock()
+		p.refuse["s bad"] = true
+		p.mu.Unlock()
+		queue := bury(t, n, 0, jobs.MaxBuried)
+		tell(t, n, "s", "bad", "m1")
+		var dead []DeadLetter
+		until(t, "it is dead, too", func() (found bool) {
+			var err error
+			dead, err = n.DeadLetters(t.Context(), 2*jobs.MaxBuried)
+			return err == nil && dead[len(dead)-1].Reason != ""
+		})
+		if oldest := jobs.LetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.PlaceRest(EventID{}, 1)}); len(dead) != jobs.MaxBuried || dead[0].ID != oldest {
+			t.Errorf("%d dead letters, the oldest is %s and not %s", len(dead), dead[0].ID, oldest)
+		}
 	})
-	if oldest := jobs.LetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.PlaceRest(EventID{}, 1)}); len(dead) != jobs.MaxBuried || dead[0].ID != oldest {
-		t.Errorf("%d dead letters, the oldest is %s and not %s", len(dead), dead[0].ID, oldest)
-	}
 }
 
 // bury has dead letters of m1 written down, as many as there are places from one to another.
@@ -259,74 +267,77 @@ func bury(t *testing.T, n *Node, from, to int) (queue record.Subject) {
 
 // What was a dead letter and was replayed may be given up again, when it is the oldest too.
 func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	queue := bury(t, n, 0, jobs.MaxBuried)
-	again := jobs.Waiting{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.PlaceRest(EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
-	decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return jobs.Buried(v, queue, again, ErrUndeliverable) })
-	if dead, err := n.DeadLetters(t.Context(), 2*jobs.MaxBuried); err != nil || len(dead) != jobs.MaxBuried || dead[0].Reason == "" {
-		t.Errorf("%d dead letters, %v", len(dead), err)
-	}
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		queue := bury(t, n, 0, jobs.MaxBuried)
+		again := jobs.Waiting{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.PlaceRest(EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return jobs.Buried(v, queue, again, ErrUndeliverable) })
+		if dead, err := n.DeadLetters(t.Context(), 2*jobs.MaxBuried); err != nil || len(dead) != jobs.MaxBuried || dead[0].Reason == "" {
+			t.Errorf("%d dead letters, %v", len(dead), err)
+		}
+	})
 }
 
 // Builds that kept all dead letters left more than one mutation can take away.
 func TestManyDeadLettersGoByAndBy(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	const each, all = 500, 12_000
-	var queue record.Subject
-	for from := 0; from < all; from += each {
-		queue = bury(t, n, from, from+each)
-	}
-	next := jobs.Waiting{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.PlaceRest(EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
-	decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return jobs.Buried(v, queue, next, ErrUndeliverable) })
-	if dead, err := n.DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
-		t.Errorf("%d dead letters, %v", len(dead), err)
-	}
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		const each, all = 500, 12_000
+		var queue record.Subject
+		for from := 0; from < all; from += each {
+			queue = bury(t, n, from, from+each)
+		}
+		next := jobs.Waiting{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.PlaceRest(EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return jobs.Buried(v, queue, next, ErrUndeliverable) })
+		if dead, err := n.DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
+			t.Errorf("%d dead letters, %v", len(dead), err)
+		}
+	})
 }
 
 // What is kept of events is what replay promises.
 func TestReplayGivesAgainWhatIsKept(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t, func(c *Config) { c.Outbox.Keep = time.Hour })
-	for i := range 10 {
-		tell(t, n, record.Subject(fmt.Sprint("s", i)), "old", "m1", "m2")
-	}
-	delivered(t, n)
-	advance(t, n, 2*time.Hour)
-	since := n.Now()
-	for i := range 10 {
-		tell(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
-	}
-	delivered(t, n)
-	if count, err := n.Replay(t.Context(), "m1", since.Add(-time.Second)); err != nil || count != 10 {
-		t.Fatalf("replayed %d, %v", count, err)
-	}
-	until(t, "replayed", func() bool { return len(inbox(t, n, "m1")) == 30 })
-	if lines := inbox(t, n, "m2"); len(lines) != 20 {
-		t.Errorf("m2 was replayed to: %d", len(lines))
-	}
-	for _, s := range n.Shards() {
-		run := &jobs.OutboxRun{Jobs: jobs.Of(s.Held.Load())}
-		v, err := run.Jobs.View(t.Context())
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t, func(c *Config) { c.Outbox.Keep = time.Hour })
+		for i := range 10 {
+			tell(t, n, record.Subject(fmt.Sprint("s", i)), "old", "m1", "m2")
 		}
-		if err := errors.Join(run.Recall(v), run.Trim(t.Context())); err != nil {
-			t.Fatal(err)
+		delivered(t, n)
+		advance(t, n, 2*time.Hour)
+		since := n.Now()
+		for i := range 10 {
+			tell(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
 		}
-		v.Close()
-		v, err = run.Jobs.View(t.Context())
-		if err != nil {
-			t.Fatal(err)
+		delivered(t, n)
+		if count, err := n.Replay(t.Context(), "m1", since.Add(-time.Second)); err != nil || count != 10 {
+			t.Fatalf("replayed %d, %v", count, err)
 		}
-		for e, err := range jobs.EventsBehind(v, s.ID, EventID{}) {
-			if err != nil || bytes.HasPrefix(e.Body, []byte("old")) {
-				t.Errorf("shard %d keeps %q, %v", s.ID, e.Body, err)
+		until(t, "replayed", func() bool { return len(inbox(t, n, "m1")) == 30 })
+		if lines := inbox(t, n, "m2"); len(lines) != 20 {
+			t.Errorf("m2 was replayed to: %d", len(lines))
+		}
+		for _, s := range n.Shards() {
+			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Held.Load())}
+			v, err := run.Jobs.View(t.Context())
+			if err != nil {
+				t.Fatal(err)
 			}
+			if err := errors.Join(run.Recall(v), run.Trim(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			v.Close()
+			v, err = run.Jobs.View(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for e, err := range jobs.EventsBehind(v, s.ID, EventID{}) {
+				if err != nil || bytes.HasPrefix(e.Body, []byte("old")) {
+					t.Errorf("shard %d keeps %q, %v", s.ID, e.Body, err)
+				}
+			}
+			v.Close()
 		}
-		v.Close()
-	}
+	})
 }
 
 // fastClock is ahead of the machine's.
@@ -339,176 +350,184 @@ func (c fastClock) Now() time.Time { return c.SystemClock.Now().Add(time.Duratio
 
 // What takes longer than anybody waits for an answer is replayed in parts, each event once.
 func TestALongReplayIsMadeInParts(t *testing.T) {
-	t.Parallel()
-	const all = 3 * jobs.OutboxEvents
-	clock := fastClock{by: &atomic.Int64{}}
-	n, _ := postNode(t, func(c *Config) {
-		match := c.Outbox.Match
-		c.Clock, c.Outbox.Match = clock, func(v record.Reader, e Event) ([]Delivery, error) {
-			clock.by.Add(int64(2 * jobs.ReplayTime / jobs.OutboxEvents))
-			return match(v, e)
+	simulate(t, func(t *testing.T) {
+		const all = 3 * jobs.OutboxEvents
+		clock := fastClock{by: &atomic.Int64{}}
+		n, _ := postNode(t, func(c *Config) {
+			match := c.Outbox.Match
+			c.Clock, c.Outbox.Match = clock, func(v record.Reader, e Event) ([]Delivery, error) {
+				clock.by.Add(int64(2 * jobs.ReplayTime / jobs.OutboxEvents))
+				return match(v, e)
+			}
+		})
+		decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			m, err := put("s", "ann", "leeds")(v)
+			for range all {
+				m.Events = append(m.Events, record.Event{Type: "told", Subject: "s", Body: []byte("x|m1")})
+			}
+			return m, err
+		})
+		delivered(t, n)
+		replayed, parts := 0, 0
+		for behind := (&EventID{}); behind != nil; parts++ {
+			some, next, err := n.ReplayPart(t.Context(), "m1", time.Unix(0, 0), *behind)
+			if err != nil {
+				t.Fatal(err)
+			}
+			replayed, behind = replayed+some, next
 		}
+		if replayed != all || parts < len(n.Shards())+2 {
+			t.Errorf("%d replayed in %d parts", replayed, parts)
+		}
+		until(t, "all are there twice", func() bool { return len(inbox(t, n, "m1")) == 2*all })
 	})
-	decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		m, err := put("s", "ann", "leeds")(v)
-		for range all {
-			m.Events = append(m.Events, record.Event{Type: "told", Subject: "s", Body: []byte("x|m1")})
-		}
-		return m, err
-	})
-	delivered(t, n)
-	replayed, parts := 0, 0
-	for behind := (&EventID{}); behind != nil; parts++ {
-		some, next, err := n.ReplayPart(t.Context(), "m1", time.Unix(0, 0), *behind)
-		if err != nil {
-			t.Fatal(err)
-		}
-		replayed, behind = replayed+some, next
-	}
-	if replayed != all || parts < len(n.Shards())+2 {
-		t.Errorf("%d replayed in %d parts", replayed, parts)
-	}
-	until(t, "all are there twice", func() bool { return len(inbox(t, n, "m1")) == 2*all })
 }
 
 // What is replayed while the outbox is behind takes nothing from what it has yet to deliver.
 func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	cursor := n.ShardOf("s").Claim().Own("cursor")
-	line := n.ShardOf(cursor).Queue
-	if err := line.Enter(t.Context(), cursor); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 2 { // the second round waits for the cursor of the first
-		tell(t, n, "s", fmt.Sprint("e", i), "m1")
-		until(t, "delivered", func() bool { return len(inbox(t, n, "m1")) == i+1 })
-	}
-	tell(t, n, "s", "late", "m1")
-	since := n.Now()
-	tell(t, n, "s", "new", "m1")
-	if count, err := n.Replay(t.Context(), "m1", since); err != nil || count != 1 {
-		t.Fatalf("replayed %d, %v", count, err)
-	}
-	until(t, "replayed", func() bool { return slices.Contains(inbox(t, n, "m1"), "s new") })
-	line.Leave(cursor)
-	delivered(t, n)
-	until(t, "the late one there", func() bool { return slices.Contains(inbox(t, n, "m1"), "s late") })
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		cursor := n.ShardOf("s").Claim().Own("cursor")
+		line := n.ShardOf(cursor).Queue
+		if err := line.Enter(t.Context(), cursor); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 2 { // the second round waits for the cursor of the first
+			tell(t, n, "s", fmt.Sprint("e", i), "m1")
+			until(t, "delivered", func() bool { return len(inbox(t, n, "m1")) == i+1 })
+		}
+		tell(t, n, "s", "late", "m1")
+		pause(t, time.Millisecond) // so that the next event has a later time
+		since := n.Now()
+		tell(t, n, "s", "new", "m1")
+		if count, err := n.Replay(t.Context(), "m1", since); err != nil || count != 1 {
+			t.Fatalf("replayed %d, %v", count, err)
+		}
+		until(t, "replayed", func() bool { return slices.Contains(inbox(t, n, "m1"), "s new") })
+		line.Leave(cursor)
+		delivered(t, n)
+		until(t, "the late one there", func() bool { return slices.Contains(inbox(t, n, "m1"), "s late") })
+	})
 }
 
 // A queue that was emptied and is filled again is another one: whoever led the shard before, and decides
 // late on the first, must not end it.
 func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	s := n.ShardOf("s")
-	key := jobs.TargetKey(s.Claim(), "m1")
-	fill := func(rest string) {
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{rest}, []Delivery{{To: "m1"}})
-		})
-	}
-	fill("first")
-	var emptying record.Mutation
-	decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
-		first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
-		if err == nil {
-			emptying, err = jobs.AfterGiving(v, key, n.Now(), first, nil)
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		s := n.ShardOf("s")
+		key := jobs.TargetKey(s.Claim(), "m1")
+		fill := func(rest string) {
+			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+				return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{rest}, []Delivery{{To: "m1"}})
+			})
 		}
-		return emptying, err
+		fill("first")
+		var emptying record.Mutation
+		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
+			first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
+			if err == nil {
+				emptying, err = jobs.AfterGiving(v, key, n.Now(), first, nil)
+			}
+			return emptying, err
+		})
+		pause(t, time.Millisecond) // a new queue takes its first version from the clock
+		fill("next")
+		emptying.Subject = key.Subject
+		late, err := s.Propose(t.Context(), record.Command{Kind: record.KindMutation, Mutation: emptying}, shard.Turn{})
+		if err != nil || late.Conflict == nil {
+			t.Errorf("it was made: %v", err)
+		}
 	})
-	fill("next")
-	emptying.Subject = key.Subject
-	late, err := s.Propose(t.Context(), record.Command{Kind: record.KindMutation, Mutation: emptying}, shard.Turn{})
-	if err != nil || late.Conflict == nil {
-		t.Errorf("it was made: %v", err)
-	}
 }
 
 // What waits or is sent again is judged again, by records of any shard: what is withheld goes, and nothing else.
 func TestWhatWaitsIsJudgedAgain(t *testing.T) {
-	t.Parallel()
-	people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
-	n, p := postNode(t, func(c *Config) {
-		c.Outbox.Withheld = func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
-			found, err := get(record.Key{Subject: of(d), Table: followed})
-			return string(found.Body) == "hidden", err
+	simulate(t, func(t *testing.T) {
+		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
+		n, p := postNode(t, func(c *Config) {
+			c.Outbox.Withheld = func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
+				found, err := get(record.Key{Subject: of(d), Table: followed})
+				return string(found.Body) == "hidden", err
+			}
+		})
+		p.shut("m1", true)
+		for _, person := range people {
+			tell(t, n, "s", string(person), "m1")
+		}
+		delivered(t, n)
+		hide := func(person record.Subject) {
+			decide(t, n, person, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: person, Table: followed}, Version: 1, Body: []byte("hidden")}}}, nil
+			})
+		}
+		hide("s1")
+		p.shut("m1", false)
+		advance(t, n, time.Hour)
+		want := []string{"s s", "s s2", "s s3"}
+		until(t, "the others there", func() bool { return slices.Equal(inbox(t, n, "m1"), want) })
+		hide("s3")
+		if count, err := n.Replay(t.Context(), "m1", time.Unix(0, 0)); err != nil || count != len(people) {
+			t.Fatalf("replayed %d, %v", count, err)
+		}
+		until(t, "the others there again", func() bool { return len(inbox(t, n, "m1")) >= len(want)+2 })
+		if lines := inbox(t, n, "m1"); !slices.Equal(lines, append(want, "s s", "s s2")) {
+			t.Errorf("%q", lines)
 		}
 	})
-	p.shut("m1", true)
-	for _, person := range people {
-		tell(t, n, "s", string(person), "m1")
-	}
-	delivered(t, n)
-	hide := func(person record.Subject) {
-		decide(t, n, person, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: person, Table: followed}, Version: 1, Body: []byte("hidden")}}}, nil
-		})
-	}
-	hide("s1")
-	p.shut("m1", false)
-	advance(t, n, time.Hour)
-	want := []string{"s s", "s s2", "s s3"}
-	until(t, "the others there", func() bool { return slices.Equal(inbox(t, n, "m1"), want) })
-	hide("s3")
-	if count, err := n.Replay(t.Context(), "m1", time.Unix(0, 0)); err != nil || count != len(people) {
-		t.Fatalf("replayed %d, %v", count, err)
-	}
-	until(t, "the others there again", func() bool { return len(inbox(t, n, "m1")) >= len(want)+2 })
-	if lines := inbox(t, n, "m1"); !slices.Equal(lines, append(want, "s s", "s s2")) {
-		t.Errorf("%q", lines)
-	}
 }
 
 // So is what the outbox gives late: while the control group has no leader, for one, nothing is matched.
 func TestWhatIsGivenLateIsJudgedAgain(t *testing.T) {
-	t.Parallel()
-	matching, match := make(chan struct{}, 1), make(chan struct{})
-	n, _ := postNode(t, func(c *Config) {
-		first := c.Outbox.Match
-		c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
-			matching <- struct{}{}
-			select {
-			case <-match:
-			case <-t.Context().Done():
+	simulate(t, func(t *testing.T) {
+		matching, match := make(chan struct{}, 1), make(chan struct{})
+		n, _ := postNode(t, func(c *Config) {
+			first := c.Outbox.Match
+			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+				matching <- struct{}{}
+				select {
+				case <-match:
+				case <-t.Context().Done():
+				}
+				return first(v, e)
 			}
-			return first(v, e)
+			c.Outbox.Withheld = func(d Delivery, _ func(record.Key) (record.Record, error)) (bool, error) {
+				return strings.Contains(string(d.Body), "hidden"), nil
+			}
+		})
+		for _, late := range []time.Duration{0, time.Minute} {
+			tell(t, n, "s", "hidden", "m1")
+			<-matching
+			n.Clock.Offset.Add(int64(late))
+			match <- struct{}{}
+			delivered(t, n)
 		}
-		c.Outbox.Withheld = func(d Delivery, _ func(record.Key) (record.Record, error)) (bool, error) {
-			return strings.Contains(string(d.Body), "hidden"), nil
+		if lines := inbox(t, n, "m1"); len(lines) != 1 {
+			t.Errorf("%q, want what was given at once", lines)
 		}
 	})
-	for _, late := range []time.Duration{0, time.Minute} {
-		tell(t, n, "s", "hidden", "m1")
-		<-matching
-		n.Clock.Offset.Add(int64(late))
-		match <- struct{}{}
-		delivered(t, n)
-	}
-	if lines := inbox(t, n, "m1"); len(lines) != 1 {
-		t.Errorf("%q, want what was given at once", lines)
-	}
 }
 
 // What Match could not judge, since it tells of records of other shards, is judged before it is given at once.
 func TestWhatMatchCannotJudgeIsJudged(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t, func(c *Config) {
-		match := c.Outbox.Match
-		c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
-			made, err := match(v, e)
-			for i := range made {
-				made[i].Unjudged = strings.Contains(string(made[i].Body), "merged")
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t, func(c *Config) {
+			match := c.Outbox.Match
+			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+				made, err := match(v, e)
+				for i := range made {
+					made[i].Unjudged = strings.Contains(string(made[i].Body), "merged")
+				}
+				return made, err
 			}
-			return made, err
+			c.Outbox.Withheld = func(Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
+		})
+		for _, text := range []string{"plain", "merged"} {
+			tell(t, n, "s", text, "m1")
+			delivered(t, n)
 		}
-		c.Outbox.Withheld = func(Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
+		if lines := inbox(t, n, "m1"); len(lines) != 1 || !strings.Contains(lines[0], "plain") {
+			t.Errorf("%q", lines)
+		}
 	})
-	for _, text := range []string{"plain", "merged"} {
-		tell(t, n, "s", text, "m1")
-		delivered(t, n)
-	}
-	if lines := inbox(t, n, "m1"); len(lines) != 1 || !strings.Contains(lines[0], "plain") {
-		t.Errorf("%q", lines)
-	}
 }

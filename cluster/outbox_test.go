@@ -174,227 +174,238 @@ func postNode(t *testing.T, changes ...func(*Config)) (*Node, *post) {
 // Every event arrives once with each of its targets, in the order of its subject, in other
 // shards too; and without anybody asking.
 func TestEventsArriveOnceAndInOrder(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	var want []string
-	for i := range 100 {
-		tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2", "m1")
-		tell(t, n, record.Subject(fmt.Sprint("s", i)), "x", "m3")
-		want = append(want, fmt.Sprint("s e", i))
-	}
-	until(t, "delivered", func() bool { return len(inbox(t, n, "m2")) == 100 && len(inbox(t, n, "m3")) == 100 })
-	if lines := inbox(t, n, "m2"); !slices.Equal(lines, want) {
-		t.Errorf("m2 has %q", lines)
-	}
-	delivered(t, n)
-	if lines := inbox(t, n, "m1"); len(lines) != 200 || lines[0] != lines[1] {
-		t.Errorf("two deliveries of an event for one target: %d", len(lines))
-	}
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		var want []string
+		for i := range 100 {
+			tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2", "m1")
+			tell(t, n, record.Subject(fmt.Sprint("s", i)), "x", "m3")
+			want = append(want, fmt.Sprint("s e", i))
+		}
+		until(t, "delivered", func() bool { return len(inbox(t, n, "m2")) == 100 && len(inbox(t, n, "m3")) == 100 })
+		if lines := inbox(t, n, "m2"); !slices.Equal(lines, want) {
+			t.Errorf("m2 has %q", lines)
+		}
+		delivered(t, n)
+		if lines := inbox(t, n, "m1"); len(lines) != 200 || lines[0] != lines[1] {
+			t.Errorf("two deliveries of an event for one target: %d", len(lines))
+		}
+	})
 }
 
 // A delivery does not stand in its mailbox's line, behind the other shards', and the next
 // round does not wait for the cursor's record: either would cost an entry of the log each.
 func TestDeliveriesWaitForNoLine(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	tell(t, n, "s", "e0", "m")
-	delivered(t, n)
-	s := n.ShardOf("s")
-	cursor := record.Key{Subject: s.Claim().Own("cursor"), Table: record.OutboxCursors}
-	until(t, "the cursor's record has moved", func() bool { // or it waits in the line, and the second round for it
-		v, err := n.View(t.Context(), cursor.Subject, Freshness{})
-		if err != nil {
-			return false
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		tell(t, n, "s", "e0", "m")
+		delivered(t, n)
+		s := n.ShardOf("s")
+		cursor := record.Key{Subject: s.Claim().Own("cursor"), Table: record.OutboxCursors}
+		until(t, "the cursor's record has moved", func() bool { // or it waits in the line, and the second round for it
+			v, err := n.View(t.Context(), cursor.Subject, Freshness{})
+			if err != nil {
+				return false
+			}
+			defer v.Close()
+			_, found, err := v.Get(cursor)
+			return found && err == nil
+		})
+		for _, subject := range []record.Subject{"m", cursor.Subject} {
+			line := n.ShardOf(subject).Queue
+			if err := line.Enter(t.Context(), subject); err != nil {
+				t.Fatal(err)
+			}
+			defer line.Leave(subject)
 		}
-		defer v.Close()
-		_, found, err := v.Get(cursor)
-		return found && err == nil
+		for i := range 2 {
+			tell(t, n, "s", fmt.Sprint("e", i+1), "m")
+			until(t, "delivered", func() bool { return len(inbox(t, n, "m")) == i+2 })
+		}
 	})
-	for _, subject := range []record.Subject{"m", cursor.Subject} {
-		line := n.ShardOf(subject).Queue
-		if err := line.Enter(t.Context(), subject); err != nil {
-			t.Fatal(err)
-		}
-		defer line.Leave(subject)
-	}
-	for i := range 2 {
-		tell(t, n, "s", fmt.Sprint("e", i+1), "m")
-		until(t, "delivered", func() bool { return len(inbox(t, n, "m")) == i+2 })
-	}
 }
 
 // Changes that make no delivery are one log entry each, and the cursor's record still follows them.
 func TestTheCursorMovesSeldomBehindEventsForNobody(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	cursor := record.Key{Subject: n.ShardOf("s").Claim().Own("cursor"), Table: record.OutboxCursors}
-	moves := func() uint64 {
-		v, err := n.View(t.Context(), cursor.Subject, Freshness{})
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		cursor := record.Key{Subject: n.ShardOf("s").Claim().Own("cursor"), Table: record.OutboxCursors}
+		moves := func() uint64 {
+			v, err := n.View(t.Context(), cursor.Subject, Freshness{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer v.Close()
+			found, _, err := v.Get(cursor)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return found.Version
 		}
-		defer v.Close()
-		found, _, err := v.Get(cursor)
-		if err != nil {
-			t.Fatal(err)
+		began := time.Now()
+		for range 50 {
+			tell(t, n, "s", "for nobody")
+			delivered(t, n)
 		}
-		return found.Version
-	}
-	began := time.Now()
-	for range 50 {
-		tell(t, n, "s", "for nobody")
-		delivered(t, n)
-	}
-	until(t, "the cursor's record has moved", func() bool { return moves() > 0 })
-	if moved := moves(); moved > uint64(time.Since(began)/time.Second) {
-		t.Errorf("%d moves in %v", moved, time.Since(began))
-	}
+		until(t, "the cursor's record has moved", func() bool { return moves() > 0 })
+		if moved := moves(); moved > uint64(time.Since(began)/time.Second) {
+			t.Errorf("%d moves in %v", moved, time.Since(began))
+		}
+	})
 }
 
 // Delivered waits for what deliveries cause.
 func TestDeliveriesMakeEvents(t *testing.T) {
-	t.Parallel()
-	n, _ := postNode(t)
-	for i := range 10 {
-		tell(t, n, record.Subject(fmt.Sprint("s", i)), "relay to m2", "m1")
-	}
-	delivered(t, n)
-	if a, b := inbox(t, n, "m1"), inbox(t, n, "m2"); len(a) != 10 || len(b) != 10 {
-		t.Errorf("%q, %q", a, b)
-	}
+	simulate(t, func(t *testing.T) {
+		n, _ := postNode(t)
+		for i := range 10 {
+			tell(t, n, record.Subject(fmt.Sprint("s", i)), "relay to m2", "m1")
+		}
+		delivered(t, n)
+		if a, b := inbox(t, n, "m1"), inbox(t, n, "m2"); len(a) != 10 || len(b) != 10 {
+			t.Errorf("%q, %q", a, b)
+		}
+	})
 }
 
 // A subscription that was acknowledged before a change is known to its event, wherever the
 // change is led; one that is gone is not; a wipe forgets all.
 func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t)
-	key := record.Key{Subject: record.ControlPrefix + "sub/1", Table: followed}
-	for i := range 20 {
-		decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{Key: key, Version: uint64(i + 1), Body: fmt.Append(nil, "m", i)}}}, nil
-		})
-		tell(t, n, record.Subject(fmt.Sprint("s", i)), "hello")
-		delivered(t, n)
-		if lines := inbox(t, n, record.Subject(fmt.Sprint("m", i))); len(lines) != 1 {
-			t.Fatalf("m%d has %q", i, lines)
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t)
+		key := record.Key{Subject: record.ControlPrefix + "sub/1", Table: followed}
+		for i := range 20 {
+			decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: key, Version: uint64(i + 1), Body: fmt.Append(nil, "m", i)}}}, nil
+			})
+			tell(t, n, record.Subject(fmt.Sprint("s", i)), "hello")
+			delivered(t, n)
+			if lines := inbox(t, n, record.Subject(fmt.Sprint("m", i))); len(lines) != 1 {
+				t.Fatalf("m%d has %q", i, lines)
+			}
 		}
-	}
-	if err := n.Wipe(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	p.mu.Lock()
-	if len(p.known) != 0 || p.resets == 0 {
-		t.Errorf("after a wipe %v", p.known)
-	}
-	p.mu.Unlock()
-	tell(t, n, "s", "again", "m0")
-	delivered(t, n)
-	if lines := inbox(t, n, "m0"); len(lines) != 1 {
-		t.Errorf("after a wipe m0 has %q", lines)
-	}
+		if err := n.Wipe(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		p.mu.Lock()
+		if len(p.known) != 0 || p.resets == 0 {
+			t.Errorf("after a wipe %v", p.known)
+		}
+		p.mu.Unlock()
+		tell(t, n, "s", "again", "m0")
+		delivered(t, n)
+		if lines := inbox(t, n, "m0"); len(lines) != 1 {
+			t.Errorf("after a wipe m0 has %q", lines)
+		}
+	})
 }
 
 // lagging is a node that is slow to hear of the control group.
-type lagging struct{ *post }
+type lagging struct {
+	*post
+	t testing.TB
+}
 
 func (l lagging) Put(key record.Key, body []byte) {
-	<-time.After(100 * time.Millisecond)
+	pause(l.t, 100*time.Millisecond)
 	l.post.Put(key, body)
 }
 
 // So it is where the leader of the change's shard hears of subscriptions late.
 func TestALateNodeMatchesWithWhatWasAcknowledged(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) {
-		p := newPost()
-		p.config(c)
-		c.Follow[followed], c.Shards = lagging{p}, 4
-	})
-	for i := range 8 {
-		key := record.Key{Subject: record.Subject(fmt.Sprint(record.ControlPrefix, "sub/", i)), Table: followed}
-		mailbox := record.Subject(fmt.Sprint("m", i))
-		decide(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: []byte(mailbox)}}}, nil
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) {
+			p := newPost()
+			p.config(c)
+			c.Follow[followed], c.Shards = lagging{p, t}, 4
 		})
-		tell(t, nodes[0], record.Subject(fmt.Sprint("s", i)), "hello")
-		delivered(t, nodes[0])
-		if lines := inbox(t, nodes[0], mailbox); len(lines) != 1 {
-			t.Errorf("%s has %q", string(mailbox), lines)
+		for i := range 8 {
+			key := record.Key{Subject: record.Subject(fmt.Sprint(record.ControlPrefix, "sub/", i)), Table: followed}
+			mailbox := record.Subject(fmt.Sprint("m", i))
+			decide(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: []byte(mailbox)}}}, nil
+			})
+			tell(t, nodes[0], record.Subject(fmt.Sprint("s", i)), "hello")
+			delivered(t, nodes[0])
+			if lines := inbox(t, nodes[0], mailbox); len(lines) != 1 {
+				t.Errorf("%s has %q", string(mailbox), lines)
+			}
 		}
-	}
+	})
 }
 
 // So it is where a target's queue is worked off: a mailbox that is new to the node is no reason to give up
 // what waits for it.
 func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) {
-		p := newPost()
-		p.config(c)
-		c.Follow[followed], c.Shards = lagging{p}, 4
-		c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
-			p.mu.Lock()
-			_, known := p.known[record.ControlPrefix+string(to)]
-			p.mu.Unlock()
-			if !known {
-				return record.Mutation{}, ErrUndeliverable
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) {
+			p := newPost()
+			p.config(c)
+			c.Follow[followed], c.Shards = lagging{p, t}, 4
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
+				p.mu.Lock()
+				_, known := p.known[record.ControlPrefix+string(to)]
+				p.mu.Unlock()
+				if !known {
+					return record.Mutation{}, ErrUndeliverable
+				}
+				return p.deliver(v, to, deliveries, now)
 			}
-			return p.deliver(v, to, deliveries, now)
+		})
+		for i, n := range nodes {
+			mailbox := record.Subject(fmt.Sprint("m", i))
+			from := n.Shards()[1]
+			key := jobs.TargetKey(from.Claim(), mailbox)
+			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+				waits := []Delivery{{To: mailbox, Event: EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
+				return jobs.Queueing(v, key, string(mailbox), n.Now(), time.Hour, []string{"1"}, waits)
+			})
+			registry := record.Key{Subject: record.ControlPrefix + mailbox, Table: followed}
+			decide(t, nodes[0], registry.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: registry, Version: 1, Body: []byte(mailbox)}}}, nil
+			})
+			v, err := n.View(t.Context(), key.Subject, Freshness{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			job, err := jobs.Of(n.ShardOf(key.Subject).Held.Load()).WorkOff(v, key, n.Now())
+			v.Close()
+			if err != nil {
+				t.Fatal(err)
+			}
+			job(t.Context())
+			if lines := inbox(t, n, mailbox); !slices.Equal(lines, []string{"hello"}) {
+				t.Errorf("%s gives %s %q", n.identity.Node, string(mailbox), lines)
+			}
 		}
 	})
-	for i, n := range nodes {
-		mailbox := record.Subject(fmt.Sprint("m", i))
-		from := n.Shards()[1]
-		key := jobs.TargetKey(from.Claim(), mailbox)
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			waits := []Delivery{{To: mailbox, Event: EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
-			return jobs.Queueing(v, key, string(mailbox), n.Now(), time.Hour, []string{"1"}, waits)
-		})
-		registry := record.Key{Subject: record.ControlPrefix + mailbox, Table: followed}
-		decide(t, nodes[0], registry.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{Key: registry, Version: 1, Body: []byte(mailbox)}}}, nil
-		})
-		v, err := n.View(t.Context(), key.Subject, Freshness{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		job, err := jobs.Of(n.ShardOf(key.Subject).Held.Load()).WorkOff(v, key, n.Now())
-		v.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
-		job(t.Context())
-		if lines := inbox(t, n, mailbox); !slices.Equal(lines, []string{"hello"}) {
-			t.Errorf("%s gives %s %q", n.identity.Node, string(mailbox), lines)
-		}
-	}
 }
 
 // Who does not take deliveries holds up nobody, gets them in order when they can be taken,
 // and what comes meanwhile behind them.
 func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t)
-	p.shut("m1", true)
-	var want []string
-	for i := range 150 { // more than one decision gives
-		tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2")
-		want = append(want, fmt.Sprint("s e", i))
-	}
-	delivered(t, n)
-	if a, b := inbox(t, n, "m1"), inbox(t, n, "m2"); len(a) != 0 || !slices.Equal(b, want) {
-		t.Fatalf("%d, %q", len(a), b)
-	}
-	p.shut("m1", false)
-	for i := 150; i < 200; i++ {
-		tell(t, n, "s", fmt.Sprint("e", i), "m1")
-		want = append(want, fmt.Sprint("s e", i))
-	}
-	until(t, "all there", func() bool { return len(inbox(t, n, "m1")) >= len(want) })
-	if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
-		t.Errorf("%q", lines)
-	}
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t)
+		p.shut("m1", true)
+		var want []string
+		for i := range 150 { // more than one decision gives
+			tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2")
+			want = append(want, fmt.Sprint("s e", i))
+		}
+		delivered(t, n)
+		if a, b := inbox(t, n, "m1"), inbox(t, n, "m2"); len(a) != 0 || !slices.Equal(b, want) {
+			t.Fatalf("%d, %q", len(a), b)
+		}
+		p.shut("m1", false)
+		for i := 150; i < 200; i++ {
+			tell(t, n, "s", fmt.Sprint("e", i), "m1")
+			want = append(want, fmt.Sprint("s e", i))
+		}
+		until(t, "all there", func() bool { return len(inbox(t, n, "m1")) >= len(want) })
+		if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
+			t.Errorf("%q", lines)
+		}
+	})
 }
 
 // An event may make more for one target than one decision takes, whether it is given or has to
@@ -402,7 +413,7 @@ func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
 func TestAnEventWithTooMuchForOneTargetHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	for _, closed := range []bool{false, true} {
-		t.Run(fmt.Sprint("closed ", closed), func(t *testing.T) {
+		runSimulated(t, fmt.Sprint("closed ", closed), func(t *testing.T) {
 			n, p := postNode(t)
 			p.shut("m1", closed)
 			text := strings.Repeat("x", 30_000)
@@ -433,108 +444,113 @@ func (c *forwardClock) Now() time.Time { return time.Now().Add(time.Duration(c.a
 
 // A round gives a target as much as that takes within a moment, and leaves the rest to wait.
 func TestASlowTargetHasTheRestQueued(t *testing.T) {
-	t.Parallel()
-	clock := &forwardClock{}
-	n, _ := postNode(t, func(c *Config) {
-		deliver := c.Outbox.Deliver
-		c.Clock, c.Outbox.Deliver = clock, func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
-			clock.ahead.Add(int64(jobs.DeliveryPatience))
-			return deliver(v, to, deliveries, now)
+	simulate(t, func(t *testing.T) {
+		clock := &forwardClock{}
+		n, _ := postNode(t, func(c *Config) {
+			deliver := c.Outbox.Deliver
+			c.Clock, c.Outbox.Deliver = clock, func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
+				clock.ahead.Add(int64(jobs.DeliveryPatience))
+				return deliver(v, to, deliveries, now)
+			}
+		})
+		tell(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
+		until(t, "all there", func() bool { return len(inbox(t, n, "m1")) == 3*jobs.DeliveryCount })
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(n.Outbox.Queued)
+		if seen, err := registry.Gather(); err != nil || seen[0].GetMetric()[0].GetCounter().GetValue() != 2*jobs.DeliveryCount {
+			t.Errorf("queued: %v, %v", seen, err)
 		}
 	})
-	tell(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
-	until(t, "all there", func() bool { return len(inbox(t, n, "m1")) == 3*jobs.DeliveryCount })
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(n.Outbox.Queued)
-	if seen, err := registry.Gather(); err != nil || seen[0].GetMetric()[0].GetCounter().GetValue() != 2*jobs.DeliveryCount {
-		t.Errorf("queued: %v, %v", seen, err)
-	}
 }
 
 // What makes too large a mutation together is given in smaller parts.
 func TestDeliveriesThatAreTooLargeTogetherAreGivenAlone(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t)
-	p.shut("m1", true)
-	var want []string
-	for i := range 6 {
-		tell(t, n, "s", fmt.Sprint("with pictures ", i), "m1")
-		want = append(want, fmt.Sprint("s with pictures ", i))
-	}
-	delivered(t, n)
-	p.shut("m1", false)
-	until(t, "all there", func() bool { return len(inbox(t, n, "m1")) >= len(want) })
-	if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
-		t.Errorf("%q", lines)
-	}
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t)
+		p.shut("m1", true)
+		var want []string
+		for i := range 6 {
+			tell(t, n, "s", fmt.Sprint("with pictures ", i), "m1")
+			want = append(want, fmt.Sprint("s with pictures ", i))
+		}
+		delivered(t, n)
+		p.shut("m1", false)
+		until(t, "all there", func() bool { return len(inbox(t, n, "m1")) >= len(want) })
+		if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
+			t.Errorf("%q", lines)
+		}
+	})
 }
 
 func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, newPost().config)
-	tellOnce(t, nodes[0], "s", "a")
-	tellOnce(t, nodes[0], "other", "b")
-	for i, n := range nodes {
-		var recent []RecentEvent
-		whenLed(t, func() (err error) {
-			recent, err = n.RecentEvents(t.Context(), "s")
-			return err
-		})
-		if len(recent) != 1 || recent[0].Type != "told" {
-			t.Errorf("node %d lists %+v", i, recent)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, newPost().config)
+		tellOnce(t, nodes[0], "s", "a")
+		tellOnce(t, nodes[0], "other", "b")
+		for i, n := range nodes {
+			var recent []RecentEvent
+			whenLed(t, func() (err error) {
+				recent, err = n.RecentEvents(t.Context(), "s")
+				return err
+			})
+			if len(recent) != 1 || recent[0].Type != "told" {
+				t.Errorf("node %d lists %+v", i, recent)
+			}
 		}
-	}
+	})
 }
 
 // A hundred thousand is for the measurement; here are few, and leaders change all the time,
 // mailboxes fail, and one node goes.
 func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {
-	t.Parallel()
-	p := newPost()
-	nodes := startCluster(t, 3, p.config, func(c *Config) { c.Shards = 4 })
-	const people, events, mailboxes = 20, 12, 7
-	ctx, stop := context.WithCancel(t.Context())
-	var moving sync.WaitGroup
-	moving.Go(func() {
-		for round := 0; ctx.Err() == nil; round++ {
-			handOver(ctx, nodes, round)
-			p.shut(record.Subject(fmt.Sprint("m", round%mailboxes)), round%2 == 0)
-		}
-	})
-	want := map[string][]string{}
-	var mu sync.Mutex
-	var telling sync.WaitGroup
-	for s := range people {
-		telling.Go(func() {
-			subject := record.Subject(fmt.Sprint("s", s))
-			for e := range events {
-				a, b := fmt.Sprint("m", (s+e)%mailboxes), fmt.Sprint("m", (s*e)%mailboxes)
-				line := fmt.Sprintf("%s e%d", string(subject), e)
-				mu.Lock()
-				for _, m := range slices.Compact([]string{a, b}) {
-					want[m] = append(want[m], line)
-				}
-				mu.Unlock()
-				tellOnce(t, nodes[(s+e)%3], subject, fmt.Sprint("e", e), slices.Compact([]string{a, b})...)
+	simulate(t, func(t *testing.T) {
+		p := newPost()
+		nodes := startCluster(t, 3, p.config, func(c *Config) { c.Shards = 4 })
+		const people, events, mailboxes = 20, 12, 7
+		ctx, stop := context.WithCancel(t.Context())
+		var moving sync.WaitGroup
+		moving.Go(func() {
+			for round := 0; ctx.Err() == nil; round++ {
+				handOver(ctx, nodes, round)
+				thinkTime(t, leaderChurnPause())
+				p.shut(record.Subject(fmt.Sprint("m", round%mailboxes)), round%2 == 0)
 			}
 		})
-	}
-	telling.Wait()
-	stop()
-	moving.Wait()
-	for m := range mailboxes {
-		p.shut(record.Subject(fmt.Sprint("m", m)), false)
-	}
-	closeNode(t, nodes[2])
-	for m := range mailboxes {
-		mailbox := fmt.Sprint("m", m)
-		until(t, "delivered", func() bool { return len(inbox(t, nodes[0], record.Subject(mailbox))) >= len(want[mailbox]) })
-	}
-	delivered(t, nodes[1])
-	for m := range mailboxes {
-		mailbox := fmt.Sprint("m", m)
-		checkInbox(t, mailbox, inbox(t, nodes[0], record.Subject(mailbox)), want[mailbox])
-	}
+		want := map[string][]string{}
+		var mu sync.Mutex
+		var telling sync.WaitGroup
+		for s := range people {
+			telling.Go(func() {
+				subject := record.Subject(fmt.Sprint("s", s))
+				for e := range events {
+					a, b := fmt.Sprint("m", (s+e)%mailboxes), fmt.Sprint("m", (s*e)%mailboxes)
+					line := fmt.Sprintf("%s e%d", string(subject), e)
+					mu.Lock()
+					for _, m := range slices.Compact([]string{a, b}) {
+						want[m] = append(want[m], line)
+					}
+					mu.Unlock()
+					tellOnce(t, nodes[(s+e)%3], subject, fmt.Sprint("e", e), slices.Compact([]string{a, b})...)
+				}
+			})
+		}
+		telling.Wait()
+		stop()
+		moving.Wait()
+		for m := range mailboxes {
+			p.shut(record.Subject(fmt.Sprint("m", m)), false)
+		}
+		closeNode(t, nodes[2])
+		for m := range mailboxes {
+			mailbox := fmt.Sprint("m", m)
+			until(t, "delivered", func() bool { return len(inbox(t, nodes[0], record.Subject(mailbox))) >= len(want[mailbox]) })
+		}
+		delivered(t, nodes[1])
+		for m := range mailboxes {
+			mailbox := fmt.Sprint("m", m)
+			checkInbox(t, mailbox, inbox(t, nodes[0], record.Subject(mailbox)), want[mailbox])
+		}
+	})
 }
 
 // tellOnce tells until it is known to be told, once: an outcome that got lost is asked for.
@@ -556,6 +572,7 @@ func tellOnce(t testing.TB, n *Node, subject record.Subject, text string, to ...
 			t.Error(err)
 			return
 		}
+		thinkTime(t, time.Millisecond)
 	}
 }
 

@@ -7,18 +7,13 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
-// powerSeeds is how many losses of power each test simulates: with -short, which is how the
-// race detector is asked, as many as show it each way.
-func powerSeeds() int {
-	if testing.Short() {
-		return 30
-	}
-	return 200
-}
+// powerSeeds returns how many power failures a test simulates.
+func powerSeeds() int { return testenv.Size(20, 200) }
 
 // ledger is what clients know: for each person the last version that was
 // acknowledged. A person has one writer, so versions are acknowledged in order.

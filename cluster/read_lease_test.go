@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -46,8 +47,7 @@ func takeLease(t *testing.T, n *Node, subject record.Subject) {
 func TestNothingIsShownBehindALease(t *testing.T) {
 	t.Parallel()
 	for name, another := range map[string]bool{"the same leader": false, "another leader": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			lines := map[string]*cutLine{}
 			nodes := startLeasing(t, lined(lines))
 			decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
@@ -69,10 +69,11 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 			written := make(chan struct{})
 			go func() {
 				defer close(written)
-				for t.Context().Err() == nil { // a connection may be lost on a busy machine
+				for t.Context().Err() == nil {
 					if _, err := writer.Decide(t.Context(), "ann", record.RequestID{}, put("ann", "ann", "york")); err == nil {
 						return
 					}
+					pause(t, time.Millisecond)
 				}
 			}()
 			for done := false; !done; {
@@ -81,6 +82,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 					done = true // one more, which comes after the answer to the write
 				default:
 				}
+				pause(t, time.Millisecond) // a read by a lease takes no simulated time
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 				v, err := holder.View(ctx, "ann", Freshness{})
 				cancel()
@@ -96,8 +98,8 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 					t.Errorf("%q was read after another was acknowledged", found.Body)
 				}
 			}
-			if answered == 0 { // on a machine that stood still for so long; the planted bugs are found on others
-				t.Log("the lease had ended before anything was read by it")
+			if answered == 0 && !another { // a transfer that fails can outlast the lease
+				t.Error("the lease ended before any read used it, so the test shows nothing")
 			}
 		})
 	}
@@ -105,32 +107,33 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 
 // A node that was written to through another answers by its lease only when it shows that.
 func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
-	t.Parallel()
-	nodes := startLeasing(t)
-	for i := range 240 {
-		subject := record.Subject([]string{"ann", "bob", "cas"}[i%3])
-		name := fmt.Sprint("x", i)
-		decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, name, "leeds"))
-		for k, n := range nodes {
-			if i%2 == 0 { // the first to look waits, and then both see it
-				if of, _ := find(t, n, fieldName, name, 5); len(of) != 1 {
-					t.Fatalf("%d: node %d finds %v", i, k+1, of)
+	simulate(t, func(t *testing.T) {
+		nodes := startLeasing(t)
+		for i := range testenv.Size(60, 240) {
+			subject := record.Subject([]string{"ann", "bob", "cas"}[i%3])
+			name := fmt.Sprint("x", i)
+			decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, name, "leeds"))
+			for k, n := range nodes {
+				if i%2 == 0 { // the first to look waits, and then both see it
+					if of, _ := find(t, n, fieldName, name, 5); len(of) != 1 {
+						t.Fatalf("%d: node %d finds %v", i, k+1, of)
+					}
+				}
+				if body, _ := get(t, n, subject, Freshness{}); body != name+"|leeds" {
+					t.Fatalf("%d: node %d reads %q", i, k+1, body)
 				}
 			}
-			if body, _ := get(t, n, subject, Freshness{}); body != name+"|leeds" {
-				t.Fatalf("%d: node %d reads %q", i, k+1, body)
+		}
+		leased := 0
+		for _, n := range nodes {
+			if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
+				leased++
 			}
 		}
-	}
-	leased := 0
-	for _, n := range nodes {
-		if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
-			leased++
+		if leased != 3 {
+			t.Errorf("%d of 3 nodes had a lease", leased)
 		}
-	}
-	if leased != 3 {
-		t.Errorf("%d of 3 nodes had a lease", leased)
-	}
+	})
 }
 
 // A lease counts from the question: the leader that gave it counts from a moment after that.
@@ -185,109 +188,114 @@ func askStuck(t *testing.T, asks, leader *Node) bool {
 // One node without them is enough that there are no leases; and while others have them, it reckons
 // with them.
 func TestLeasesNeedEveryNode(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.ReadLeases = 1, c.NodeID != "n2" })
-	until(t, "all have said what they do", func() bool {
-		return !slices.ContainsFunc(nodes, func(n *Node) bool { return !hasRegistered(n) || len(n.Directory.Load().Leasing) < 2 })
-	})
-	decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
-	for range 50 {
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.ReadLeases = 1, c.NodeID != "n2" })
+		until(t, "all have said what they do", func() bool {
+			return !slices.ContainsFunc(nodes, func(n *Node) bool { return !hasRegistered(n) || len(n.Directory.Load().Leasing) < 2 })
+		})
+		decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
+		for range 50 {
+			for _, n := range nodes {
+				get(t, n, "ann", Freshness{})
+			}
+		}
 		for _, n := range nodes {
-			get(t, n, "ann", Freshness{})
+			if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
+				t.Errorf("%s has a lease", n.identity.Node)
+			}
+			if !n.EarlierLeases() {
+				t.Errorf("%s does not reckon with leases", n.identity.Node)
+			}
 		}
-	}
-	for _, n := range nodes {
-		if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
-			t.Errorf("%s has a lease", n.identity.Node)
-		}
-		if !n.EarlierLeases() {
-			t.Errorf("%s does not reckon with leases", n.identity.Node)
-		}
-	}
+	})
 }
 
 // Who looked at what is applied a moment ago comes behind who waits for a holder to have more: that one
 // must still hear of it at once, and not when the lease ends.
 func TestWhoWaitsForAHolderIsNotForgotten(t *testing.T) {
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
-	decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
-	r := n.ShardOf("s").Held.Load()
-	g, before := &r.Grants, r.Fed.Load()
-	term, marker, _ := r.Tenure()
-	r.Matches.Note("away", term, before)
-	give := func(given map[raft.ServerID]*shard.LeaseGrant) {
-		g.Mu.Lock()
-		defer g.Mu.Unlock()
-		g.Given = given
-	}
-	give(map[raft.ServerID]*shard.LeaseGrant{"away": {Until: time.Now().Add(time.Hour)}})
-	done := make(chan error, 1)
-	go func() {
-		_, err := n.Decide(t.Context(), "s", record.RequestID{}, put("s", "ann", "york"))
-		done <- err
-	}()
-	until(t, "it waits", func() bool { return r.Fed.Load() > before && g.Blocked.Load() })
-	r.RaiseAs(term, marker, before)
-	if !g.Blocked.Load() {
-		t.Error("nobody looks when the holder has it")
-	}
-	give(nil)
-	r.Expose()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		defer closeNode(t, n)
+		decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
+		r := n.ShardOf("s").Held.Load()
+		g, before := &r.Grants, r.Fed.Load()
+		term, marker, _ := r.Tenure()
+		r.Matches.Note("away", term, before)
+		give := func(given map[raft.ServerID]*shard.LeaseGrant) {
+			g.Mu.Lock()
+			defer g.Mu.Unlock()
+			g.Given = given
+		}
+		give(map[raft.ServerID]*shard.LeaseGrant{"away": {Until: time.Now().Add(time.Hour)}})
+		done := make(chan error, 1)
+		go func() {
+			_, err := n.Decide(t.Context(), "s", record.RequestID{}, put("s", "ann", "york"))
+			done <- err
+		}()
+		until(t, "it waits", func() bool { return r.Fed.Load() > before && g.Blocked.Load() })
+		r.RaiseAs(term, marker, before)
+		if !g.Blocked.Load() {
+			t.Error("nobody looks when the holder has it")
+		}
+		give(nil)
+		r.Expose()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // What stands in a node's log when it starts may be shown to others at any moment, and is not
 // visible there yet.
 func TestARestartedNodeKnowsItsLog(t *testing.T) {
-	t.Parallel()
-	leases := func(c *Config) { c.Shards, c.ReadLeases = 1, true }
-	nodes := startCluster(t, 3, leases)
-	decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
-	settle(t, nodes[0])
-	written := decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "york")).Position.Of(1).Index
-	get(t, nodes[2], "ann", Freshness{}) // it has that in its log
-	closeNode(t, nodes[2])
-	again := restart(t, nodes[2], leases, nodes[:2])
-	if known := again.Shards()[1].Held.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
-		t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
-	}
+	simulate(t, func(t *testing.T) {
+		leases := func(c *Config) { c.Shards, c.ReadLeases = 1, true }
+		nodes := startCluster(t, 3, leases)
+		decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
+		settle(t, nodes[0])
+		written := decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "york")).Position.Of(1).Index
+		get(t, nodes[2], "ann", Freshness{}) // it has that in its log
+		closeNode(t, nodes[2])
+		again := restart(t, nodes[2], leases, nodes[:2])
+		if known := again.Shards()[1].Held.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
+			t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
+		}
+	})
 }
 
 // Nodes that decide by themselves begin with leases when a second data centre comes. A follower takes one when it is read, and none
 // while its shard is only written.
 func TestLeasesBeginByThemselves(t *testing.T) {
-	t.Parallel()
-	auto := func(c *Config) { c.Shards, c.ReadLeases, c.AutoLeases = 1, false, true }
-	nodes := startCluster(t, 3, auto, func(c *Config) { c.DataCentre = "leeds" })
-	until(t, "all have registered", func() bool { return !slices.ContainsFunc(nodes, func(n *Node) bool { return !hasRegistered(n) }) })
-	for _, n := range nodes {
-		if n.EarlierLeases() || len(n.Directory.Load().Leasing) > 0 {
-			t.Errorf("%s reckons with leases in one data centre", n.identity.Node)
+	simulate(t, func(t *testing.T) {
+		auto := func(c *Config) { c.Shards, c.ReadLeases, c.AutoLeases = 1, false, true }
+		nodes := startCluster(t, 3, auto, func(c *Config) { c.DataCentre = "leeds" })
+		until(t, "all have registered", func() bool { return !slices.ContainsFunc(nodes, func(n *Node) bool { return !hasRegistered(n) }) })
+		for _, n := range nodes {
+			if n.EarlierLeases() || len(n.Directory.Load().Leasing) > 0 {
+				t.Errorf("%s reckons with leases in one data centre", n.identity.Node)
+			}
 		}
-	}
-	follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", auto))
-	until(t, "all know that there are read leases", func() bool {
-		return !slices.ContainsFunc(nodes, func(n *Node) bool {
-			r := n.Shards()[1].Held.Load()
-			return !r.MayBeLeased(r.Group().Members())
+		follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", auto))
+		until(t, "all know that there are read leases", func() bool {
+			return !slices.ContainsFunc(nodes, func(n *Node) bool {
+				r := n.Shards()[1].Held.Load()
+				return !r.MayBeLeased(r.Group().Members())
+			})
 		})
-	})
-	leader, _ := leading(t, nodes)
-	reader := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
-	decide(t, leader, "ann", record.RequestID{}, put("ann", "ann", "leeds"))
-	takeLease(t, reader, "ann")
-	written := 0
-	until(t, "the lease has ended, although the follower is still read", func() bool {
-		for range 3 {
-			written++
-			decide(t, leader, "ann", record.RequestID{}, put("ann", fmt.Sprint(written), "york"))
-		}
-		if body, _ := get(t, reader, "ann", Freshness{}); body != fmt.Sprint(written, "|york") {
-			t.Fatalf("%q was read after write %d", body, written)
-		}
-		return leader.Shards()[1].Held.Load().Grants.Count(time.Now()) == 0
+		leader, _ := leading(t, nodes)
+		reader := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
+		decide(t, leader, "ann", record.RequestID{}, put("ann", "ann", "leeds"))
+		takeLease(t, reader, "ann")
+		written := 0
+		until(t, "the lease has ended, although the follower is still read", func() bool {
+			for range 3 {
+				written++
+				decide(t, leader, "ann", record.RequestID{}, put("ann", fmt.Sprint(written), "york"))
+			}
+			if body, _ := get(t, reader, "ann", Freshness{}); body != fmt.Sprint(written, "|york") {
+				t.Fatalf("%q was read after write %d", body, written)
+			}
+			return leader.Shards()[1].Held.Load().Grants.Count(time.Now()) == 0
+		})
 	})
 }

@@ -15,124 +15,127 @@ import (
 
 // While the index is made anew, a search that needs it is refused and never incomplete. Writes and searches by postings go on.
 func TestWhileTheIndexIsMadeAnew(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.Shards = 1
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
-	populate(t, n, 100)
-	r := n.Shards()[1].Held.Load()
-	if err := n.Indexer.Discard(r); err != nil {
-		t.Fatal(err)
-	}
-	decide(t, n, "late", record.RequestID{}, put("late", "zoe", "leeds"))
-	q, _ := testQuery([]byte("200 2 leeds"))
-	if found, err := n.Search(t.Context(), q, Freshness{}); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("without the index: %d found, %v", len(found.Matches), err)
-	}
-	if found, _ := find(t, n, fieldName, "zoe", 5); len(found) != 1 {
-		t.Errorf("%d are found by a posting", len(found))
-	}
-	n.Indexer.Resume(r)
-	until(t, "rebuilt", r.Searchable.Load)
-	if found, _ := find(t, n, fieldTown, "leeds", 200); len(found) != 101 {
-		t.Errorf("finds %d of 101", len(found))
-	}
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.Shards = 1
+		n := startNode(t, config)
+		t.Cleanup(func() { closeNode(t, n) })
+		populate(t, n, 100)
+		r := n.Shards()[1].Held.Load()
+		if err := n.Indexer.Discard(r); err != nil {
+			t.Fatal(err)
+		}
+		decide(t, n, "late", record.RequestID{}, put("late", "zoe", "leeds"))
+		q, _ := testQuery([]byte("200 2 leeds"))
+		if found, err := n.Search(t.Context(), q, Freshness{}); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("without the index: %d found, %v", len(found.Matches), err)
+		}
+		if found, _ := find(t, n, fieldName, "zoe", 5); len(found) != 1 {
+			t.Errorf("%d are found by a posting", len(found))
+		}
+		n.Indexer.Resume(r)
+		until(t, "rebuilt", r.Searchable.Load)
+		if found, _ := find(t, n, fieldTown, "leeds", 200); len(found) != 101 {
+			t.Errorf("finds %d of 101", len(found))
+		}
+	})
 }
 
 // A wide search takes the long way through postings while the index is not there.
 func TestPostingsStandInForTheIndex(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.Shards = 1
-	narrowToo(&config)
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
-	asks := make([]Ask, shard.WideFrom+100)
-	for i := range asks {
-		subject := record.Subject(fmt.Sprint("s", i))
-		asks[i] = Ask{Subject: subject, Rule: put(subject, "smith", fmt.Sprint("town", i))}
-	}
-	n.DecideAll(t.Context(), asks)
-	r := n.Shards()[1].Held.Load()
-	until(t, "made", func() bool { return r.Jobs.IsMade(t.Context()) })
-	if err := n.Indexer.Discard(r); err != nil {
-		t.Fatal(err)
-	}
-	if found, err := n.Search(t.Context(), inTown("smith", "town7"), Freshness{}); err != nil || len(found.Matches) != 1 {
-		t.Errorf("%d found, %v", len(found.Matches), err)
-	}
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.Shards = 1
+		narrowToo(&config)
+		n := startNode(t, config)
+		t.Cleanup(func() { closeNode(t, n) })
+		asks := make([]Ask, shard.WideFrom+100)
+		for i := range asks {
+			subject := record.Subject(fmt.Sprint("s", i))
+			asks[i] = Ask{Subject: subject, Rule: put(subject, "smith", fmt.Sprint("town", i))}
+		}
+		n.DecideAll(t.Context(), asks)
+		r := n.Shards()[1].Held.Load()
+		until(t, "made", func() bool { return r.Jobs.IsMade(t.Context()) })
+		if err := n.Indexer.Discard(r); err != nil {
+			t.Fatal(err)
+		}
+		if found, err := n.Search(t.Context(), inTown("smith", "town7"), Freshness{}); err != nil || len(found.Matches) != 1 {
+			t.Errorf("%d found, %v", len(found.Matches), err)
+		}
+	})
 }
 
 // Records of a recalled table are found by what the node makes of them: at once, from bleve, after a split and a merge without
 // being indexed again, and after the index was lost.
 func TestRecalledRecordsAreFound(t *testing.T) {
-	t.Parallel()
-	const lot index.Field = 1
-	profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.Term{{Field: lot, Kind: index.TermExact}}}
-	config := testConfig(t.TempDir())
-	config.Shards = 1
-	config.Recalled = Recalled{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
-		record.Immunisations: func(r record.Record) index.Document { return index.Document{}.With(lot, string(r.Body)) },
-	}}
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
-	given := map[record.Subject]string{}
-	give := func(from, to int, of string) {
-		for i := from; i < to; i++ {
-			subject := record.Subject(fmt.Sprint("s", i))
-			given[subject] = of
-			decide(t, n, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-				key := record.Key{Subject: subject, Table: record.Immunisations}
-				was, _, err := r.Get(key)
-				return record.Mutation{Writes: []record.Write{{Key: key, Version: was.Version + 1, Body: []byte(of)}}}, err
-			})
-		}
-	}
-	recalled := func(when string) {
-		t.Helper()
-		found, err := n.Search(t.Context(), &index.Query{
-			Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
-			Check: func(index.Document) (index.Match, bool) { return index.Match{}, true },
-			Owner: &index.Owner{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Of: subject, Score: 1} }},
-		}, Freshness{})
-		want := 0
-		for _, of := range given {
-			if of == "bad" {
-				want++
+	simulate(t, func(t *testing.T) {
+		const lot index.Field = 1
+		profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.Term{{Field: lot, Kind: index.TermExact}}}
+		config := testConfig(t.TempDir())
+		config.Shards = 1
+		config.Recalled = Recalled{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
+			record.Immunisations: func(r record.Record) index.Document { return index.Document{}.With(lot, string(r.Body)) },
+		}}
+		n := startNode(t, config)
+		t.Cleanup(func() { closeNode(t, n) })
+		given := map[record.Subject]string{}
+		give := func(from, to int, of string) {
+			for i := from; i < to; i++ {
+				subject := record.Subject(fmt.Sprint("s", i))
+				given[subject] = of
+				decide(t, n, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+					key := record.Key{Subject: subject, Table: record.Immunisations}
+					was, _, err := r.Get(key)
+					return record.Mutation{Writes: []record.Write{{Key: key, Version: was.Version + 1, Body: []byte(of)}}}, err
+				})
 			}
 		}
-		if err != nil || len(found.Matches) != want || slices.ContainsFunc(found.Matches, func(m index.Match) bool { return given[record.Subject(m.Of)] != "bad" }) {
-			t.Fatalf("%s: %d found, %v; want %d", when, len(found.Matches), err, want)
+		recalled := func(when string) {
+			t.Helper()
+			found, err := n.Search(t.Context(), &index.Query{
+				Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
+				Check: func(index.Document) (index.Match, bool) { return index.Match{}, true },
+				Owner: &index.Owner{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Of: subject, Score: 1} }},
+			}, Freshness{})
+			want := 0
+			for _, of := range given {
+				if of == "bad" {
+					want++
+				}
+			}
+			if err != nil || len(found.Matches) != want || slices.ContainsFunc(found.Matches, func(m index.Match) bool { return given[record.Subject(m.Of)] != "bad" }) {
+				t.Fatalf("%s: %d found, %v; want %d", when, len(found.Matches), err, want)
+			}
 		}
-	}
-	settle := func() {
-		if err := n.Indexer.Settle(t.Context()); err != nil {
+		settle := func() {
+			if err := n.Indexer.Settle(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		give(0, 40, "bad")
+		recalled("at once")
+		settle()
+		indexed := n.Index.Metrics().Indexed
+		give(0, 5, "good")
+		recalled("corrected")
+		give(5, 10, "good")
+		awaitSplit(t, n, beginSplit(t, n, 1))
+		recalled("after a split")
+		give(10, 15, "good")
+		awaitMerge(t, n, beginMerge(t, n, 1, 2))
+		recalled("after a merge")
+		settle()
+		recalled("from bleve")
+		if again := n.Index.Metrics().Indexed - indexed; again >= 40 {
+			t.Errorf("%d documents were indexed for 15 changes", again)
+		}
+		closeNode(t, n)
+		if err := os.RemoveAll(filepath.Join(config.Dir, "index")); err != nil {
 			t.Fatal(err)
 		}
-	}
-	give(0, 40, "bad")
-	recalled("at once")
-	settle()
-	indexed := n.Index.Metrics().Indexed
-	give(0, 5, "good")
-	recalled("corrected")
-	give(5, 10, "good")
-	awaitSplit(t, n, beginSplit(t, n, 1))
-	recalled("after a split")
-	give(10, 15, "good")
-	awaitMerge(t, n, beginMerge(t, n, 1, 2))
-	recalled("after a merge")
-	settle()
-	recalled("from bleve")
-	if again := n.Index.Metrics().Indexed - indexed; again >= 40 {
-		t.Errorf("%d documents were indexed for 15 changes", again)
-	}
-	closeNode(t, n)
-	if err := os.RemoveAll(filepath.Join(config.Dir, "index")); err != nil {
-		t.Fatal(err)
-	}
-	n = startNode(t, config)
-	settle()
-	recalled("made anew")
+		n = startNode(t, config)
+		settle()
+		recalled("made anew")
+	})
 }

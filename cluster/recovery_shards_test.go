@@ -57,33 +57,34 @@ func ends(t *testing.T, n *Node) {
 // TestTheFormerClusterIsBarred: the majority that was given up comes back with its disks. Its nodes end when they meet the
 // recovered cluster, and do not start again, also where they cannot reach it.
 func TestTheFormerClusterIsBarred(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, compactOften)
-	populate(t, nodes[0], 10)
-	for _, n := range nodes {
-		until(t, "the node knows its cluster", func() bool {
-			formed, _ := n.Store.Log(0).Stable("formation")
-			return strings.Contains(string(formed), `"cluster":`)
-		})
-	}
-	settle(t, nodes[0])
-	for _, n := range nodes {
-		if err := n.Close(); err != nil {
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, compactOften)
+		populate(t, nodes[0], 10)
+		for _, n := range nodes {
+			until(t, "the node knows its cluster", func() bool {
+				formed, _ := n.Store.Log(0).Stable("formation")
+				return strings.Contains(string(formed), `"cluster":`)
+			})
+		}
+		settle(t, nodes[0])
+		for _, n := range nodes {
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := Recover(t.Context(), nodes[0].config.Dir, nil); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := Recover(t.Context(), nodes[0].config.Dir, nil); err != nil {
-		t.Fatal(err)
-	}
-	one := mustResume(t, nodes[0])
-	ready(t, one)
-	for _, was := range nodes[1:] {
-		ends(t, mustResume(t, was, one))
-		if _, err := resume(t, was); !errors.Is(err, ErrRemoved) {
-			t.Errorf("%s starts again: %v", was.identity.Node, err)
+		one := mustResume(t, nodes[0])
+		ready(t, one)
+		for _, was := range nodes[1:] {
+			ends(t, mustResume(t, was, one))
+			if _, err := resume(t, was); !errors.Is(err, ErrRemoved) {
+				t.Errorf("%s starts again: %v", was.identity.Node, err)
+			}
 		}
-	}
-	everyone(t, []*Node{one}, 10)
+		everyone(t, []*Node{one}, 10)
+	})
 }
 
 // TestRecoverShards follows the runbook: of five nodes two are lost that are the majority of a data shard, or of the control
@@ -91,8 +92,7 @@ func TestTheFormerClusterIsBarred(t *testing.T) {
 func TestRecoverShards(t *testing.T) {
 	t.Parallel()
 	for name, control := range map[string]bool{"data shards": false, "the control group too": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runSimulated(t, name, func(t *testing.T) {
 			const people = 40
 			nodes := startCluster(t, 5, compactOften)
 			populate(t, nodes[0], people)
@@ -187,39 +187,40 @@ func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []s
 // TestAnEarlierHistoryIsNotHeard: a shard goes on from one replica under the server id that it had, and the two other voters
 // return. They are a majority of the former group, and must not replace what was acknowledged since.
 func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
-	t.Parallel()
-	oneShard := func(c *Config) { c.Shards = 1 }
-	nodes := startCluster(t, 3, compactOften, oneShard)
-	populate(t, nodes[0], 10)
-	settle(t, nodes[0])
-	former := []*consensus.Group{nodes[1].Numbered(1).Held.Load().Group(), nodes[2].Numbered(1).Held.Load().Group()}
-	_ = nodes[0].Close()
-	store, err := folder.OpenStopped(nodes[0].config.Dir, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(refound(store, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
-		t.Fatal(err)
-	}
-	config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))
-	config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
-	one := startNode(t, config)
-	group := func() *consensus.Group { return one.Numbered(1).Held.Load().Group() }
-	if err := group().AwaitLeadership(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	// The planner sees the new history, and gives the others its state. Until then their leader calls on this node.
-	until(t, "the others follow the new history", func() bool {
-		return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
-			r := n.Numbered(1).Held.Load()
-			return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<eraBits
-		})
-	})
-	for _, g := range former {
-		if group().Admits(g.Term() + 1) {
-			t.Errorf("a former voter has learnt term %d: elected in the next, it would be followed", g.Term())
+	simulate(t, func(t *testing.T) {
+		oneShard := func(c *Config) { c.Shards = 1 }
+		nodes := startCluster(t, 3, compactOften, oneShard)
+		populate(t, nodes[0], 10)
+		settle(t, nodes[0])
+		former := []*consensus.Group{nodes[1].Numbered(1).Held.Load().Group(), nodes[2].Numbered(1).Held.Load().Group()}
+		_ = nodes[0].Close()
+		store, err := folder.OpenStopped(nodes[0].config.Dir, nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	settle(t, one)
-	everyone(t, []*Node{one, nodes[1], nodes[2]}, 10)
+		if err := errors.Join(refound(store, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))
+		config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
+		one := startNode(t, config)
+		group := func() *consensus.Group { return one.Numbered(1).Held.Load().Group() }
+		if err := group().AwaitLeadership(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		// The planner sees the new history, and gives the others its state. Until then their leader calls on this node.
+		until(t, "the others follow the new history", func() bool {
+			return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
+				r := n.Numbered(1).Held.Load()
+				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<eraBits
+			})
+		})
+		for _, g := range former {
+			if group().Admits(g.Term() + 1) {
+				t.Errorf("a former voter has learnt term %d: elected in the next, it would be followed", g.Term())
+			}
+		}
+		settle(t, one)
+		everyone(t, []*Node{one, nodes[1], nodes[2]}, 10)
+	})
 }

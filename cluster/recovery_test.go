@@ -35,123 +35,127 @@ func loseTwo(t *testing.T, people int) (last *Node, before folder.Identity) {
 
 // TestRecover: of three nodes one folder is left. It has everybody, becomes a cluster of its own, and new nodes join that.
 func TestRecover(t *testing.T) {
-	t.Parallel()
-	const people = 60
-	last, before := loseTwo(t, people)
-	dir := last.config.Dir
-	remains, err := Inspect(dir, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(remains.Shards) != 5 || len(remains.Others) != 2 || remains.Others[0].ID != "n2" {
-		t.Errorf("it has %+v", remains)
-	}
-	for _, s := range remains.Shards {
-		if s.Missing || s.Last == 0 || s.Term == 0 || s.CompleteTo.IsZero() {
-			t.Errorf("of a shard it has %+v", s)
-		}
-	}
-	if err := os.MkdirAll(filepath.Join(dir, "beside"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 { // a second time it begins another history, and harms nothing
-		if err := Recover(t.Context(), dir, nil, "beside"); err != nil {
+	simulate(t, func(t *testing.T) {
+		const people = 60
+		last, before := loseTwo(t, people)
+		dir := last.config.Dir
+		remains, err := Inspect(dir, nil)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, err := os.Stat(folder.BeforeRecovery(dir, 1)); err != nil {
-		t.Errorf("no copy of before: %v", err)
-	}
-	if _, err := os.Stat(filepath.Join(dir, "beside")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("what belonged to the former identity is still in its place: %v", err)
-	}
-	config := last.config
-	config.Network = networkConfig(t, t.TempDir(), "n1", compactOften).Network
-	one := startNode(t, config)
-	ready(t, one)
-	if now := one.Identity(); now.Node != before.Node || now.Incarnation == before.Incarnation {
-		t.Errorf("it was %s and is %s", before, now)
-	}
-	everyone(t, []*Node{one}, people)
-	populate(t, one, people)
-	nodes := []*Node{one}
-	for _, id := range []string{"n2", "n3"} {
-		nodes = append(nodes, join(t, one, networkConfig(t, t.TempDir(), id, compactOften)))
-	}
-	settle(t, one)
-	until(t, "the new nodes have all shards", func() bool { return len(holds(nodes[1])) == 4 && len(holds(nodes[2])) == 4 })
-	everyone(t, nodes, people)
-	compareAll(t, one)
+		if len(remains.Shards) != 5 || len(remains.Others) != 2 || remains.Others[0].ID != "n2" {
+			t.Errorf("it has %+v", remains)
+		}
+		for _, s := range remains.Shards {
+			if s.Missing || s.Last == 0 || s.Term == 0 || s.CompleteTo.IsZero() {
+				t.Errorf("of a shard it has %+v", s)
+			}
+		}
+		if err := os.MkdirAll(filepath.Join(dir, "beside"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // a second time it begins another history, and harms nothing
+			if err := Recover(t.Context(), dir, nil, "beside"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := os.Stat(folder.BeforeRecovery(dir, 1)); err != nil {
+			t.Errorf("no copy of before: %v", err)
+		}
+		if _, err := os.Stat(filepath.Join(dir, "beside")); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("what belonged to the former identity is still in its place: %v", err)
+		}
+		config := last.config
+		config.Network = networkConfig(t, t.TempDir(), "n1", compactOften).Network
+		one := startNode(t, config)
+		ready(t, one)
+		if now := one.Identity(); now.Node != before.Node || now.Incarnation == before.Incarnation {
+			t.Errorf("it was %s and is %s", before, now)
+		}
+		everyone(t, []*Node{one}, people)
+		populate(t, one, people)
+		nodes := []*Node{one}
+		for _, id := range []string{"n2", "n3"} {
+			nodes = append(nodes, join(t, one, networkConfig(t, t.TempDir(), id, compactOften)))
+		}
+		settle(t, one)
+		until(t, "the new nodes have all shards", func() bool { return len(holds(nodes[1])) == 4 && len(holds(nodes[2])) == 4 })
+		everyone(t, nodes, people)
+		compareAll(t, one)
+	})
 }
 
 // TestRecoverRemovesTheLost: a node that was given up is not let in again as it was.
 func TestRecoverRemovesTheLost(t *testing.T) {
-	t.Parallel()
-	last, _ := loseTwo(t, 5)
-	if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
-		t.Fatal(err)
-	}
-	config := last.config
-	config.Network = nil
-	alone := startNode(t, config)
-	ready(t, alone)
-	for _, id := range []string{"n2", "n3"} {
-		if node, known := alone.Directory.Load().Node(id); !known || node.State != placement.Removed {
-			t.Errorf("%s is %q", id, node.State)
+	simulate(t, func(t *testing.T) {
+		last, _ := loseTwo(t, 5)
+		if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
+			t.Fatal(err)
 		}
-	}
+		config := last.config
+		config.Network = nil
+		alone := startNode(t, config)
+		ready(t, alone)
+		for _, id := range []string{"n2", "n3"} {
+			if node, known := alone.Directory.Load().Node(id); !known || node.State != placement.Removed {
+				t.Errorf("%s is %q", id, node.State)
+			}
+		}
+	})
 }
 
 // TestRecoverGoesOn: the power went in the middle. No node starts on such a folder, and the second try ends it.
 func TestRecoverGoesOn(t *testing.T) {
-	t.Parallel()
-	const people = 20
-	last, _ := loseTwo(t, people)
-	store, err := folder.OpenStopped(last.config.Dir, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	remains, err := remainsIn(store)
-	if err != nil {
-		t.Fatal(err)
-	}
-	goal, err := folder.BeginRecovery(store, last.config.Dir, remains.Identity, remains.nextEra())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(refound(store, 1, goal), store.Close()); err != nil {
-		t.Fatal(err)
-	}
-	config := last.config
-	config.Network = nil
-	if _, err := Start(t.Context(), config); !errors.Is(err, folder.ErrRecovering) {
-		t.Fatalf("a half recovered folder: %v", err)
-	}
-	if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
-		t.Fatal(err)
-	}
-	one := startNode(t, config)
-	ready(t, one)
-	if got := one.Identity().Incarnation; got != goal.Self.Incarnation {
-		t.Errorf("the second try made %s of it, the first %s", got, goal.Self.Incarnation)
-	}
-	everyone(t, []*Node{one}, people)
+	simulate(t, func(t *testing.T) {
+		const people = 20
+		last, _ := loseTwo(t, people)
+		store, err := folder.OpenStopped(last.config.Dir, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		remains, err := remainsIn(store)
+		if err != nil {
+			t.Fatal(err)
+		}
+		goal, err := folder.BeginRecovery(store, last.config.Dir, remains.Identity, remains.nextEra())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(refound(store, 1, goal), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		config := last.config
+		config.Network = nil
+		if _, err := Start(t.Context(), config); !errors.Is(err, folder.ErrRecovering) {
+			t.Fatalf("a half recovered folder: %v", err)
+		}
+		if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		one := startNode(t, config)
+		ready(t, one)
+		if got := one.Identity().Incarnation; got != goal.Self.Incarnation {
+			t.Errorf("the second try made %s of it, the first %s", got, goal.Self.Incarnation)
+		}
+		everyone(t, []*Node{one}, people)
+	})
 }
 
 func TestRecoverRefuses(t *testing.T) {
-	t.Parallel()
-	if err := Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, ErrNoNode) {
-		t.Errorf("an empty folder: %v", err)
-	}
-	last, _ := loseTwo(t, 5)
-	store, err := folder.OpenStopped(last.config.Dir, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(store.DropShard(2), store.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := Recover(t.Context(), last.config.Dir, nil); !errors.Is(err, errIncomplete) || !strings.Contains(err.Error(), "shard 2") {
-		t.Errorf("a folder without a shard: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		if err := Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, ErrNoNode) {
+			t.Errorf("an empty folder: %v", err)
+		}
+		last, _ := loseTwo(t, 5)
+		store, err := folder.OpenStopped(last.config.Dir, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(store.DropShard(2), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if err := Recover(t.Context(), last.config.Dir, nil); !errors.Is(err, errIncomplete) || !strings.Contains(err.Error(), "shard 2") {
+			t.Errorf("a folder without a shard: %v", err)
+		}
+	})
 }

@@ -51,132 +51,136 @@ func untilWhole(t testing.TB, n *Node) {
 // Who was written by a build that did not know a composite gets its postings, without a new version,
 // and is found before that, too. So does who was written when postings could not cover.
 func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
-	t.Parallel()
-	const people = 150
-	config := testConfig(t.TempDir())
-	config.knows = shard.VersionSameDocument
-	n := startNode(t, config)
-	before := map[record.Subject]record.Record{}
-	move := func(from, to int, profile *index.Profile) {
-		for i := from; i < to; i++ {
-			subject := record.Subject(fmt.Sprint("s", i))
-			decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("name", i), "york"))
-			if i%3 == 0 {
-				decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("name", i), "leeds"))
+	simulate(t, func(t *testing.T) {
+		const people = 150
+		config := testConfig(t.TempDir())
+		config.knows = shard.VersionSameDocument
+		n := startNode(t, config)
+		before := map[record.Subject]record.Record{}
+		move := func(from, to int, profile *index.Profile) {
+			for i := from; i < to; i++ {
+				subject := record.Subject(fmt.Sprint("s", i))
+				decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("name", i), "york"))
+				if i%3 == 0 {
+					decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("name", i), "leeds"))
+				}
+				before[subject] = recordOf(t, n, subject)
 			}
-			before[subject] = recordOf(t, n, subject)
 		}
-	}
-	move(0, people/2, testProfile())
-	closeNode(t, n)
+		move(0, people/2, testProfile())
+		closeNode(t, n)
 
-	townToo(&config)
-	n = startNode(t, config)
-	move(people/2, people, townProfile())
-	if found := inLeeds(t, n); found != people/3 {
-		t.Errorf("%d are found in Leeds before they have the postings, want %d", found, people/3)
-	}
-	closeNode(t, n)
-
-	config.knows = shard.VersionNewest
-	n = startNode(t, config)
-	untilWhole(t, n)
-	found := 0
-	for _, s := range n.Shards()[1:] {
-		view, _, err := s.Held.Load().StateView(t.Context())
-		if err != nil {
-			t.Fatal(err)
+		townToo(&config)
+		n = startNode(t, config)
+		move(people/2, people, townProfile())
+		if found := inLeeds(t, n); found != people/3 {
+			t.Errorf("%d are found in Leeds before they have the postings, want %d", found, people/3)
 		}
-		for p, err := range view.Postings(2, []byte("leeds"), []byte("leeds\x00")) {
-			if err != nil || len(p.Document) == 0 {
-				t.Errorf("%v: covers %d bytes, %v", p.Key.Subject, len(p.Document), err)
+		closeNode(t, n)
+
+		config.knows = shard.VersionNewest
+		n = startNode(t, config)
+		untilWhole(t, n)
+		found := 0
+		for _, s := range n.Shards()[1:] {
+			view, _, err := s.Held.Load().StateView(t.Context())
+			if err != nil {
+				t.Fatal(err)
 			}
-			found++
+			for p, err := range view.Postings(2, []byte("leeds"), []byte("leeds\x00")) {
+				if err != nil || len(p.Document) == 0 {
+					t.Errorf("%v: covers %d bytes, %v", p.Key.Subject, len(p.Document), err)
+				}
+				found++
+			}
+			view.Close()
 		}
-		view.Close()
-	}
-	if found != people/3 {
-		t.Errorf("%d postings for leeds, want %d", found, people/3)
-	}
-	if found := inLeeds(t, n); found != people/3 {
-		t.Errorf("%d are found in Leeds, want %d", found, people/3)
-	}
-	for subject, was := range before {
-		is := recordOf(t, n, subject)
-		if is.Index == was.Index {
-			t.Fatalf("%v was not written again", subject)
+		if found != people/3 {
+			t.Errorf("%d postings for leeds, want %d", found, people/3)
 		}
-		if is.Version != was.Version || is.Time != was.Time || string(is.Body) != string(was.Body) {
-			t.Errorf("%v is version %d of %d, %q; it was %d of %d, %q", subject, is.Version, is.Time, is.Body, was.Version, was.Time, was.Body)
+		if found := inLeeds(t, n); found != people/3 {
+			t.Errorf("%d are found in Leeds, want %d", found, people/3)
 		}
-		versionsFall(t, n, subject)
-	}
-	closeNode(t, n)
-	if _, err := storage.CheckStore(config.Dir, storage.CheckOptions{Found: func(f storage.Finding) { t.Error(f) }}); err != nil {
-		t.Error(err)
-	}
+		for subject, was := range before {
+			is := recordOf(t, n, subject)
+			if is.Index == was.Index {
+				t.Fatalf("%v was not written again", subject)
+			}
+			if is.Version != was.Version || is.Time != was.Time || string(is.Body) != string(was.Body) {
+				t.Errorf("%v is version %d of %d, %q; it was %d of %d, %q", subject, is.Version, is.Time, is.Body, was.Version, was.Time, was.Body)
+			}
+			versionsFall(t, n, subject)
+		}
+		closeNode(t, n)
+		if _, err := storage.CheckStore(config.Dir, storage.CheckOptions{Found: func(f storage.Finding) { t.Error(f) }}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // An emptied shard has nothing that lacks postings. Its leader knows, and nobody would write it down again
 // for a node that starts.
 func TestAnEmptiedShardIsReindexed(t *testing.T) {
-	config := testConfig(t.TempDir())
-	townToo(&config)
-	n := startNode(t, config)
-	defer closeNode(t, n)
-	untilWhole(t, n)
-	if err := n.Wipe(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range n.Shards()[1:] {
-		v, err := s.Held.Load().View(t.Context())
-		if err != nil {
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		townToo(&config)
+		n := startNode(t, config)
+		defer closeNode(t, n)
+		untilWhole(t, n)
+		if err := n.Wipe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		note, _, err := v.Get(jobs.Of(s.Held.Load()).CompositesKey())
-		v.Close()
-		if err != nil || !jobs.HasAll(note.Body, n.config.jobs().Added()) {
-			t.Errorf("shard %d says that it has %v, %v", s.ID, note.Body, err)
+		for _, s := range n.Shards()[1:] {
+			v, err := s.Held.Load().View(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			note, _, err := v.Get(jobs.Of(s.Held.Load()).CompositesKey())
+			v.Close()
+			if err != nil || !jobs.HasAll(note.Body, n.config.jobs().Added()) {
+				t.Errorf("shard %d says that it has %v, %v", s.ID, note.Body, err)
+			}
 		}
-	}
+	})
 }
 
 // One record that cannot be written again, because it would be too large with its new postings, holds
 // up no other shard, and its own only until it has become smaller.
 func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	config.knows = shard.VersionSameDocument
-	n := startNode(t, config)
-	const large = record.Subject("huge")
-	if n.ShardOf(large).ID != 1 {
-		t.Fatal("the record has to be in the way of another shard")
-	}
-	for i := range 40 {
-		subject := record.Subject(fmt.Sprint("s", i))
-		decide(t, n, subject, record.RequestID{}, put(subject, "ann", "york"))
-	}
-	decide(t, n, large, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		m, err := put(large, "bob", strings.Repeat("x", 300))(v)
-		m.Writes[0].Body = make([]byte, record.MaxMutationBytes-500) // another posting of 300 is too much
-		return m, err
-	})
-	closeNode(t, n)
-
-	townToo(&config)
-	config.knows = shard.VersionNewest
-	n = startNode(t, config)
-	defer closeNode(t, n)
-	until(t, "the other shards are reindexed", func() bool {
-		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-			return s != n.ShardOf(large) && !jobs.Of(s.Held.Load()).IsWhole(t.Context())
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.knows = shard.VersionSameDocument
+		n := startNode(t, config)
+		const large = record.Subject("huge")
+		if n.ShardOf(large).ID != 1 {
+			t.Fatal("the record has to be in the way of another shard")
+		}
+		for i := range 40 {
+			subject := record.Subject(fmt.Sprint("s", i))
+			decide(t, n, subject, record.RequestID{}, put(subject, "ann", "york"))
+		}
+		decide(t, n, large, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			m, err := put(large, "bob", strings.Repeat("x", 300))(v)
+			m.Writes[0].Body = make([]byte, record.MaxMutationBytes-500) // another posting of 300 is too much
+			return m, err
 		})
+		closeNode(t, n)
+
+		townToo(&config)
+		config.knows = shard.VersionNewest
+		n = startNode(t, config)
+		defer closeNode(t, n)
+		until(t, "the other shards are reindexed", func() bool {
+			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
+				return s != n.ShardOf(large) && !jobs.Of(s.Held.Load()).IsWhole(t.Context())
+			})
+		})
+		if jobs.Of(n.ShardOf(large).Held.Load()).IsWhole(t.Context()) {
+			t.Error("the shard is said to be reindexed, and one record is not")
+		}
+		decide(t, n, large, record.RequestID{}, put(large, "bob", "leeds"))
+		untilWhole(t, n)
 	})
-	if jobs.Of(n.ShardOf(large).Held.Load()).IsWhole(t.Context()) {
-		t.Error("the shard is said to be reindexed, and one record is not")
-	}
-	decide(t, n, large, record.RequestID{}, put(large, "bob", "leeds"))
-	untilWhole(t, n)
 }
 
 func recordOf(t testing.TB, n *Node, subject record.Subject) record.Record {
@@ -213,28 +217,29 @@ func versionsFall(t testing.TB, n *Node, subject record.Subject) {
 // Nobody is missed while a shard is reindexed and people change, on any node; then all have the
 // postings.
 func TestReindexingBesideChanges(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.knows = shard.VersionCovers })
-	const people = 60
-	for i := range people {
-		subject := record.Subject(fmt.Sprint("s", i))
-		decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, "ann", "york"))
-	}
-	for i := range nodes {
-		closeNode(t, nodes[i])
-		nodes[i] = restart(t, nodes[i], townToo, []*Node{nodes[(i+1)%3]})
-	}
-	for i := range people {
-		subject := record.Subject(fmt.Sprint("s", i))
-		decide(t, nodes[i%3], subject, record.RequestID{}, putBy(townProfile(), subject, "ann", "leeds"))
-		if found := inLeeds(t, nodes[(i+1)%3]); found != i+1 {
-			t.Fatalf("%d are found in Leeds after %d moved there", found, i+1)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.knows = shard.VersionCovers })
+		const people = 60
+		for i := range people {
+			subject := record.Subject(fmt.Sprint("s", i))
+			decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, "ann", "york"))
 		}
-	}
-	for _, n := range nodes {
-		untilWhole(t, n)
-		if found := inLeeds(t, n); found != people {
-			t.Errorf("%s finds %d in Leeds", n.identity.Node, found)
+		for i := range nodes {
+			closeNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], townToo, []*Node{nodes[(i+1)%3]})
 		}
-	}
+		for i := range people {
+			subject := record.Subject(fmt.Sprint("s", i))
+			decide(t, nodes[i%3], subject, record.RequestID{}, putBy(townProfile(), subject, "ann", "leeds"))
+			if found := inLeeds(t, nodes[(i+1)%3]); found != i+1 {
+				t.Fatalf("%d are found in Leeds after %d moved there", found, i+1)
+			}
+		}
+		for _, n := range nodes {
+			untilWhole(t, n)
+			if found := inLeeds(t, n); found != people {
+				t.Errorf("%s finds %d in Leeds", n.identity.Node, found)
+			}
+		}
+	})
 }

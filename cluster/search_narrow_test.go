@@ -52,57 +52,58 @@ func inTown(name, town string) *index.Query {
 // People written by a build that had fewer terms are found all the time, and by a search that is too wide for
 // postings through those terms as soon as all have them, though their search records are the same.
 func TestSearchRecordsAreMadeAgain(t *testing.T) {
-	t.Parallel()
-	const people = shard.WideFrom + 100
-	config := testConfig(t.TempDir())
-	config.knows = shard.VersionCompressed
-	n := startNode(t, config)
-	asks := make([]Ask, people)
-	for i := range asks {
-		subject, name := record.Subject(fmt.Sprint("s", i)), "smith"
-		if i%100 == 0 {
-			name = "ann"
+	simulate(t, func(t *testing.T) {
+		const people = shard.WideFrom + 100
+		config := testConfig(t.TempDir())
+		config.knows = shard.VersionCompressed
+		n := startNode(t, config)
+		asks := make([]Ask, people)
+		for i := range asks {
+			subject, name := record.Subject(fmt.Sprint("s", i)), "smith"
+			if i%100 == 0 {
+				name = "ann"
+			}
+			asks[i] = Ask{Subject: subject, Rule: put(subject, name, fmt.Sprint("town", i))}
 		}
-		asks[i] = Ask{Subject: subject, Rule: put(subject, name, fmt.Sprint("town", i))}
-	}
-	for _, answer := range n.DecideAll(t.Context(), asks) {
-		if answer.Err != nil {
-			t.Fatal(answer.Err)
+		for _, answer := range n.DecideAll(t.Context(), asks) {
+			if answer.Err != nil {
+				t.Fatal(answer.Err)
+			}
 		}
-	}
-	if err := n.Indexer.Settle(t.Context()); err != nil { // or the next build gets them anew
-		t.Fatal(err)
-	}
-	closeNode(t, n)
-	found := func(says, name, town string, want int, narrowly bool) {
-		t.Helper()
-		before := n.Index.Metrics().Searches
-		found, err := n.Search(t.Context(), inTown(name, town), Freshness{})
-		if err != nil || len(found.Matches) != want {
-			t.Errorf("%s: %d called %s are found in %s, %v; want %d", says, len(found.Matches), name, town, err, want)
+		if err := n.Indexer.Settle(t.Context()); err != nil { // or the next build gets them anew
+			t.Fatal(err)
 		}
-		if asked := n.Index.Metrics().Searches != before; asked != narrowly {
-			t.Errorf("%s: the engine was asked: %v, want %v", says, asked, narrowly)
+		closeNode(t, n)
+		found := func(says, name, town string, want int, narrowly bool) {
+			t.Helper()
+			before := n.Index.Metrics().Searches
+			found, err := n.Search(t.Context(), inTown(name, town), Freshness{})
+			if err != nil || len(found.Matches) != want {
+				t.Errorf("%s: %d called %s are found in %s, %v; want %d", says, len(found.Matches), name, town, err, want)
+			}
+			if asked := n.Index.Metrics().Searches != before; asked != narrowly {
+				t.Errorf("%s: the engine was asked: %v, want %v", says, asked, narrowly)
+			}
 		}
-	}
 
-	narrowToo(&config)
-	n = startNode(t, config)
-	found("beside an older build", "smith", "town7", 1, false)
-	found("beside an older build", "ANN", "town100", 0, false)
-	closeNode(t, n)
+		narrowToo(&config)
+		n = startNode(t, config)
+		found("beside an older build", "smith", "town7", 1, false)
+		found("beside an older build", "ANN", "town100", 0, false)
+		closeNode(t, n)
 
-	config.knows = shard.VersionNewest
-	n = startNode(t, config)
-	defer closeNode(t, n)
-	until(t, "all search records are made again", func() bool {
-		return shard.AreAll([]*shard.Replica{n.Shards()[1].Held.Load(), n.Shards()[len(n.Shards())-1].Held.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsMade(t.Context()) })
+		config.knows = shard.VersionNewest
+		n = startNode(t, config)
+		defer closeNode(t, n)
+		until(t, "all search records are made again", func() bool {
+			return shard.AreAll([]*shard.Replica{n.Shards()[1].Held.Load(), n.Shards()[len(n.Shards())-1].Held.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsMade(t.Context()) })
+		})
+		found("made again", "smith", "town7", 1, true)
+		found("made again", "smith", "nowhere", 0, true)
+		found("made again", "ANN", "town100", 1, false)
+		found("made again", "ann", "town100", 1, false)
+		if stored := recordOf(t, n, "s7"); stored.Version != 1 {
+			t.Errorf("a person who did not change is version %d", stored.Version)
+		}
 	})
-	found("made again", "smith", "town7", 1, true)
-	found("made again", "smith", "nowhere", 0, true)
-	found("made again", "ANN", "town100", 1, false)
-	found("made again", "ann", "town100", 1, false)
-	if stored := recordOf(t, n, "s7"); stored.Version != 1 {
-		t.Errorf("a person who did not change is version %d", stored.Version)
-	}
 }

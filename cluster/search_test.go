@@ -15,56 +15,58 @@ import (
 // TestPostingsThatFitNobodyEndASearch: of sm*q the keys rule out everybody, but to walk past them
 // takes time as well.
 func TestPostingsThatFitNobodyEndASearch(t *testing.T) {
-	t.Parallel()
-	profile := &index.Profile{Number: 1, Name: "test", Composites: []index.Composite{
-		{Number: 1, Parts: []index.Part{{Field: fieldName, First: 2}, {Field: fieldName}}, Covers: true}}}
-	config := testConfig(t.TempDir())
-	config.Shards, config.Profiles = 1, map[record.Table]*index.Profile{record.Demographics: profile}
-	n := startNode(t, config)
-	defer closeNode(t, n)
-	var writing sync.WaitGroup
-	for w := range 16 {
-		writing.Go(func() {
-			for i := range 20 {
-				subject := record.Subject(fmt.Sprint("s", w, "-", i))
-				decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("smith", i), "leeds"))
-			}
-		})
-	}
-	writing.Wait()
-	view, _, err := n.Shards()[1].Serving().StateView(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer view.Close()
-	q := &index.Query{Profile: profile, Limit: 50, Any: [][]index.Criterion{{
-		{Fields: []index.Field{fieldName}, Op: index.Wildcard, Values: []string{"sm*q"}}}}}
-	gone, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := shard.NewSearch(gone, q, true, false).Postings(view); !errors.Is(err, context.Canceled) {
-		t.Errorf("whose caller has gone: %v", err)
-	}
-	long := shard.NewSearch(t.Context(), q, true, false)
-	long.Passed = shard.PostingLimit - 300
-	if err := long.Postings(view); !errors.Is(err, ErrTooBroad) {
-		t.Errorf("past too many: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		profile := &index.Profile{Number: 1, Name: "test", Composites: []index.Composite{
+			{Number: 1, Parts: []index.Part{{Field: fieldName, First: 2}, {Field: fieldName}}, Covers: true}}}
+		config := testConfig(t.TempDir())
+		config.Shards, config.Profiles = 1, map[record.Table]*index.Profile{record.Demographics: profile}
+		n := startNode(t, config)
+		defer closeNode(t, n)
+		var writing sync.WaitGroup
+		for w := range 16 {
+			writing.Go(func() {
+				for i := range 20 {
+					subject := record.Subject(fmt.Sprint("s", w, "-", i))
+					decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("smith", i), "leeds"))
+				}
+			})
+		}
+		writing.Wait()
+		view, _, err := n.Shards()[1].Serving().StateView(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer view.Close()
+		q := &index.Query{Profile: profile, Limit: 50, Any: [][]index.Criterion{{
+			{Fields: []index.Field{fieldName}, Op: index.Wildcard, Values: []string{"sm*q"}}}}}
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := shard.NewSearch(gone, q, true, false).Postings(view); !errors.Is(err, context.Canceled) {
+			t.Errorf("whose caller has gone: %v", err)
+		}
+		long := shard.NewSearch(t.Context(), q, true, false)
+		long.Passed = shard.PostingLimit - 300
+		if err := long.Postings(view); !errors.Is(err, ErrTooBroad) {
+			t.Errorf("past too many: %v", err)
+		}
+	})
 }
 
 // A hit that cannot be read any more is refused as any other read is: the errors of the store are
 // known to nobody above.
 func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
-	t.Parallel()
-	n := startNode(t, testConfig(t.TempDir()))
-	made := decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
-	found := shard.Found{Position: made.Position}
-	ahead := made.Position.Of(n.ShardOf("a").ID)
-	ahead.Index += 1000
-	if _, err := n.ViewFound(t.Context(), shard.Found{Position: Position{}.With(ahead)}, "a"); !errors.Is(err, ErrBadPosition) {
-		t.Errorf("at a position that the replica has not reached: %v", err)
-	}
-	closeNode(t, n)
-	if _, err := n.ViewFound(t.Context(), found, "a"); !errors.Is(err, ErrClosed) {
-		t.Errorf("at a closed node: %v", err)
-	}
+	simulate(t, func(t *testing.T) {
+		n := startNode(t, testConfig(t.TempDir()))
+		made := decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
+		found := shard.Found{Position: made.Position}
+		ahead := made.Position.Of(n.ShardOf("a").ID)
+		ahead.Index += 1000
+		if _, err := n.ViewFound(t.Context(), shard.Found{Position: Position{}.With(ahead)}, "a"); !errors.Is(err, ErrBadPosition) {
+			t.Errorf("at a position that the replica has not reached: %v", err)
+		}
+		closeNode(t, n)
+		if _, err := n.ViewFound(t.Context(), found, "a"); !errors.Is(err, ErrClosed) {
+			t.Errorf("at a closed node: %v", err)
+		}
+	})
 }

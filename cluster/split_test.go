@@ -20,6 +20,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -126,6 +127,9 @@ func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
 			for !c.ended.Load() && !t.Failed() {
 				c.round(client + trafficClients*rand.N(trafficPeople/trafficClients))
 				c.rounds.Add(1)
+				if simulatedHost(t) != nil {
+					thinkTime(t, testenv.Size(50*time.Millisecond, 2*time.Millisecond))
+				}
 			}
 		})
 	}
@@ -141,7 +145,7 @@ func (c *traffic) do(what string, request func(*Node) error) {
 		nodes := c.nodes()
 		began := time.Now()
 		err := request(nodes[rand.N(len(nodes))])
-		if took := time.Since(began); took > electionTimeout {
+		if took := time.Since(began); took > time.Second {
 			c.t.Logf("a %s took %v", what, took)
 		}
 		if err == nil {
@@ -152,6 +156,7 @@ func (c *traffic) do(what string, request func(*Node) error) {
 			c.t.Errorf("%s: %v", what, err)
 		} else {
 			c.t.Logf("%s is made again: %v", what, err)
+			pause(c.t, time.Millisecond)
 		}
 	}
 }
@@ -293,49 +298,50 @@ func TestSplitOfALoneNode(t *testing.T) {
 // Deliveries that wait at a split come first, in both halves, wherever their queue ends up; so do those of a second split. Events
 // from before can be replayed.
 func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
-	t.Parallel()
-	n, p := postNode(t, oneShard)
-	mailboxes := make([]string, 2) // one whose queue stays in the lower half, and one whose queue goes
-	for i := 0; slices.Contains(mailboxes, ""); i++ {
-		mailboxes[jobs.TargetKey(n.Numbered(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
-	}
-	const people = 12
-	tellAll := func(text string) {
-		for i := range people {
-			tell(t, n, trafficSubject(i), text, mailboxes...)
+	simulate(t, func(t *testing.T) {
+		n, p := postNode(t, oneShard)
+		mailboxes := make([]string, 2) // one whose queue stays in the lower half, and one whose queue goes
+		for i := 0; slices.Contains(mailboxes, ""); i++ {
+			mailboxes[jobs.TargetKey(n.Numbered(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
 		}
-	}
-	shut := func(closed bool) {
-		for _, m := range mailboxes {
-			p.shut(record.Subject(m), closed)
-		}
-	}
-	began := n.Now()
-	shut(true)
-	tellAll("1")
-	split(t, n, 1)
-	tellAll("2")
-	split(t, n, 1, 2)
-	shut(false) // what comes now would be taken at once, before the queues are tried again
-	tellAll("3")
-	for _, m := range mailboxes {
-		var lines []string
-		until(t, "all has arrived", func() bool {
-			advance(t, n, time.Hour)
-			lines = inbox(t, n, record.Subject(m))
-			return len(lines) >= 3*people
-		})
-		for i := range people {
-			of := string(trafficSubject(i))
-			got := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, of+" ") })
-			if !slices.Equal(got, []string{of + " 1", of + " 2", of + " 3"}) {
-				t.Errorf("%s has %q", m, got)
+		const people = 12
+		tellAll := func(text string) {
+			for i := range people {
+				tell(t, n, trafficSubject(i), text, mailboxes...)
 			}
 		}
-	}
-	if again, err := n.Replay(t.Context(), record.Subject(mailboxes[0]), began); again != 3*people || err != nil {
-		t.Errorf("%d are replayed: %v", again, err)
-	}
+		shut := func(closed bool) {
+			for _, m := range mailboxes {
+				p.shut(record.Subject(m), closed)
+			}
+		}
+		began := n.Now()
+		shut(true)
+		tellAll("1")
+		split(t, n, 1)
+		tellAll("2")
+		split(t, n, 1, 2)
+		shut(false) // what comes now would be taken at once, before the queues are tried again
+		tellAll("3")
+		for _, m := range mailboxes {
+			var lines []string
+			until(t, "all has arrived", func() bool {
+				advance(t, n, time.Hour)
+				lines = inbox(t, n, record.Subject(m))
+				return len(lines) >= 3*people
+			})
+			for i := range people {
+				of := string(trafficSubject(i))
+				got := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, of+" ") })
+				if !slices.Equal(got, []string{of + " 1", of + " 2", of + " 3"}) {
+					t.Errorf("%s has %q", m, got)
+				}
+			}
+		}
+		if again, err := n.Replay(t.Context(), record.Subject(mailboxes[0]), began); again != 3*people || err != nil {
+			t.Errorf("%d are replayed: %v", again, err)
+		}
+	})
 }
 
 // Three nodes split under traffic, while a fourth that holds no shard takes requests too. The fourth then gets replicas of shards
@@ -343,7 +349,7 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 func TestSplitOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
-		t.Run(fmt.Sprint("leases ", leases), func(t *testing.T) {
+		runSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
 			changes := []func(*Config){oneShard, newPost().config, func(c *Config) { c.ReadLeases = leases }}
 			nodes := startCluster(t, 3, changes...)
 			nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", changes...)))
@@ -368,7 +374,7 @@ func TestSplitOfThreeNodes(t *testing.T) {
 func TestSplitWhileANodeIsAway(t *testing.T) {
 	t.Parallel()
 	for name, log := range map[string]func(*Config){"by the log": oneShard, "by copies": compactOften} {
-		t.Run(name, func(t *testing.T) {
+		runSimulated(t, name, func(t *testing.T) {
 			const people = 60
 			nodes := startCluster(t, 3, log, oneShard)
 			populate(t, nodes[0], people)
@@ -402,164 +408,168 @@ func TestSplitWhileANodeIsAway(t *testing.T) {
 
 // The power is lost at each step of a split. The node finishes it by itself, and has all that it had acknowledged.
 func TestSplitSurvivesALossOfPower(t *testing.T) {
-	t.Parallel()
-	const people = 40
-	config := testConfig(t.TempDir())
-	oneShard(&config)
-	disk := storage.NewCrashableMemFS()
-	config.FS = disk
-	n := startNode(t, config)
-	crashes := map[string]*storage.CrashableFS{}
-	crash := func(step string) { // with the state as it happens to be on disk, and flushed
-		crashes[step] = storage.CrashClone(disk, 50, 1)
-		if err := n.Store.Flush(); err != nil {
+	simulate(t, func(t *testing.T) {
+		const people = 40
+		config := testConfig(t.TempDir())
+		oneShard(&config)
+		disk := storage.NewCrashableMemFS()
+		config.FS = disk
+		n := startNode(t, config)
+		crashes := map[string]*storage.CrashableFS{}
+		crash := func(step string) { // with the state as it happens to be on disk, and flushed
+			crashes[step] = storage.CrashClone(disk, 50, 1)
+			if err := n.Store.Flush(); err != nil {
+				t.Fatal(err)
+			}
+			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
+		}
+		populate(t, n, people)
+		parent := n.Numbered(1).Held.Load()
+		parent.Searchable.Store(false) // so it is not ready
+		planned := beginSplit(t, n, 1)
+		until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
+		crash("copied")
+		n.holder.mu.Lock() // so the new shard is not opened
+		parent.Searchable.Store(true)
+		until(t, "the split is visible", func() bool { return n.Numbered(2) != nil })
+		crash("split")
+		born, err := n.Store.Replica(2, n.Numbered(2).Claim().Bounds())
+		if err == nil {
+			err = shard.SeedLog(n.Store, born)
+		}
+		crashes["seeded"] = storage.CrashClone(disk, 0, 1)
+		if n.holder.mu.Unlock(); err != nil {
 			t.Fatal(err)
 		}
-		crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
-	}
-	populate(t, n, people)
-	parent := n.Numbered(1).Held.Load()
-	parent.Searchable.Store(false) // so it is not ready
-	planned := beginSplit(t, n, 1)
-	until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
-	crash("copied")
-	n.holder.mu.Lock() // so the new shard is not opened
-	parent.Searchable.Store(true)
-	until(t, "the split is visible", func() bool { return n.Numbered(2) != nil })
-	crash("split")
-	born, err := n.Store.Replica(2, n.Numbered(2).Claim().Bounds())
-	if err == nil {
-		err = shard.SeedLog(n.Store, born)
-	}
-	crashes["seeded"] = storage.CrashClone(disk, 0, 1)
-	if n.holder.mu.Unlock(); err != nil {
-		t.Fatal(err)
-	}
-	populate(t, n, people)
-	crash("written to")
-	closeNode(t, n)
-	for step, disk := range crashes {
-		t.Run(step, func(t *testing.T) {
+		populate(t, n, people)
+		crash("written to")
+		closeNode(t, n)
+		for step, disk := range crashes {
+			t.Log("power lost at the step:", step)
 			config.FS = disk
 			if err := os.RemoveAll(config.Dir); err != nil { // the search index, which is on the machine's disk
 				t.Fatal(err)
 			}
 			n := startNode(t, config)
-			defer closeNode(t, n)
 			awaitSplit(t, n, planned)
 			ready(t, n)
 			everyone(t, []*Node{n}, people)
 			swept(t, n)
-		})
-	}
+			closeNode(t, n)
+		}
+	})
 }
 
 // A backup from the middle of a split is restored and finishes the split. A schedule goes on behind a split with new bases, and
 // what is restored from that knows which shards the cluster began with.
 func TestBackupsAcrossASplit(t *testing.T) {
-	t.Parallel()
-	const people = 200
-	n, job := aloneWithPeople(t, people), backup.Job{Archive: t.TempDir()}
-	a := openArchive(t, job.Archive, nil)
-	takeBackup(t, n, job)
-	parent := n.Numbered(1).Held.Load()
-	parent.Searchable.Store(false) // so it is not ready
-	planned := beginSplit(t, n, 1)
-	until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
-	during := takeBackup(t, n, job)
-	whenLed(t, func() error {
-		return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
-	})
-	parent.Searchable.Store(true)
-	awaitSplit(t, n, planned)
-	until(t, "a backup has both halves", func() bool {
-		m, err := a.Find(t.Context(), archive.Choice{})
-		return err == nil && len(m.Cut.Shards) == 4
-	})
-	for _, want := range []archive.Choice{{Backup: during.ID}, {}} {
-		restored := restoreAlone(t, restorationOf(t, a, want))
-		awaitSplit(t, restored, planned)
-		everyone(t, []*Node{restored}, people)
-		swept(t, restored)
-		if !slices.Equal(restored.Claims(), n.Claims()) || restored.Formed().Shards != 2 {
-			t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.Formed().Shards)
+	simulate(t, func(t *testing.T) {
+		const people = 200
+		n, job := aloneWithPeople(t, people), backup.Job{Archive: t.TempDir()}
+		a := openArchive(t, job.Archive, nil)
+		takeBackup(t, n, job)
+		parent := n.Numbered(1).Held.Load()
+		parent.Searchable.Store(false) // so it is not ready
+		planned := beginSplit(t, n, 1)
+		until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
+		during := takeBackup(t, n, job)
+		whenLed(t, func() error {
+			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
+		})
+		parent.Searchable.Store(true)
+		awaitSplit(t, n, planned)
+		until(t, "a backup has both halves", func() bool {
+			m, err := a.Find(t.Context(), archive.Choice{})
+			return err == nil && len(m.Cut.Shards) == 4
+		})
+		for _, want := range []archive.Choice{{Backup: during.ID}, {}} {
+			restored := restoreAlone(t, restorationOf(t, a, want))
+			awaitSplit(t, restored, planned)
+			everyone(t, []*Node{restored}, people)
+			swept(t, restored)
+			if !slices.Equal(restored.Claims(), n.Claims()) || restored.Formed().Shards != 2 {
+				t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.Formed().Shards)
+			}
 		}
-	}
+	})
 }
 
 func TestWhatOperatorsAreRefused(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 2, oneShard, func(c *Config) {
-		if c.Voters = 2; c.NodeID == "n2" {
-			c.knows = shard.VersionSplits - 1
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 2, oneShard, func(c *Config) {
+			if c.Voters = 2; c.NodeID == "n2" {
+				c.knows = shard.VersionSplits - 1
+			}
+		})
+		n := nodes[0]
+		settle(t, n)
+		until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
+		_, split := n.SplitShard(t.Context(), 1)
+		_, merge := n.MergeShards(t.Context(), 1, 1)
+		_, unknown := n.SplitShard(t.Context(), 9)
+		for err, want := range map[error]string{
+			split:                                "upgrade n2 first",
+			merge:                                "upgrade n2 first",
+			unknown:                              "no such shard",
+			n.SetAutoSplit(t.Context(), true):    "upgrade n2 first",
+			n.SetReplicas(t.Context(), 3, false): "there are 2",
+			n.SetReplicas(t.Context(), 0, true):  "at least one",
+			n.SetReplicas(t.Context(), 1, false): "--yes",
+		} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v, want %q", err, want)
+			}
 		}
+		whenLed(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
+		until(t, "the shard has one replica", func() bool { return len(holds(nodes[0]))+len(holds(nodes[1])) == 1 })
 	})
-	n := nodes[0]
-	settle(t, n)
-	until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
-	_, split := n.SplitShard(t.Context(), 1)
-	_, merge := n.MergeShards(t.Context(), 1, 1)
-	_, unknown := n.SplitShard(t.Context(), 9)
-	for err, want := range map[error]string{
-		split:                                "upgrade n2 first",
-		merge:                                "upgrade n2 first",
-		unknown:                              "no such shard",
-		n.SetAutoSplit(t.Context(), true):    "upgrade n2 first",
-		n.SetReplicas(t.Context(), 3, false): "there are 2",
-		n.SetReplicas(t.Context(), 0, true):  "at least one",
-		n.SetReplicas(t.Context(), 1, false): "--yes",
-	} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
-	}
-	whenLed(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
-	until(t, "the shard has one replica", func() bool { return len(holds(nodes[0]))+len(holds(nodes[1])) == 1 })
 }
 
 // A comparison that begins as soon as a split has made a shard waits until the placement names its replicas.
 func TestComparingRightAfterASplit(t *testing.T) {
-	t.Parallel()
-	n := startCluster(t, 1, func(c *Config) { c.Shards, c.Voters = 1, 1 })[0]
-	planned := beginSplit(t, n, 1)
-	until(t, "the shard is made", func() bool { return n.Numbered(ShardID(planned.New)) != nil })
-	err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
-		if c.Err != nil {
-			t.Errorf("shard %d: %v", c.Shard, c.Err)
+	simulate(t, func(t *testing.T) {
+		n := startCluster(t, 1, func(c *Config) { c.Shards, c.Voters = 1, 1 })[0]
+		planned := beginSplit(t, n, 1)
+		until(t, "the shard is made", func() bool { return n.Numbered(ShardID(planned.New)) != nil })
+		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
+			if c.Err != nil {
+				t.Errorf("shard %d: %v", c.Shard, c.Err)
+			}
+		})
+		if err != nil {
+			t.Error(err)
 		}
 	})
-	if err != nil {
-		t.Error(err)
-	}
 }
 
 // A mutation of two slots that a split parts between its view and its proposal is refused as a whole, and decided again.
 func TestSplitPartsAMutation(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t.TempDir())
-	oneShard(&config)
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
-	var halves [2]record.Subject
-	for i := 0; halves[0] == "" || halves[1] == ""; i++ {
-		halves[trafficSubject(i).Slot()/(record.Slots/2)] = trafficSubject(i)
-	}
-	tell(t, n, halves[0], "1", "m")
-	if !n.Together(halves[0], halves[1]) {
-		t.Fatal("two subjects of the only shard are not together")
-	}
-	apart, once := errors.New("apart"), sync.OnceFunc(func() { split(t, n, 1) })
-	_, err := n.Decide(t.Context(), halves[0], record.RequestID{}, func(r record.Reader) (m record.Mutation, _ error) {
-		if !r.(*View).Covers(halves[1]) {
-			return m, apart
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		oneShard(&config)
+		n := startNode(t, config)
+		t.Cleanup(func() { closeNode(t, n) })
+		var halves [2]record.Subject
+		for i := 0; halves[0] == "" || halves[1] == ""; i++ {
+			halves[trafficSubject(i).Slot()/(record.Slots/2)] = trafficSubject(i)
 		}
-		once()
-		for _, subject := range halves {
-			m.Writes = append(m.Writes, record.Write{Key: record.Key{Subject: subject, Table: pictures}, Version: 1})
+		tell(t, n, halves[0], "1", "m")
+		if !n.Together(halves[0], halves[1]) {
+			t.Fatal("two subjects of the only shard are not together")
 		}
-		return m, nil
+		apart, once := errors.New("apart"), sync.OnceFunc(func() { split(t, n, 1) })
+		_, err := n.Decide(t.Context(), halves[0], record.RequestID{}, func(r record.Reader) (m record.Mutation, _ error) {
+			if !r.(*View).Covers(halves[1]) {
+				return m, apart
+			}
+			once()
+			for _, subject := range halves {
+				m.Writes = append(m.Writes, record.Write{Key: record.Key{Subject: subject, Table: pictures}, Version: 1})
+			}
+			return m, nil
+		})
+		if !errors.Is(err, apart) || n.Shard(halves[0]) == n.Shard(halves[1]) || n.Together(halves[0], halves[1]) {
+			t.Errorf("the decision came to %v in shard %d, beside %d", err, n.Shard(halves[0]), n.Shard(halves[1]))
+		}
 	})
-	if !errors.Is(err, apart) || n.Shard(halves[0]) == n.Shard(halves[1]) || n.Together(halves[0], halves[1]) {
-		t.Errorf("the decision came to %v in shard %d, beside %d", err, n.Shard(halves[0]), n.Shard(halves[1]))
-	}
 }

@@ -18,20 +18,17 @@ import (
 
 	"vertebra/cluster/control"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 var readLeases = flag.Bool("read-leases", false, "run all clusters of nodes with read leases")
 
-// TestMain runs more tests at once than there are cores, unless -parallel says how many: nodes mostly wait, for
-// elections, disks and time-outs, and need a tenth of a core.
+// TestMain sets the defaults of two flags, and fails if a test leaves a store open. It runs more tests at once than there
+// are cores, because the tests that run in real time mostly wait.
 func TestMain(m *testing.M) {
-	flag.Parse()
-	chosen := false
-	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
-	if !chosen {
-		_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*cores())) // a number is right
-	}
+	_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*cores())) // a value on the command line is parsed later
+	testenv.LimitRapidChecks()
 	status := m.Run()
 	// A node that is left running takes the cores of the tests after it. Its store tells: gossip outlives a closed node for a while.
 	if left := goleak.Find(); status == 0 && left != nil && strings.Contains(left.Error(), "vertebra/storage.(*scheduler)") {
@@ -41,8 +38,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// startCluster starts nodes that found a cluster over loopback, each in a data centre of
-// its own.
+// startCluster starts nodes that found a cluster, each in a data centre of its own, and waits until all are ready.
 func startCluster(t testing.TB, count int, changes ...func(*Config)) []*Node {
 	t.Helper()
 	dir := t.TempDir()
@@ -80,28 +76,30 @@ func startCluster(t testing.TB, count int, changes ...func(*Config)) []*Node {
 
 func ready(t testing.TB, n *Node) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := n.Ready(ctx); err != nil {
 		t.Fatal(n.identity.Node, err)
 	}
 }
 
-// networkConfig is that of a node on loopback, on ports that nobody else has.
+// realElectionTimeout is the election timeout of tests that run in real time. With the default, a follower that is kept
+// waiting by a busy machine would start elections in tests that are about something else.
+const realElectionTimeout = 2 * time.Second
+
+// networkConfig returns the configuration of a node with a network (see testNetwork).
 func networkConfig(t testing.TB, dir, id string, changes ...func(*Config)) Config {
 	t.Helper()
-	peer, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	config := testConfig(filepath.Join(dir, id))
 	config.NodeID, config.DataCentre = id, "dc-"+id
-	config.ElectionTimeout = electionTimeout
+	if _, isTest := t.(*testing.T); isTest && simulatedHost(t) == nil {
+		config.ElectionTimeout = realElectionTimeout
+	}
 	config.ReadLeases = *readLeases
 	if testing.Verbose() {
 		config.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo})).With("at", id)
 	}
-	config.Network = &control.Network{Cluster: "test", Peer: peer, PeerAddress: peer.Addr().String(), Gossip: "127.0.0.1:0", Listen: time.Millisecond}
+	config.Network = testNetwork(t)
 	for _, change := range changes {
 		change(&config)
 	}
@@ -138,36 +136,37 @@ func TestThreeNodesAnswerAsOne(t *testing.T) {
 // Writers on every node at the same people: no update is lost, and a repeated
 // request gets its first outcome from any node.
 func TestThreeNodesLoseNoUpdate(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	var writers sync.WaitGroup
-	for w := range 12 {
-		writers.Go(func() {
-			for i := range 10 {
-				subject := record.Subject(fmt.Sprint("s", (w+i)%6))
-				decide(t, nodes[w%3], subject, record.RequestID{}, put(subject, "x", "y"))
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		var writers sync.WaitGroup
+		for w := range 12 {
+			writers.Go(func() {
+				for i := range 10 {
+					subject := record.Subject(fmt.Sprint("s", (w+i)%6))
+					decide(t, nodes[w%3], subject, record.RequestID{}, put(subject, "x", "y"))
+				}
+			})
+		}
+		writers.Wait()
+		for s := range 6 {
+			subject := record.Subject(fmt.Sprint("s", s))
+			if _, version := get(t, nodes[s%3], subject, Freshness{}); version != 20 {
+				t.Errorf("s%d: version %d, want 20", s, version)
 			}
-		})
-	}
-	writers.Wait()
-	for s := range 6 {
-		subject := record.Subject(fmt.Sprint("s", s))
-		if _, version := get(t, nodes[s%3], subject, Freshness{}); version != 20 {
-			t.Errorf("s%d: version %d, want 20", s, version)
 		}
-	}
-	id := record.RequestID{9}
-	remembered := func(v record.Reader) (record.Mutation, error) {
-		m, err := put("r", "ann", "leeds")(v)
-		m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: "r"}
-		return m, err
-	}
-	for k, n := range nodes {
-		d := decide(t, n, "r", id, remembered)
-		if k > 0 && d.Replay == nil { // the first is one, too, where a leader was lost with it
-			t.Errorf("node %d: no replay", k+1)
+		id := record.RequestID{9}
+		remembered := func(v record.Reader) (record.Mutation, error) {
+			m, err := put("r", "ann", "leeds")(v)
+			m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: "r"}
+			return m, err
 		}
-	}
+		for k, n := range nodes {
+			d := decide(t, n, "r", id, remembered)
+			if k > 0 && d.Replay == nil { // the first is one, too, where a leader was lost with it
+				t.Errorf("node %d: no replay", k+1)
+			}
+		}
+	})
 }
 
 // A node that finds nobody to form a cluster with gives up when it is told to, and

@@ -156,53 +156,53 @@ func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *
 
 // A request is one trace, with what other nodes did for it.
 func TestATraceGoesThroughTheCluster(t *testing.T) {
-	t.Parallel()
-	c := startTraced(t, 4, func(c *Config) { c.Shards, c.Voters = 4, 3 })
-	settle(t, c.nodes[0])
-	subject, leader, holder, outside := c.place(t)
-	decide(t, holder, subject, record.RequestID{}, put(subject, "secretname", "leeds"))
-	until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Directory.Load().Version == shard.VersionNewest })
-	if err := look(t.Context(), holder, subject); err != nil { // it shows now what it decides on next, and has met its leader
-		t.Fatal(err)
-	}
-	if all := c.taken(); len(all) != 0 {
-		t.Errorf("%d spans of what nobody traces, the first %s", len(all), all[0].Name)
-	}
-	ctx := client(t.Context(), 0xc1, trace.FlagsSampled)
-	var all []took
-	// happens does something and compares its trace, in which L is the leader's node, H the
-	// holder's and O the one outside.
-	happens := func(what, want string, do func() error) {
-		t.Helper()
-		if err := do(); err != nil {
-			t.Fatal(what, err)
+	simulate(t, func(t *testing.T) {
+		c := startTraced(t, 4, func(c *Config) { c.Shards, c.Voters = 4, 3 })
+		settle(t, c.nodes[0])
+		subject, leader, holder, outside := c.place(t)
+		decide(t, holder, subject, record.RequestID{}, put(subject, "secretname", "leeds"))
+		until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Directory.Load().Version == shard.VersionNewest })
+		if err := look(t.Context(), holder, subject); err != nil { // it shows now what it decides on next, and has met its leader
+			t.Fatal(err)
 		}
-		var spans []took
-		until(t, "the spans of "+what, func() bool { // the other node's may end after the answer
-			spans = append(spans, c.taken()...)
-			return len(spans) >= strings.Count(want, "\n")
-		})
-		slices.SortFunc(spans, func(a, b took) int { return a.StartTime.Compare(b.StartTime) })
-		all = append(all, spans...)
-		got := tree(t, spans)
-		for role, n := range map[string]*Node{"L": leader, "H": holder, "O": outside} {
-			got = strings.ReplaceAll(got, "dc-"+n.config.NodeID, role)
-			got = strings.ReplaceAll(got, n.config.NodeID+" ", role+" ")
+		if all := c.taken(); len(all) != 0 {
+			t.Errorf("%d spans of what nobody traces, the first %s", len(all), all[0].Name)
 		}
-		if got != want {
-			t.Errorf("%s:\n%s\nwant:\n%s", what, got, want)
+		ctx := client(t.Context(), 0xc1, trace.FlagsSampled)
+		var all []took
+		// happens does something and compares its trace, in which L is the leader's node, H the
+		// holder's and O the one outside.
+		happens := func(what, want string, do func() error) {
+			t.Helper()
+			if err := do(); err != nil {
+				t.Fatal(what, err)
+			}
+			var spans []took
+			until(t, "the spans of "+what, func() bool { // the other node's may end after the answer
+				spans = append(spans, c.taken()...)
+				return len(spans) >= strings.Count(want, "\n")
+			})
+			slices.SortFunc(spans, func(a, b took) int { return a.StartTime.Compare(b.StartTime) })
+			all = append(all, spans...)
+			got := tree(t, spans)
+			for role, n := range map[string]*Node{"L": leader, "H": holder, "O": outside} {
+				got = strings.ReplaceAll(got, "dc-"+n.config.NodeID, role)
+				got = strings.ReplaceAll(got, n.config.NodeID+" ", role+" ")
+			}
+			if got != want {
+				t.Errorf("%s:\n%s\nwant:\n%s", what, got, want)
+			}
 		}
-	}
-	happens("a decision at a follower", `H decide
+		happens("a decision at a follower", `H decide
   H queue
   H peer propose L
     L answer propose H
       L propose
 `, func() error {
-		_, err := holder.Decide(ctx, subject, record.RequestID{}, put(subject, "secretname", "york"))
-		return err
-	})
-	happens("one that another gets before", `H decide
+			_, err := holder.Decide(ctx, subject, record.RequestID{}, put(subject, "secretname", "york"))
+			return err
+		})
+		happens("one that another gets before", `H decide
   H queue
   H peer propose L
     L answer propose H
@@ -217,46 +217,47 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
     L answer propose H
       L propose
 `, func() error {
-		first := true
-		_, err := holder.Decide(ctx, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			m, err := put(subject, "secretname", "hull")(v)
-			if first {
-				first = false
-				decide(t, leader, subject, record.RequestID{}, put(subject, "secretname", "bath"))
-			}
-			return m, err
+			first := true
+			_, err := holder.Decide(ctx, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+				m, err := put(subject, "secretname", "hull")(v)
+				if first {
+					first = false
+					decide(t, leader, subject, record.RequestID{}, put(subject, "secretname", "bath"))
+				}
+				return m, err
+			})
+			return err
 		})
-		return err
-	})
-	happens("a refusal where it is led", `L decide _OTHER
+		happens("a refusal where it is led", `L decide _OTHER
   L queue
   L proof
 `, func() error {
-		refused := errors.New("secretname is refused")
-		_, err := leader.Decide(ctx, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{}, refused
+			refused := errors.New("secretname is refused")
+			_, err := leader.Decide(ctx, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{}, refused
+			})
+			if !errors.Is(err, refused) {
+				return err
+			}
+			return nil
 		})
-		if !errors.Is(err, refused) {
-			return err
+		happens("a read where it is led", "L view\n  L proof\n", func() error { return look(ctx, leader, subject) })
+		all = append(all, c.readsOutside(t, outside, subject)...)
+		for _, s := range all {
+			if text := fmt.Sprintf("%+v", s); strings.Contains(text, "secret") {
+				t.Errorf("a person is in a span: %s", text)
+			}
+			if s.Name == shard.HopPropose && (s.attribute("vertebra.sync_ms") == "" || s.attribute("vertebra.quorum_ms") == "" || s.attribute("vertebra.shard") == "") {
+				t.Errorf("a proposal does not say what it waited for: %v", s.Attributes)
+			}
 		}
-		return nil
+		if err := look(client(t.Context(), 0xc2, 0), outside, subject); err != nil {
+			t.Fatal(err)
+		}
+		if rest := c.of(0xc2); len(rest) != 0 {
+			t.Errorf("%d spans of a trace that is not sampled", len(rest))
+		}
 	})
-	happens("a read where it is led", "L view\n  L proof\n", func() error { return look(ctx, leader, subject) })
-	all = append(all, c.readsOutside(t, outside, subject)...)
-	for _, s := range all {
-		if text := fmt.Sprintf("%+v", s); strings.Contains(text, "secret") {
-			t.Errorf("a person is in a span: %s", text)
-		}
-		if s.Name == shard.HopPropose && (s.attribute("vertebra.sync_ms") == "" || s.attribute("vertebra.quorum_ms") == "" || s.attribute("vertebra.shard") == "") {
-			t.Errorf("a proposal does not say what it waited for: %v", s.Attributes)
-		}
-	}
-	if err := look(client(t.Context(), 0xc2, 0), outside, subject); err != nil {
-		t.Fatal(err)
-	}
-	if rest := c.of(0xc2); len(rest) != 0 {
-		t.Errorf("%d spans of a trace that is not sampled", len(rest))
-	}
 }
 
 func look(ctx context.Context, n *Node, subject record.Subject) error {
@@ -314,32 +315,33 @@ func hang(spans []took) bool {
 
 // A shard's state that comes from another node is a trace of its own.
 func TestASnapshotIsTraced(t *testing.T) {
-	t.Parallel()
-	c := startTraced(t, 2, func(c *Config) { c.Shards = 1 })
-	decide(t, c.nodes[0], secret, record.RequestID{}, put(secret, "secretname", "leeds"))
-	var follower *shard.Replica
-	for _, n := range c.nodes {
-		if r := n.ShardOf(secret).Serving(); r != nil && !r.Established() {
-			follower = r
+	simulate(t, func(t *testing.T) {
+		c := startTraced(t, 2, func(c *Config) { c.Shards = 1 })
+		decide(t, c.nodes[0], secret, record.RequestID{}, put(secret, "secretname", "leeds"))
+		var follower *shard.Replica
+		for _, n := range c.nodes {
+			if r := n.ShardOf(secret).Serving(); r != nil && !r.Established() {
+				follower = r
+			}
 		}
-	}
-	if follower == nil {
-		t.Fatal("both lead")
-	}
-	// Raft applies nothing while it restores. Here it may: when the leader changes meanwhile, the
-	// follower has an entry that the snapshot lacks, and needs a later one.
-	err := storage.ErrOutOfOrder
-	for errors.Is(err, storage.ErrOutOfOrder) {
-		c.taken()
-		err = follower.ReplaceState(follower.State.AppliedIndex())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := c.taken()
-	if len(all) != 1 || all[0].Name != SpanSnapshot || all[0].Parent.IsValid() || all[0].attribute("vertebra.bytes") == "" || all[0].attribute("vertebra.shard") != "1" {
-		t.Errorf("spans %+v", all)
-	}
+		if follower == nil {
+			t.Fatal("both lead")
+		}
+		// Raft applies nothing while it restores. Here it may: when the leader changes meanwhile, the
+		// follower has an entry that the snapshot lacks, and needs a later one.
+		err := storage.ErrOutOfOrder
+		for errors.Is(err, storage.ErrOutOfOrder) {
+			c.taken()
+			err = follower.ReplaceState(follower.State.AppliedIndex())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		all := c.taken()
+		if len(all) != 1 || all[0].Name != SpanSnapshot || all[0].Parent.IsValid() || all[0].attribute("vertebra.bytes") == "" || all[0].attribute("vertebra.shard") != "1" {
+			t.Errorf("spans %+v", all)
+		}
+	})
 }
 
 // Without a tracer, or outside of a sampled trace, a hop allocates nothing.

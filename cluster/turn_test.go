@@ -5,40 +5,41 @@ import (
 	"slices"
 	"testing"
 	"time"
-	"unsafe"
 
 	"vertebra/cluster/shard"
+	"vertebra/lab/simnet"
 	"vertebra/storage/record"
 )
 
 // Leadership moves from a to b while b's decision waits for a turn at a: a's decision on the
 // same person now waits for a turn at b. Each holds its own line.
 func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	subject := record.Subject("s1")
-	wait := make(chan int, 2)
-	sa, sb := nodes[0].ShardOf(subject), nodes[1].ShardOf(subject)
-	for i, s := range []*shard.Shard{sa, sb} {
-		if err := s.Queue.Enter(ctx, subject); err != nil { // as Decide does
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		subject := record.Subject("s1")
+		wait := make(chan int, 2)
+		sa, sb := nodes[0].ShardOf(subject), nodes[1].ShardOf(subject)
+		for i, s := range []*shard.Shard{sa, sb} {
+			if err := s.Queue.Enter(ctx, subject); err != nil { // as Decide does
+				t.Fatal(err)
+			}
+			_ = i
 		}
-		_ = i
-	}
-	ask := func(from *shard.Shard, to *Node, i int) {
-		question := append([]byte{byte(from.ID)}, subject...)
-		_, _ = from.Host.Peers.Call(ctx, to.Server, shard.CallTurn, question) // as TakeTurn does
-		wait <- i
-	}
-	go ask(sa, nodes[1], 0)
-	go ask(sb, nodes[0], 1)
-	select {
-	case <-wait:
-	case <-time.After(4 * shard.TurnTime):
-		t.Fatal("both wait, and everybody behind them, until a client's deadline")
-	}
+		ask := func(from *shard.Shard, to *Node, i int) {
+			question := append([]byte{byte(from.ID)}, subject...)
+			_, _ = from.Host.Peers.Call(ctx, to.Server, shard.CallTurn, question) // as TakeTurn does
+			wait <- i
+		}
+		go ask(sa, nodes[1], 0)
+		go ask(sb, nodes[0], 1)
+		select {
+		case <-wait:
+		case <-time.After(4 * shard.TurnTime):
+			t.Fatal("both wait, and everybody behind them, until a client's deadline")
+		}
+	})
 }
 
 // patientClock never lets a leader take a turn back.
@@ -54,73 +55,66 @@ func (c patientClock) After(d time.Duration) <-chan time.Time {
 // Nobody waits for a turn that is of no use any longer: its client hung up before it came, or another
 // leads by now.
 func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.Clock = 1, patientClock{} })
-	settle(t, nodes[0])
-	leader, _ := leading(t, nodes)
-	nodes = slices.DeleteFunc(nodes, func(n *Node) bool { return n == leader })
-	asks, led := nodes[0].Shards()[1], nodes[1].Shards()[1]
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.Clock = 1, patientClock{} })
+		settle(t, nodes[0])
+		leader, _ := leading(t, nodes)
+		nodes = slices.DeleteFunc(nodes, func(n *Node) bool { return n == leader })
+		asks, led := nodes[0].Shards()[1], nodes[1].Shards()[1]
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
 
-	line := leader.Shards()[1].Queue
-	if err := line.Enter(ctx, "s"); err != nil { // another decision about the same person
-		t.Fatal(err)
-	}
-	client, hangUp := context.WithCancel(ctx)
-	defer hangUp()
-	asking := make(chan struct{})
-	go func() {
-		defer close(asking)
-		(&shard.Decision{Shard: asks, Subject: "s"}).TakeTurn(client)
-	}()
-	until(t, "the turn is waited for", func() bool {
-		return line.Waiting("s") == 1
+		line := leader.Shards()[1].Queue
+		if err := line.Enter(ctx, "s"); err != nil { // another decision about the same person
+			t.Fatal(err)
+		}
+		client, hangUp := context.WithCancel(ctx)
+		defer hangUp()
+		asking := make(chan struct{})
+		go func() {
+			defer close(asking)
+			(&shard.Decision{Shard: asks, Subject: "s"}).TakeTurn(client)
+		}()
+		until(t, "the turn is waited for", func() bool {
+			return line.Waiting("s") == 1
+		})
+		hangUp()
+		<-asking
+		line.Leave("s")
+		if err := line.Enter(ctx, "s"); err != nil {
+			t.Fatal(err)
+		}
+		line.Leave("s")
+
+		id, err := led.BeginTurn(ctx, "s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		command := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{Subject: "s", Writes: []record.Write{{Key: person("s"), Version: 1}}}}
+		if _, err := asks.Propose(ctx, command, shard.Turn{Server: led.Host.Server, ID: id}); err != nil {
+			t.Fatal(err)
+		}
+		if err := led.Queue.Enter(ctx, "s"); err != nil {
+			t.Fatal(err)
+		}
+		led.Queue.Leave("s")
 	})
-	hangUp()
-	<-asking
-	line.Leave("s")
-	if err := line.Enter(ctx, "s"); err != nil {
-		t.Fatal(err)
-	}
-	line.Leave("s")
-
-	id, err := led.BeginTurn(ctx, "s")
-	if err != nil {
-		t.Fatal(err)
-	}
-	command := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{Subject: "s", Writes: []record.Write{{Key: person("s"), Version: 1}}}}
-	if _, err := asks.Propose(ctx, command, shard.Turn{Server: led.Host.Server, ID: id}); err != nil {
-		t.Fatal(err)
-	}
-	if err := led.Queue.Enter(ctx, "s"); err != nil {
-		t.Fatal(err)
-	}
-	led.Queue.Leave("s")
-}
-
-// setClock is a machine's clock that was set, or that stood still in all but what it shows while the
-// machine slept: the monotonic reading goes on. Seconds begin at bit 30 of a time's first word.
-type setClock struct {
-	shard.SystemClock
-	by time.Duration
-}
-
-func (c setClock) Now() time.Time {
-	now := time.Now()
-	*(*uint64)(unsafe.Pointer(&now)) += uint64(int64(c.by/time.Second) << 30)
-	return now
 }
 
 // The age of what is shown must not follow a wall clock that is put back, and goes on while the
 // machine sleeps, of which only the wall clock tells.
 func TestAnAgeIsOfTheClockThatShowsMore(t *testing.T) {
-	for by, want := range map[time.Duration]time.Duration{0: time.Minute, -time.Hour: time.Minute, time.Hour: time.Hour + time.Minute} {
-		asked := time.Now().Add(-time.Minute)
-		r := &shard.Replica{Clock: &shard.ClusterClock{Base: setClock{by: by}}, Host: &shard.Host{Started: asked.Add(-time.Minute)}}
-		r.Freshened(asked)
-		if age, known := r.Age(); !known || age.Round(time.Minute) != want {
-			t.Errorf("with a clock put by %v the age is %v, want %v", by, age, want)
+	simulate(t, func(t *testing.T) {
+		for by, want := range map[time.Duration]time.Duration{0: time.Minute, -time.Hour: time.Minute, time.Hour: time.Hour + time.Minute} {
+			clock := simnet.NewClock()
+			asked := clock.Now()
+			r := &shard.Replica{Clock: &shard.ClusterClock{Base: clock}, Host: &shard.Host{Started: asked.Add(-time.Minute)}}
+			r.Freshened(asked)
+			pause(t, time.Minute)
+			clock.Shift(by)
+			if age, known := r.Age(); !known || age != want {
+				t.Errorf("with a clock put by %v the age is %v, want %v", by, age, want)
+			}
 		}
-	}
+	})
 }

@@ -108,7 +108,8 @@ type spell struct {
 	over chan struct{} // closed when it is
 }
 
-// New wraps a file system; nil is the machine's. sleep is time.Sleep, or a test's own.
+// New wraps a file system, or the machine's if fs is nil. If sleep is set, a delayed sync calls it with the delay.
+// Otherwise the sync waits until the delay has passed or Set is called.
 func New(fs storage.FS, sleep func(time.Duration)) *Disk {
 	if fs == nil {
 		fs = vfs.Default
@@ -131,6 +132,18 @@ func (d *Disk) Set(f Faults) error {
 // Faults returns what is wrong with the disk now.
 func (d *Disk) Faults() Faults { return d.faults.Load().Faults }
 
+// delaySync waits for the FsyncDelay of the current faults.
+func (d *Disk) delaySync(f *spell) {
+	if d.sleep != nil {
+		d.sleep(time.Duration(f.FsyncDelay))
+		return
+	}
+	select {
+	case <-time.After(time.Duration(f.FsyncDelay)):
+	case <-f.over:
+	}
+}
+
 // fault is asked before each operation.
 func (d *Disk) fault(op errorfs.Op) error {
 	f := d.faults.Load()
@@ -145,7 +158,7 @@ func (d *Disk) fault(op errorfs.Op) error {
 	switch op.Kind {
 	case errorfs.OpFileSync, errorfs.OpFileSyncData:
 		if f.FsyncDelay > 0 {
-			d.sleep(time.Duration(f.FsyncDelay))
+			d.delaySync(f)
 		}
 	case errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpFilePreallocate, errorfs.OpCreate, errorfs.OpMkdirAll:
 	default:

@@ -166,3 +166,21 @@ func TestParse(t *testing.T) {
 		}
 	}
 }
+
+func TestSetEndsADelayedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := New(storage.NewMemFS(), nil)
+		file, err := disk.FS.Create("file", "test")
+		if err := errors.Join(err, disk.Set(Faults{FsyncDelay: Duration(time.Minute)})); err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		start := time.Now()
+		time.AfterFunc(90*time.Second, func() { _ = disk.Set(Faults{}) })
+		for _, want := range []time.Duration{time.Minute, 90 * time.Second} {
+			if err := file.Sync(); err != nil || time.Since(start) != want {
+				t.Errorf("a sync ended after %v, want %v: %v", time.Since(start), want, err)
+			}
+		}
+	})
+}
