@@ -82,13 +82,13 @@ var forbidden = []struct {
 	{"a service is rules over values: it may not import cluster, net/http or gRPC", func(i imports) bool {
 		return isService(i.from) && (i.own && within(i.to, "cluster") || !i.own && (within(i.to, "net/http", "google.golang.org/grpc")))
 	}},
-	{"a service does not know another; what they share is api/fhir, api/access, api/people, api/alias, api/textlines and api/matching", func(i imports) bool {
+	{"a service does not know another; what they share is api/fhir, api/access, api/people, api/visibility, api/alias, api/textlines and api/matching", func(i imports) bool {
 		// A change says what it was in facts; the tests of events load people.
 		told := i.to == "api/events/fact" || i.test && within(i.from, "api/events") && i.to == "api/demographics"
-		return i.own && isService(i.from) && isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/alias", "api/textlines", "api/matching") && !told && serviceOf(i.to) != serviceOf(i.from)
+		return i.own && isService(i.from) && isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/visibility", "api/alias", "api/textlines", "api/matching") && !told && serviceOf(i.to) != serviceOf(i.from)
 	}},
 	{"api/service is the form that services fill in: it knows none of them, and no cluster", func(i imports) bool {
-		return i.own && i.from == "api/service" && (within(i.to, "cluster") || isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/alias"))
+		return i.own && i.from == "api/service" && (within(i.to, "cluster") || isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/visibility", "api/alias"))
 	}},
 	{"a service asks service.Cluster, which can be anything: not the cluster as the edge has it, nor what stands on that", func(i imports) bool {
 		return i.own && standsBeside(i.to) && !i.test && (isService(i.from) || i.from == "api/service")
@@ -97,7 +97,7 @@ var forbidden = []struct {
 		return i.own && standsBeside(i.from) && !i.test && isService(i.to) && !within(i.to, "api/fhir", "api/people", "api/audit")
 	}},
 	{"api/edge is the way of every call: it knows services by the list that it is given, and none calls it", func(i imports) bool {
-		own := within(i.to, "api/fhir", "api/people", "api/alias", "api/audit", "api/quota")
+		own := within(i.to, "api/fhir", "api/people", "api/visibility", "api/alias", "api/audit", "api/quota")
 		return i.own && !i.test && (i.from == "api/edge" && isService(i.to) && !own || i.to == "api/edge" && (isService(i.from) || i.from == "api/service"))
 	}},
 	{"pages are clients of the HTTP interfaces, whose checks they cannot pass by: they know the nouns of callers, FHIR and placement", func(i imports) bool {
