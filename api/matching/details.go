@@ -12,7 +12,7 @@ import (
 // MaxNames bounds the names of one match: each costs a search.
 const MaxNames = 10
 
-// Details are what a client knows of a person. Texts may be written in any case, with or without accents.
+// Details describe the person that a client is looking for. Case and accents are ignored.
 type Details struct {
 	Number fhir.Number
 	// Names begin with the current one. A later one that has only a family or a given name takes the other from the first.
@@ -32,7 +32,7 @@ type Name struct {
 	Further string
 }
 
-// Probe is the details with one of their names: what one search asks for.
+// Probe holds the criteria of one search: the details with just one of their names.
 type Probe struct {
 	Name
 	Gender, Birth, Postcode string
@@ -41,11 +41,11 @@ type Probe struct {
 // Index is the search for people. Its methods are pure. They take former names and addresses for current ones, and ignore the
 // postcode where a person is restricted.
 type Index interface {
-	// Exact asks for the people who have all that the probe names, case, accents and blanks aside.
+	// Exact returns the query for people that meet every criterion, ignoring case, accents and spaces.
 	Exact(p Probe, limit int) *index.Query
-	// Fuzzy asks for the people that a fuzzy trace finds.
+	// Fuzzy returns the query of a fuzzy trace.
 	Fuzzy(p Probe, limit int) *index.Query
-	// Compare holds a probe against one stored Patient, on a view of its shard.
+	// Compare scores one stored Patient against a probe, reading from a view of its shard.
 	Compare(r record.Reader, patient record.Record, p Probe) (Fit, error)
 	// AddIdentity adds the names and postcodes of one stored Patient to an identity.
 	AddIdentity(r record.Reader, patient record.Record, to *Identity) error
@@ -53,7 +53,7 @@ type Index interface {
 	SoundsAlike(a, b string) bool
 }
 
-// Fit says how well a probe fits a person. The numbers are from 0 to 1.
+// Fit holds the scores of a person for a probe, each from 0 to 1.
 type Fit struct {
 	// Score is that of a fuzzy trace; 0 where it would not find the person.
 	Score                                  float64

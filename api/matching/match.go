@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Outcome is how a match ended. The words are stored and answered.
+// Outcome is how a match ended. The values are stored and appear in responses.
 type Outcome string
 
 // The outcomes.
@@ -42,21 +42,21 @@ const (
 )
 
 const (
-	// leastScore and leastLead are what the algorithmic step asks of its best candidate, in ten-thousandths. Scores have four
+	// leastScore and leastLead are the thresholds for the best candidate of the algorithmic step, in ten-thousandths. Scores have four
 	// decimals, and 0.95 - 0.85 is less than 0.10 in floating point.
 	leastScore, leastLead = 8500, 1000
-	// maxCandidates bounds what one search may find. More are Several.
+	// maxCandidates bounds the results of one search. With more, the outcome is Several.
 	maxCandidates = 1000
 )
 
-// Result is the answer of a match.
+// Result is the result of a match.
 type Result struct {
 	Outcome Outcome
 	// Step is the one that found the person, or else the last that was tried; 0 for none.
 	Step Step
 	// Person is set where the outcome is Matched.
 	Person Candidate
-	// Number is what has become of the NHS number in the details.
+	// Number is the state of the NHS number in the details.
 	Number people.State
 }
 
@@ -66,7 +66,7 @@ type Candidate struct {
 	Number fhir.Number
 	// Security is the strictest of the numbers that led to the person.
 	Security people.Security
-	// Patient is the stored resource, whole: the caller conceals what Security asks for.
+	// Patient is the whole stored resource. The caller must redact it according to Security.
 	Patient []byte
 	// Fit has the score 1 and nothing else, unless the algorithmic step found the person.
 	Fit
@@ -94,7 +94,7 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 	if len(whole) > 0 {
 		found, tooMany, err := m.best(ctx, Alphanumeric, whole, 2, nil)
 		if len(found) == 1 && found[0].Security != people.Unrestricted && whole[0].Postcode != "" {
-			// The postcode has ruled out namesakes and said nothing of this person, who must be the only one without it.
+			// The postcode ruled out namesakes but was ignored for this restricted person, so search again without it.
 			for i := range whole {
 				whole[i].Postcode = ""
 			}
