@@ -267,7 +267,7 @@ func TestRecall(t *testing.T) {
 			`"title":"Allergies","text":{"status":"generated","div":"<div><p>Amoxicillin: hives</p><p>Lives at 1 Secret Street</p></div>"}`, 1), "Content-Type", "application/fhir+json", "NHSD-Session-URID", "555254240100"), 201)
 		s.load(mergedInto(old, prescribed))
 		search(old.number, "_content=CILLIN", 200, "nhsNumber", prescribed, "hits.#.section", `["prescriptions","activities","summary"]`, "hits.2.passages", `["Amoxicillin: hives"]`,
-			"hits.0.id", "E725A8-A83008-E4287S", "notSearched.#.section", `["pointers"]`)
+			"hits.0.id", "E725A8-A83008-E4287S", "notSearched.#.section", `["pointers","referrals"]`)
 		if got := s.lastAccessed(); got != "2 SearchRecord" {
 			t.Error("in the log:", got)
 		}
@@ -276,7 +276,7 @@ func TestRecall(t *testing.T) {
 		search(prescribed, "_content=secret&sections=Summary", 200, "total", "1")
 		search(prescribed, "_content=fx127", 200, "total", "1")
 		s.load(hiding(prescribed, "R", "Quincey"))
-		search(prescribed, "_content=secret", 200, "total", "0", "notSearched.#.section", `["pointers","activities"]`)
+		search(prescribed, "_content=secret", 200, "total", "0", "notSearched.#.section", `["pointers","referrals","activities"]`)
 		search(prescribed, "_content=fx127", 200, "total", "0")
 		search(prescribed, "_content=hives", 200, "total", "1")
 		s.expect(s.ask("user:clinician", "POST", scr+"/$setPermission", permissionOf(prescribed, "No"), "Content-Type", "application/fhir+json", "NHSD-Session-URID", "555254240100"), 201)
