@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -30,10 +31,7 @@ func TestReadersBesideApply(t *testing.T) {
 			}
 		})
 	}
-	last := uint64(600)
-	if testing.Short() {
-		last = 150 // the race detector sees what there is to see in a few
-	}
+	last := testenv.Size[uint64](150, 600)
 	for next := uint64(21); next <= last && !t.Failed(); next += 3 {
 		if _, err := r.shard.ApplyBatch(changes(next, next+2)); err != nil {
 			t.Error(err)

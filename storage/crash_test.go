@@ -39,6 +39,7 @@ func changes(first, last uint64) (entries []Entry) {
 // shard is that applied the entries up to its applied index and no more, and what was
 // flushed is in it; applying the rest again leads to the same state.
 func TestStateCrash(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(crashSeeds()) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		a := openReplica(t, newDisk(seed))

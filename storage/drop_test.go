@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -63,6 +64,7 @@ func expectGone(t *testing.T, s *Store) {
 // TestDropCrash: a shard is found whole or gone, never its state without its log or
 // the other way round.
 func TestDropCrash(t *testing.T) {
+	t.Parallel()
 	const operations = 24
 	var whole, gone int
 	for seed := range uint64(crashSeeds()) {
@@ -101,7 +103,7 @@ func TestDropCrash(t *testing.T) {
 		must(t, s.Close())
 	}
 	t.Logf("found whole %d times, gone %d times", whole, gone)
-	if whole == 0 && !testing.Short() || gone < crashSeeds()/4 { // few moments leave the shard whole
+	if whole == 0 && testenv.Long() || gone < crashSeeds()/4 { // few moments leave the shard whole
 		t.Fatal("power was not lost at telling moments")
 	}
 }

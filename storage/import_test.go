@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
@@ -58,6 +59,7 @@ func openOn(t failer, fs FS) *replica {
 // after some entry of its old state, or as the snapshot was; once Commit has returned,
 // as the snapshot was. The import then goes on with the parts that are there.
 func TestImportCrash(t *testing.T) {
+	t.Parallel()
 	const last = 40
 	operations := int64(1 << 40) // that an import takes, as the first seed finds
 	from := openReplica(t, NewCrashableMemFS())
@@ -249,31 +251,33 @@ func TestManifestRefused(t *testing.T) {
 // TestPartsAreMadeAgain: a part is the same however often it is asked for, whatever is
 // applied, collected, wiped and compacted meanwhile.
 func TestPartsAreMadeAgain(t *testing.T) {
-	r, snapshot, m := filled(t)
-	want := sharedContents(t, r)
-	var first [][]byte
-	for n := range m.Parts {
-		part, err := snapshot.Part(n)
-		must(t, err)
-		first = append(first, part)
-	}
-	_, err := r.shard.ApplyBatch(changes(41, 60))
-	must(t, err)
-	_, err = r.shard.Apply(61, 1, []record.Command{{Kind: record.KindWipe}})
-	must(t, err)
-	r.flush(t)
-	must(t, r.store.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
-	for n := range m.Parts {
-		part, err := snapshot.Part(n)
-		must(t, err)
-		if !bytes.Equal(part, first[n]) {
-			t.Fatalf("part %d is another", n)
+	synctest.Test(t, func(t *testing.T) { // Compact waits for flushPatience
+		r, snapshot, m := filled(t)
+		want := sharedContents(t, r)
+		var first [][]byte
+		for n := range m.Parts {
+			part, err := snapshot.Part(n)
+			must(t, err)
+			first = append(first, part)
 		}
-	}
-	to := openReplica(t, NewCrashableMemFS())
-	defer to.close(t)
-	transfer(t, snapshot, to.store)
-	sameContents(t, sharedContents(t, to), want)
+		_, err := r.shard.ApplyBatch(changes(41, 60))
+		must(t, err)
+		_, err = r.shard.Apply(61, 1, []record.Command{{Kind: record.KindWipe}})
+		must(t, err)
+		r.flush(t)
+		must(t, r.store.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+		for n := range m.Parts {
+			part, err := snapshot.Part(n)
+			must(t, err)
+			if !bytes.Equal(part, first[n]) {
+				t.Fatalf("part %d is another", n)
+			}
+		}
+		to := openReplica(t, NewCrashableMemFS())
+		defer to.close(t)
+		transfer(t, snapshot, to.store)
+		sameContents(t, sharedContents(t, to), want)
+	})
 }
 
 // TestImportOverOpenShard: views made before go on seeing what they saw, new ones see

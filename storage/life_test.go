@@ -12,6 +12,7 @@ import (
 // TestPowerGoesAtAnyMoment: wherever power is lost in the life of a store, while it is opened or closed
 // too, nothing is taken for damaged, and the log has what it had acknowledged.
 func TestPowerGoesAtAnyMoment(t *testing.T) {
+	t.Parallel()
 	lost := 0
 	for seed := range uint64(crashSeeds()) {
 		r := rand.New(rand.NewPCG(seed, 11))

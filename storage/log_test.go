@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 func openLog(t *testing.T, fs FS, skipSync bool) *Store {
@@ -80,14 +82,8 @@ func expectBounds(t *testing.T, l *Log, first, last uint64) {
 	}
 }
 
-// crashSeeds is how many losses of power a test simulates. The race detector needs to see each
-// way once, and is asked with -short; all seeds are tried without it.
-func crashSeeds() int {
-	if testing.Short() {
-		return 16
-	}
-	return 200
-}
+// crashSeeds returns how many power failures a test simulates.
+func crashSeeds() int { return testenv.Size(20, 200) }
 
 // TestLogCrash: whatever a log has acknowledged is there after a loss of power.
 func TestLogCrash(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -161,7 +162,7 @@ func splitCommand(kind record.Kind, generation uint32, id uint16) record.Command
 
 // Through two splits, with changes and collections at every step, the halves together are the shard that is never split.
 func TestHalvesEqualTheWhole(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range testenv.Size[uint64](1, 3) {
 		r := newSplitRun(t, seed)
 		r.work(900)
 		between := func() {

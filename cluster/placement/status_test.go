@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/testenv"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files")
@@ -164,12 +166,13 @@ func TestAThousandShardsFitOneMutation(t *testing.T) {
 	for i := range 30 {
 		centres = append(centres, fmt.Sprintf("dc%d", i%3))
 	}
-	w := newWorld(t, newNodes(centres...), newShards(1000), Settings{})
+	shards := testenv.Size(125, 1000) // the encoding grows linearly, and the time to plan quadratically
+	w := newWorld(t, newNodes(centres...), newShards(shards), Settings{})
 	for i := range w.placement.Replicas {
 		w.placement.Replicas[i].Server.Incarnation = strings.Repeat("f", 16)
 	}
 	encoded, err := EncodePlacement(w.placement)
-	if err != nil || len(encoded) > 512<<10 {
+	if err != nil || len(encoded) > (512<<10)*shards/1000 {
 		t.Errorf("%d bytes: %v", len(encoded), err)
 	}
 }

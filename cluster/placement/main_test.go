@@ -1,0 +1,12 @@
+package placement
+
+import (
+	"testing"
+
+	"vertebra/lab/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.LimitRapidChecks()
+	m.Run()
+}
