@@ -17,6 +17,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
+
+	"vertebra/lab/testenv"
 )
 
 // TestTranscripts plays testdata/cases/*.txt against a sandbox. The form, line by line:
@@ -55,6 +57,7 @@ func TestTranscripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	player := &transcriptPlayer{base: startProcess(t, builtBinary(t), "dev", "--patients", "0").base(), seed: seed}
+	player.reuseSeed = !testenv.Long()
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -73,6 +76,8 @@ type transcriptPlayer struct {
 	admin  string
 	seed   []byte
 	checks int
+	// If reuseSeed is set, the player is the sandbox's only client, and seeded is true while it holds exactly the seed.
+	reuseSeed, seeded bool
 	// over sends requests in another way than HTTP; nil for HTTP.
 	over func(*http.Request) (status int, header http.Header, body []byte)
 
@@ -95,8 +100,17 @@ type transcriptRequest struct {
 	tree any
 }
 
+// play runs one case on a freshly seeded sandbox. Seeding costs more than most cases do, so with reuseSeed play skips it
+// if no request since the last seed can have changed anything.
 func (p *transcriptPlayer) play(t *testing.T, steps string) {
 	p.names = map[string]string{}
+	if !p.seeded {
+		p.reseed(t)
+	}
+	p.goOn(t, steps)
+}
+
+func (p *transcriptPlayer) reseed(t *testing.T) {
 	p.begin("POST //sandbox/v1/seed")
 	p.request.header.Set("Content-Type", "application/json")
 	p.request.body.Write(p.seed)
@@ -104,7 +118,7 @@ func (p *transcriptPlayer) play(t *testing.T, steps string) {
 	if p.status != http.StatusOK {
 		t.Fatalf("seed: %d %s", p.status, p.body)
 	}
-	p.goOn(t, steps)
+	p.seeded = p.reuseSeed
 }
 
 // goOn plays the next steps of a case.
@@ -200,6 +214,11 @@ func (p *transcriptPlayer) send(t *testing.T) {
 		return
 	}
 	p.sent = true
+	defer func() {
+		rejected := p.status/100 == 4
+		readsPatients := p.request.method == http.MethodGet && !strings.HasPrefix(p.request.path, "//")
+		p.seeded = p.seeded && (rejected || readsPatients)
+	}()
 	p.fill(t)
 	target := p.base + demographicsPath + p.request.path
 	if rest, ok := strings.CutPrefix(p.request.path, "//"); ok {

@@ -135,6 +135,7 @@ func (p *pages) HandleFunc(pattern string, _ func(http.ResponseWriter, *http.Req
 // is held: nothing of where that person lives is printed, answered or logged. package api does the same with the services' calls
 // (TestWaysOut).
 func TestOperatorsWaysOut(t *testing.T) {
+	t.Parallel()
 	binary, dir := builtBinary(t), t.TempDir()
 	data, people, wrong, token := filepath.Join(dir, "data"), filepath.Join(dir, "people"), filepath.Join(dir, "wrong"), filepath.Join(dir, "token")
 	write := func(path, text string) {
