@@ -125,7 +125,7 @@ func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
 	}
 	answers := make([]*fhir.Value, len(entries))
 	for i, e := range entries {
-		line, outcome := "201 Created", object(str("severity", "information"), str("code", "success"), str("diagnostics", "No issues detected during validation."))
+		line, outcome := "201 Created", object(str("severity", "information"), str("code", "informational"), str("diagnostics", "No issues detected during validation."))
 		if !e.Done {
 			line, outcome = "200 OK", object(str("severity", "information"), str("code", "informational"), str("diagnostics", "Data not committed due to issues in other entries."))
 		}
