@@ -24,12 +24,13 @@ import (
 // TestTranscripts plays testdata/cases/*.txt against a sandbox. The form, line by line:
 //
 //	== 1.5 name            a case; the store is reset and seeded with testdata/cases/seed.json
-//	> GET /Patient/1       a request below the FHIR prefix, or //x for the path /x; //admin/x is an operator's
+//	> GET /Patient/1       a request below the FHIR prefix, or //x for the path /x; //admin/x is an operator's;
+//	                       a whole URL from an earlier response is used as it is
 //	> Name: value          a header; a request has an X-Request-ID unless "Name: -" leaves it out;
 //	                       "Authorization: as PERSONA" sends a token of the sandbox for that persona,
 //	                       "Authorization: mailbox M" signs for a mailbox of the sandbox, "mailbox M 144h" at
 //	                       that much later a time
-//	| {...}                the body
+//	| {...}                the body; || adds a line ending after the text
 //	@ eps/order.json       the body is that file of testdata/cases
 //	@ path = JSON          and has that at a path, in place of what was there or behind it
 //	@ path !               and nothing there
@@ -41,8 +42,12 @@ import (
 //	path = JSON            a gjson path and its value
 //	path ~ RE              its text matches
 //	path !                 it is absent
+//	body ~ RE              the whole body matches, whether or not it is JSON
+//	until CHECK            the request, a GET, is repeated until the check holds
 //	< Name > name          a header's value is {name}, as with $; {{name}} is it in checks too
 //	? CODE issue severity  the one issue of an OperationOutcome; "; diagnostics" or "; ~RE" behind it, or none
+//
+// Every FHIR resource in a response must also be valid; see invalidFHIR.
 func TestTranscripts(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob(filepath.Join("testdata", "cases", "*.txt"))
@@ -56,7 +61,7 @@ func TestTranscripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	player := &transcriptPlayer{base: startProcess(t, builtBinary(t), "dev", "--patients", "0").base(), seed: seed}
+	player := &transcriptPlayer{base: startProcess(t, builtBinary(t), "dev", "--patients", "0").base(), seed: seed, validates: true}
 	player.reuseSeed = !testenv.Long()
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -76,6 +81,8 @@ type transcriptPlayer struct {
 	admin  string
 	seed   []byte
 	checks int
+	// If validates is set, a response with invalid FHIR fails the test.
+	validates bool
 	// If reuseSeed is set, the player is the sandbox's only client, and seeded is true while it holds exactly the seed.
 	reuseSeed, seeded bool
 	// over sends requests in another way than HTTP; nil for HTTP.
@@ -143,8 +150,17 @@ func (p *transcriptPlayer) step(t *testing.T, line string) {
 		p.setHeader(t, rest)
 	case mark == "|":
 		p.request.body.WriteString(rest)
+	case mark == "||":
+		p.request.body.WriteString(rest + "\n")
 	case mark == "@":
 		p.edit(t, rest)
+	case mark == "until":
+		path, want, _ := strings.Cut(rest, " ")
+		testenv.Eventually(t, line, func() bool {
+			p.sent = false
+			p.send(t)
+			return p.check(path, want) == ""
+		})
 	case mark == "$":
 		p.send(t)
 		p.name(t, rest)
@@ -227,6 +243,9 @@ func (p *transcriptPlayer) send(t *testing.T) {
 			target = p.admin + "/" + rest
 		}
 	}
+	if strings.HasPrefix(p.request.path, "http://") {
+		target = p.request.path
+	}
 	request, err := http.NewRequestWithContext(t.Context(), p.request.method, target, bytes.NewReader(p.request.body.Bytes()))
 	if err != nil {
 		t.Fatal(err)
@@ -245,6 +264,11 @@ func (p *transcriptPlayer) send(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.status, p.header = response.StatusCode, response.Header
+	if p.validates {
+		if err := invalidFHIR(request.URL.Path, p.header, p.body); err != nil {
+			t.Errorf("%s %s: the response is not valid FHIR: %v\n%.1500s", p.request.method, p.request.path, err, p.body)
+		}
+	}
 }
 
 // check returns what is wrong with the answer, "" when nothing is.
@@ -264,6 +288,9 @@ func (p *transcriptPlayer) check(mark, rest string) string {
 	}
 	operator, want, _ := strings.Cut(rest, " ")
 	got := gjson.GetBytes(p.body, mark)
+	if mark == "body" {
+		got = gjson.Result{Type: gjson.String, Str: string(p.body), Raw: string(p.body)}
+	}
 	switch operator {
 	case "!":
 		return differs(got.Raw, "-")
