@@ -121,7 +121,7 @@ func readFor(ctx context.Context, t testing.TB, n *Node, subject record.Subject,
 					failed = append(failed, err)
 				}
 				mu.Unlock()
-				thinkTime(t, testenv.Size(50*time.Millisecond, time.Millisecond))
+				thinkTime(t, testenv.Size(50*time.Millisecond, 10*time.Millisecond))
 			}
 		})
 	}

@@ -153,7 +153,7 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 						return
 					default:
 					}
-					thinkTime(t, testenv.Size(20*time.Millisecond, time.Millisecond))
+					thinkTime(t, testenv.Size(20*time.Millisecond, 5*time.Millisecond))
 					subject := record.Subject(fmt.Sprint("s", (7*k+i)%people))
 					v, err := n.View(context.Background(), subject, Freshness{})
 					if err != nil {

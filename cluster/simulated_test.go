@@ -63,7 +63,7 @@ func simulatedHost(t testing.TB) *simnet.Host {
 	return host
 }
 
-// pause lets simulated time pass. It panics outside a simulated test.
+// pause lets time pass. It pauses only in simulated time, and panics in any other test.
 func pause(t testing.TB, d time.Duration) {
 	if simulatedHost(t) == nil {
 		panic(t.Name() + " runs in real time, so it must wait for a condition instead of pausing")

@@ -128,7 +128,7 @@ func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
 				c.round(client + trafficClients*rand.N(trafficPeople/trafficClients))
 				c.rounds.Add(1)
 				if simulatedHost(t) != nil {
-					thinkTime(t, testenv.Size(50*time.Millisecond, 2*time.Millisecond))
+					thinkTime(t, testenv.Size(50*time.Millisecond, 20*time.Millisecond))
 				}
 			}
 		})

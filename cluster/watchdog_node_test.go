@@ -112,7 +112,11 @@ func writes(nodes []*Node, subject record.Subject) (end func() (gap time.Duratio
 		last, rate := time.Now(), time.NewTicker(50*time.Millisecond)
 		defer rate.Stop()
 		for i := byte(1); ctx.Err() == nil; i++ {
-			<-rate.C
+			select {
+			case <-rate.C:
+			case <-ctx.Done():
+				continue
+			}
 			id := record.RequestID{i, byte(acked), byte(acked >> 8), 1}
 			rule := put(subject, fmt.Sprint("v", acked), "york")
 			remembered := func(v record.Reader) (record.Mutation, error) {

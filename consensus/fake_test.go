@@ -166,6 +166,7 @@ func (l *memoryLog) crashLocked() *memoryLog {
 	return after
 }
 
+// sync waits for the configured duration of an fsync. It pauses only in simulated time.
 func (l *memoryLog) sync() {
 	l.mu.Lock()
 	fsync := l.fsync

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -11,9 +12,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/lab/testenv"
 )
 
-var memberSeeds = flag.Uint64("member-seeds", 3, "how many seeds TestMembersChangeWhileNodesFail runs")
+var memberSeeds = flag.Uint64("member-seeds", 0, "how many seeds TestMembersChangeWhileNodesFail runs (default 1, or 3 at full size)")
 
 const (
 	founders = 3
@@ -168,8 +171,8 @@ func (s *memberSimulation) audit() {
 // TestMembersChangeWhileNodesFail: nothing acknowledged is lost and no proof is wrong while servers of the group
 // come and go and others are cut off, hang and lose power.
 func TestMembersChangeWhileNodesFail(t *testing.T) {
-	changes := 0
-	for seed := range *memberSeeds {
+	changes, seeds := 0, cmp.Or(*memberSeeds, testenv.Size[uint64](1, 3))
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			made, wrong := simulateMembers(t, seed, func(*network) {})
 			if wrong != nil {
@@ -178,13 +181,16 @@ func TestMembersChangeWhileNodesFail(t *testing.T) {
 			changes += made
 		})
 	}
-	if uint64(changes) < 5**memberSeeds {
+	if changes == 0 || seeds >= 3 && uint64(changes) < 5*seeds { // a single run may make few
 		t.Errorf("only %d changes were made", changes)
 	}
 }
 
 // TestMemberSimulationFindsAPlantedBug shows that the test above can fail.
 func TestMemberSimulationFindsAPlantedBug(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("runs at full size only; TestSimulationFindsAPlantedBug plants the same bug")
+	}
 	findsPlantedBug(t, 20, func(t *testing.T, seed uint64) error {
 		_, found := simulateMembers(t, seed, takeOwnWord)
 		return found

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"vertebra/lab/testenv"
 )
 
 // simulation is three nodes, writers, readers and somebody who breaks things, for
@@ -168,11 +170,7 @@ func (s *simulation) audit() {
 }
 
 func TestSimulation(t *testing.T) {
-	seeds := uint64(8)
-	if testing.Short() {
-		seeds = 4
-	}
-	for seed := range seeds {
+	for seed := range testenv.Size[uint64](2, 8) {
 		synctest.Test(t, func(t *testing.T) {
 			reads, wrong := simulate(t, seed, func(*network) {})
 			if wrong != nil {

@@ -78,6 +78,7 @@ func (s *transcript) ask(d *datadriven.TestData) string {
 	return errorName(err)
 }
 
+// do runs one command of a transcript and returns its output. The command "wait" pauses only in simulated time.
 func (s *transcript) do(what, name string) string {
 	switch what {
 	case "lead":

@@ -86,7 +86,8 @@ func startVotingNode(run *voteRun, name string, log *memoryLog, machine *ledger)
 	return n
 }
 
-// wrote is called after each write that is durable.
+// wrote counts a durable write. After the chosen one it cuts the power of the node and restarts it, for which it
+// pauses only in simulated time.
 func (n *votingNode) wrote() {
 	run := n.run
 	run.mu.Lock()

@@ -257,7 +257,7 @@ func isWell(node *cluster.Node, ctx context.Context) error {
 	return err
 }
 
-// pass lets time go by.
+// pass lets time go by. It pauses only in simulated time.
 func (w *world) pass(d time.Duration) { time.Sleep(d) }
 
 // passUnless lets time go by, and reports false if it ended early because a channel was closed.
