@@ -61,20 +61,29 @@ func parseMessage(body []byte, target string) (*transition, error) {
 	if t.reason == "delete" && among("revoked cancelled entered-in-error", t.status) {
 		t.reason = "update" // the standard allows either reason in a cancellation
 	}
+	t.faults = contentRules.Check(bundle)
+	if err := t.checkHeader(target); err != nil {
+		return nil, t.faults.Reject(err, invalidContent)
+	}
+	return t, nil
+}
+
+// checkHeader checks the Bundle's type and id, and the fields of the MessageHeader that route a message.
+func (t *transition) checkHeader(target string) error {
+	bundle, header := t.sent.bundle, t.sent.header
 	switch {
 	case bundle.Get("type").Str() != "message" || !fhir.IsUUID(bundle.Get("id").Str()) || header.Get("resourceType").Str() != "MessageHeader":
-		return nil, badContent("structure", "The body must be a Bundle of type message, with a UUID as its id and the MessageHeader as its first entry")
+		return badContent("structure", "The body must be a Bundle of type message, with a UUID as its id and the MessageHeader as its first entry")
 	case !slices.Contains([]string{referralRequest, referralResponse, bookingRequest, bookingResponse}, t.event):
-		return nil, badContent("invariant", "MessageHeader.eventCoding must be servicerequest-request, servicerequest-response or booking-request")
+		return badContent("invariant", "MessageHeader.eventCoding must be servicerequest-request, servicerequest-response or booking-request")
 	case t.reason != "new" && t.reason != "update":
-		return nil, badContent("invariant", "MessageHeader.reason must be new or update, or delete with the status revoked, cancelled or entered-in-error")
+		return badContent("invariant", "MessageHeader.reason must be new or update, or delete with the status revoked, cancelled or entered-in-error")
 	case tokenIn(header.Get("destination").At(0).Get("endpoint").Str(), serviceSystem) != target:
-		return nil, badContent("invariant", "MessageHeader.destination[0].endpoint must be the service of the header NHSD-Target-Identifier")
+		return badContent("invariant", "MessageHeader.destination[0].endpoint must be the service of the header NHSD-Target-Identifier")
 	case header.Get("source").Get("endpoint").Str() == "":
-		return nil, badContent("required", "MessageHeader.source.endpoint is missing")
+		return badContent("required", "MessageHeader.source.endpoint is missing")
 	}
-	t.faults = contentRules.Check(bundle)
-	return t, nil
+	return nil
 }
 
 // findFocus sets the resource that a message is about, and the status that the message asks for.
@@ -177,13 +186,13 @@ func parseAppointment(body []byte, reason string) (*transition, error) {
 		}
 		n, valid := fhir.ReadNumber(number)
 		if !valid || t.number != "" && t.number != n {
-			return nil, badContent("value", "The Appointment must have one patient: Patient/ and a valid NHS number")
+			return nil, t.faults.Reject(badContent("value", "The Appointment must have one patient: Patient/ and a valid NHS number"), invalidContent)
 		}
 		t.number = n
 		actor.Set("reference", fhir.NewString("Patient/"+string(n)))
 	}
 	if t.number == "" && reason == "new" {
-		return nil, badContent("required", "The Appointment must have a participant whose actor.reference is Patient/ and an NHS number")
+		return nil, t.faults.Reject(badContent("required", "The Appointment must have a participant whose actor.reference is Patient/ and an NHS number"), invalidContent)
 	}
 	return t, nil
 }

@@ -1,6 +1,7 @@
 package referrals
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -53,14 +54,24 @@ func countSlots(r record.Reader, m *record.Mutation, more int) error {
 	return err
 }
 
-// parseSlots reads the body of POST /Slot, and returns the slots as they are stored. Their ids follow from the request.
-// late is the refusal of a first request that offers a time which has begun; its retry is answered all the same.
+// parseSlots validates the body of POST /Slot, and returns the slots as they are stored. Their ids are derived from the
+// request. late is the error for a slot that has already begun; it applies to a first request, but not to its retry.
 func parseSlots(body []byte, of party, request record.RequestID, now time.Time) (slots []slot, late, err error) {
 	bundle, err := parseResource(body, "Bundle")
+	if err != nil {
+		return nil, nil, err
+	}
+	slots, late, err = readSlots(bundle, of, request, now)
+	if faults := contentRules.Check(bundle); faults != nil {
+		return nil, nil, faults.Reject(cmp.Or(err, late), invalidContent)
+	}
+	return slots, late, err
+}
+
+// readSlots is parseSlots without the validation of the fields that the service does not read.
+func readSlots(bundle *fhir.Value, of party, request record.RequestID, now time.Time) (slots []slot, late, err error) {
 	entries := bundle.Get("entry").List()
 	switch {
-	case err != nil:
-		return nil, nil, err
 	case bundle.Get("type").Str() != "collection" || len(entries) == 0:
 		return nil, nil, badContent("structure", "The body must be a Bundle of type collection with at least one Slot")
 	case len(entries) > maxSlotsAtOnce:
@@ -92,9 +103,6 @@ func parseSlots(body []byte, of party, request record.RequestID, now time.Time) 
 			return nil, nil, tooLong(at + fmt.Sprintf("a Slot has at most %d bytes", maxSlotBytes))
 		}
 		slots = append(slots, slot{record: record.Record{Key: slotKey(of, id), Body: stored}, Start: start, End: end})
-	}
-	if faults := contentRules.Check(bundle); faults != nil {
-		return nil, nil, faults.Reject(late, invalidContent)
 	}
 	return slots, late, nil
 }

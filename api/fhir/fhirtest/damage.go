@@ -39,8 +39,12 @@ func (d Damage) JSON() []byte {
 	return d.root.JSON()
 }
 
-// IsNamedIn reports whether an error text names the damaged field, or a field that contains it.
+// IsNamedIn reports whether an error text names the damaged field, or a field that contains it. If the type of the
+// resource itself is damaged, the text may name the expected type instead.
 func (d Damage) IsNamedIn(text string) bool {
+	if kind := d.root.Get("resourceType").Str(); d.path == kind+".resourceType" && strings.Contains(text, kind) {
+		return true
+	}
 	text = strings.ToLower(text)
 	return slices.ContainsFunc(d.Fields, func(name string) bool { return strings.Contains(text, strings.ToLower(name)) })
 }

@@ -89,9 +89,10 @@ func bundleOf(root *fhir.Value) (*Bundle, error) {
 	return b, nil
 }
 
-// UnknownEvent is the refusal of a message about something else.
-func UnknownEvent() error {
-	return badValue("MessageHeader.eventCoding.code must be one of: prescription-order, prescription-order-update, dispense-notification.")
+// UnknownEvent returns the error for a message whose event is missing, or is not one that the service handles.
+func (b *Bundle) UnknownEvent() error {
+	own := badValue("MessageHeader.eventCoding.code must be one of: prescription-order, prescription-order-update, dispense-notification.")
+	return checkContent(b, own, nil)
 }
 
 // resources returns the resources of a type, in the order of the entries.

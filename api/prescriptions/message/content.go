@@ -45,6 +45,13 @@ func checkContent(b *Bundle, own error, require func(*contentCheck)) error {
 	if c.faults == nil && own == nil && require != nil {
 		require(&c)
 	}
+	if issue, ok := own.(*fhir.Issue); ok && issue.Expression != nil && c.faults != nil {
+		// The parser has named the field that it could not use, but the cause may be in another one.
+		merged := *issue
+		merged.Expression = slices.Compact(slices.Concat(issue.Expression, c.faults.Paths()))
+		merged.Expression = merged.Expression[:min(len(merged.Expression), validate.MaxFaults)]
+		return &merged
+	}
 	return c.faults.Reject(own, invalidContent)
 }
 

@@ -49,7 +49,7 @@ func validateBundle(root *fhir.Value, now time.Time) error {
 	case DispenseEvent:
 		_, err = ParseDispense(b)
 	default:
-		err = UnknownEvent()
+		err = b.UnknownEvent()
 	}
 	return err
 }

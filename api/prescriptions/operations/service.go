@@ -83,7 +83,7 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 			}
 			return p.done(result, err)
 		}
-		return fhir.Answer{}, message.UnknownEvent()
+		return fhir.Answer{}, b.UnknownEvent()
 	})
 }
 
