@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/access"
@@ -25,6 +26,8 @@ import (
 type describedExample struct {
 	method, path    string
 	operation, step gjson.Result
+	// If set, before is called just before the example is sent. It may send other bodies with the example's headers.
+	before func(body string, send func(body string) (status int, response string))
 }
 
 // TestDescribedExamplesWork reads /openapi3.json as a client does, and sends each example to a new sandbox. The status and the
@@ -34,6 +37,19 @@ func TestDescribedExamplesWork(t *testing.T) {
 	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
 	_, text := s.ask(t, "GET", "/openapi3.json", "")
 	document := gjson.Parse(text)
+	for i, round := range describedRounds(t, document) {
+		if i > 0 {
+			s.ask(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":["9993997404"]}}`)
+		}
+		chosen := map[string]string{}
+		for _, e := range round {
+			s.sendDescribed(t, document, e, chosen)
+		}
+	}
+}
+
+// describedRounds returns the examples of the OpenAPI document in the order in which they must be sent.
+func describedRounds(t *testing.T, document gjson.Result) [][]describedExample {
 	// An operation with several paths has its examples at each: they are sent in a round each.
 	var rounds [][]describedExample
 	paths := map[string]int{}
@@ -44,25 +60,19 @@ func TestDescribedExamplesWork(t *testing.T) {
 				if paths[step.Get("example").Str]++; round == len(rounds) {
 					rounds = append(rounds, nil)
 				}
-				rounds[round] = append(rounds[round], describedExample{strings.ToUpper(method.Str), at.Str, operation, step})
+				rounds[round] = append(rounds[round], describedExample{method: strings.ToUpper(method.Str), path: at.Str, operation: operation, step: step})
 			}
 		}
 	}
 	if len(paths) < 70 {
 		t.Fatalf("only %d examples", len(paths))
 	}
-	for i, round := range rounds {
-		if i > 0 {
-			s.ask(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":["9993997404"]}}`)
-		}
+	for _, round := range rounds {
 		slices.SortStableFunc(round, func(a, b describedExample) int {
 			return cmp.Compare(a.step.Get("step").Int(), b.step.Get("step").Int())
 		})
-		chosen := map[string]string{}
-		for _, e := range round {
-			s.sendDescribed(t, document, e, chosen)
-		}
 	}
+	return rounds
 }
 
 // sendDescribed sends an example. chosen has the values that the server chose, by those that the examples have for them.
@@ -167,6 +177,14 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 		if answer, said := send("{}", other.Str); answer.StatusCode == http.StatusUnsupportedMediaType {
 			t.Errorf("%s does not take %s: %s", name, other.Str, said)
 		}
+	}
+	if e.before != nil {
+		e.before(body, func(body string) (int, string) {
+			defer header.Set("X-Request-ID", cmp.Or(header.Get("X-Request-ID"), uuid.NewString()))
+			header.Set("X-Request-ID", uuid.NewString())
+			response, text := send(body, types[0].Str)
+			return response.StatusCode, text
+		})
 	}
 	answer, said := send(body, e.operation.Get("requestBody.content.@keys.0").Str)
 	if answer.StatusCode != int(e.step.Get("status").Int()) {
