@@ -25,6 +25,8 @@ import (
 // ExtractRun says what Extracts does.
 type ExtractRun struct {
 	People, Writes int
+	// If set, Reads replaces the default number of reads per second.
+	Reads int
 	// Steady is how long reads are measured before the first extract.
 	Steady time.Duration
 }
@@ -212,6 +214,10 @@ func (b *extractBench) measure(ctx context.Context, r *ExtractResult) (bulkJob, 
 	_ = wait(ctx, b.run.Steady/2) // to warm up
 	from, idle := b.now(), used()
 	_ = wait(ctx, b.run.Steady)
+	// The comparison needs at least one successful read.
+	for limit := b.now() + checkPatience; b.readsP99(from, never) == 0 && b.now() < limit && ctx.Err() == nil; {
+		_ = wait(ctx, 100*time.Millisecond)
+	}
 	before := used()
 	j, err := b.extract(ctx, "")
 	r.Took = j.done - j.asked

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -80,7 +81,7 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 		"Nhsd-User-Role-Ids": {"1"}, "Nhsd-User-Roles": {"R8010"}, "Nhsd-Session-Urid": {"1"},
 	}, callPatience)
 	context.AfterFunc(ctx, clerk.Close)
-	paced(clinicReads, clinicReaders, func(worker int, due time.Duration) {
+	paced(float64(cmp.Or(b.run.Reads, clinicReads)), clinicReaders, func(worker int, due time.Duration) {
 		a, _ := clerk.Send(ctx, b.nodes[worker%len(b.nodes)].http, call.New(http.MethodGet, call.Demographics+"/Patient/"+b.plain[rand.IntN(len(b.plain))]))
 		if a.Status != http.StatusOK && a.Settled() {
 			b.find("a read has status %d: %.300s", a.Status, a.Body)

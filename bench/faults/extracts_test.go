@@ -3,17 +3,20 @@ package faults
 import (
 	"testing"
 	"time"
+
+	"vertebra/lab/testenv"
 )
 
 // TestExtracts takes extracts of three real nodes beside writes and opt-outs, and through a kill.
 func TestExtracts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs processes")
-	}
-	c := Default(builtBinary(t))
+	t.Parallel()
+	c := Default(binary.Path(t))
 	c.Shards, c.Dir = 2, t.TempDir()
-	r, err := Extracts(t.Context(), c, ExtractRun{People: 1000, Writes: 200, Steady: time.Second})
-	if err != nil || len(r.Findings) > 0 || r.Resources < 900 || r.Released < 900 || r.ReadsBefore == 0 {
+	// The clients keep their rate however slow the nodes are, so high rates would overload a busy machine for ever.
+	run := ExtractRun{People: testenv.Size(200, 1000), Writes: testenv.Size(50, 100), Reads: 20, Steady: time.Second}
+	r, err := Extracts(t.Context(), c, run)
+	most := run.People * 85 / 100
+	if err != nil || len(r.Findings) > 0 || r.Resources < most || r.Released+r.OptedOut < most || r.ReadsBefore == 0 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

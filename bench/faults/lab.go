@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -37,6 +38,8 @@ type lab struct {
 	generation int
 
 	victims victims
+	// injected counts the faults that have begun.
+	injected atomic.Int64
 	// replacing is held while a node is lost for good and not replaced.
 	replacing sync.Mutex
 	// suspect: something was found, so that the nodes' data and logs are kept.

@@ -48,6 +48,8 @@ type load struct {
 	failures []string
 	findings []Finding
 	kept     map[string]int // by kind
+	// overtime is how long the run continued after its Duration.
+	overtime time.Duration
 }
 
 func newLoad(l *lab, c Config) *load {

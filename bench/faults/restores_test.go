@@ -32,10 +32,8 @@ func TestAsItWas(t *testing.T) {
 
 // TestRestores takes one backup of three real nodes under faults, and restores it twice.
 func TestRestores(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs processes")
-	}
-	c := Default(builtBinary(t))
+	t.Parallel()
+	c := Default(binary.Path(t))
 	c.Shards, c.Dir = 2, t.TempDir()
 	r, err := Restores(t.Context(), c, 1)
 	if err != nil || len(r.Findings) > 0 || r.Restored != 2 || r.People == 0 {

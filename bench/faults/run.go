@@ -56,6 +56,10 @@ type Config struct {
 	// MinimumLoad is how many operations a second have to be answered: below it the run is
 	// void.
 	MinimumLoad float64
+	// If set, the run continues after Duration until a fault has begun and MinimumOperations operations have been
+	// answered since. A short run then checks as much on a slow machine as on a fast one. A run that does not get that
+	// far within maxOvertime fails.
+	MinimumOperations int64
 	// Dir is where the processes have their folders, a temporary one when it is empty. It is
 	// removed after a run without findings.
 	Dir string
@@ -71,6 +75,17 @@ func (c Config) centres() int {
 		return c.Nodes
 	}
 	return min(c.Centres, c.Nodes)
+}
+
+// maxOvertime is how long a run may continue after its Duration to reach MinimumOperations.
+const maxOvertime = 2 * time.Minute
+
+// overtime returns how long the run may continue after its Duration.
+func (c Config) overtime() time.Duration {
+	if c.MinimumOperations == 0 {
+		return 0
+	}
+	return maxOvertime
 }
 
 // say tells how the run goes.
@@ -103,7 +118,7 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 			return err
 		}
 		load := newLoad(l, c)
-		faults, err := load.suffer(ctx, plan(mix, c.Duration, c.Seed))
+		faults, err := load.suffer(ctx, plan(mix, c.Duration+c.overtime(), c.Seed))
 		if err != nil {
 			return err
 		}
@@ -126,7 +141,7 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 // at work: to take a fault back may take longer, without clients.
 func (l *load) result(faults []Fault) Result {
 	c := l.config
-	return Result{Nodes: c.Nodes, Seed: c.Seed, Mix: c.Mix, Minimum: c.MinimumLoad, Duration: c.Duration, Answered: l.answered(), Faults: faults}
+	return Result{Nodes: c.Nodes, Seed: c.Seed, Mix: c.Mix, Minimum: c.MinimumLoad, Duration: c.Duration + l.overtime, Answered: l.answered(), Faults: faults}
 }
 
 // able leaves out of a mix of several sorts what the binary cannot suffer. A sort that
@@ -143,7 +158,7 @@ func (l *lab) able(mix []string, name string) (able []string, err error) {
 	return able, nil
 }
 
-// suffer runs the clients and the schedule beside each other for the duration.
+// suffer runs the clients and the fault schedule concurrently until the run is over.
 func (l *load) suffer(ctx context.Context, lanes [2][]planned) (faults []Fault, err error) {
 	if err := l.begin(ctx); err != nil {
 		return nil, err
@@ -154,10 +169,32 @@ func (l *load) suffer(ctx context.Context, lanes [2][]planned) (faults []Fault, 
 		}
 	}
 	l.began = time.Now()
-	bounded, cancel := context.WithTimeout(ctx, l.config.Duration)
+	bounded, cancel := context.WithTimeout(ctx, l.config.Duration+l.config.overtime())
 	defer cancel()
+	var watching errgroup.Group
+	if l.config.MinimumOperations > 0 {
+		watching.Go(func() error {
+			defer cancel()
+			return l.awaitProgress(bounded)
+		})
+	}
 	faults, err = l.lab.beside(bounded, lanes, l.began, func() { l.work(bounded) })
-	return faults, errors.Join(err, ctx.Err())
+	return faults, errors.Join(err, watching.Wait(), ctx.Err())
+}
+
+// awaitProgress returns when the run's Duration is over and it has reached MinimumOperations. It records the overtime.
+func (l *load) awaitProgress(ctx context.Context) error {
+	var beforeFault int64
+	for wait(ctx, 50*time.Millisecond) == nil {
+		if l.config.Mix != mixNone && l.lab.injected.Load() == 0 {
+			beforeFault = l.answered()
+		} else if l.answered()-beforeFault >= l.config.MinimumOperations && l.now() >= l.config.Duration {
+			l.overtime = l.now() - l.config.Duration
+			return nil
+		}
+	}
+	return fmt.Errorf("faults: only %d faults began, and %d operations were answered after the first",
+		l.lab.injected.Load(), l.answered()-beforeFault)
 }
 
 // begin makes the first subjects.

@@ -5,90 +5,58 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"vertebra/lab/testenv"
 )
 
-// builtBinary builds the program into the test's own folder.
-func builtBinary(t *testing.T) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "vertebra")
-	if out, err := exec.Command("go", "build", "-o", path, "vertebra/cmd/vertebra").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return path
-}
-
-// TestShortRun kills and pauses three real nodes for ten seconds, and nothing is wrong
-// with what their clients saw.
+// TestShortRun runs clients against three real nodes while the nodes are killed and paused, or their shards are split
+// or merged, and checks the clients' histories.
 func TestShortRun(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs three processes for ten seconds")
-	}
-	c := Default(builtBinary(t))
-	c.Duration, c.Mix, c.Dir, c.Out = 10*time.Second, "process", t.TempDir(), t.TempDir()
-	// Other tests have the machine too: what is judged here is right or wrong, not fast.
-	c.MinimumLoad = 5
-	r, err := Run(t.Context(), c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var table bytes.Buffer
-	if err := WriteRow(&table, r); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("\n%s", table.String())
-	if r.Verdict != Passed {
-		t.Errorf("%s: %v", r.Verdict, r.Findings)
-	}
-	if left, err := os.ReadDir(c.Dir); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v %v", left, err)
-	}
-}
-
-// TestShortRunWithSplits splits the shards of three real nodes under their clients, and nothing is wrong with what those saw.
-func TestShortRunWithSplits(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs three processes for eight seconds")
-	}
-	c := Default(builtBinary(t))
-	c.Duration, c.Mix, c.Shards, c.Dir, c.Out, c.MinimumLoad = 8*time.Second, "split", 1, t.TempDir(), t.TempDir(), 5
-	r, err := Run(t.Context(), c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Verdict != Passed { // which it is only if a split was begun, and all were over in the end
-		t.Errorf("%s after %d splits: %v", r.Verdict, len(r.Faults), r.Findings)
-	}
-}
-
-// TestShortRunWithMerges is the same with merges.
-func TestShortRunWithMerges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs three processes for four seconds")
-	}
-	c := Default(builtBinary(t))
-	c.Duration, c.Mix, c.Writes, c.Dir, c.Out, c.MinimumLoad = 4*time.Second, "merge", 20, t.TempDir(), t.TempDir(), 5
-	r, err := Run(t.Context(), c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Verdict != Passed {
-		t.Errorf("%s after %d merges: %v", r.Verdict, len(r.Faults), r.Findings)
+	t.Parallel()
+	for _, test := range []struct {
+		mix            string
+		shards, writes int
+		duration       time.Duration
+	}{
+		{"process", testenv.Size(2, 4), 0, testenv.Size(4*time.Second, 10*time.Second)},
+		{"split", 1, 0, testenv.Size(2*time.Second, 8*time.Second)},
+		{"merge", testenv.Size(2, 4), 20, testenv.Size(2*time.Second, 4*time.Second)},
+	} {
+		t.Run(test.mix, func(t *testing.T) {
+			t.Parallel()
+			c := Default(binary.Path(t))
+			c.Mix, c.Shards, c.Writes, c.Duration = test.mix, test.shards, test.writes, test.duration
+			c.Clients, c.Dir, c.Out = testenv.Size(2, 4), t.TempDir(), t.TempDir()
+			c.MinimumLoad, c.MinimumOperations = 0, 100 // a busy machine may be slow, but must check as much
+			r, err := Run(t.Context(), c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var table bytes.Buffer
+			if err := WriteRow(&table, r); err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("\n%s", table.String())
+			if r.Verdict != Passed {
+				t.Errorf("%s after %d faults: %v", r.Verdict, len(r.Faults), r.Findings)
+			}
+			if left, err := os.ReadDir(c.Dir); err != nil || len(left) > 0 {
+				t.Errorf("left behind: %v %v", left, err)
+			}
+		})
 	}
 }
 
 // TestANodeStartsBesideADeadShard: a node that is started again serves whom it can, although
 // another shard has lost its only voter.
 func TestANodeStartsBesideADeadShard(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs three processes")
-	}
-	c := Default(builtBinary(t))
+	t.Parallel()
+	c := Default(binary.Path(t))
 	c.Shards, c.Replicas = 2, 1
 	l, err := newLab(t.Context(), c, t.TempDir())
 	if err != nil {
@@ -121,16 +89,12 @@ func TestANodeStartsBesideADeadShard(t *testing.T) {
 	}
 	w := clients.newWorker(again)
 	defer w.Close()
-	for began := time.Now(); ; {
-		for _, s := range clients.subjects.everybody() {
-			if _, ok := w.read(t.Context(), s); ok {
-				return
-			}
-		}
-		if time.Since(began) > readyPatience {
-			t.Fatalf("%s answers nobody %v after its start", l.nodes[again].id, readyPatience)
-		}
-	}
+	testenv.Eventually(t, "the restarted node answers a read", func() bool {
+		return slices.ContainsFunc(clients.subjects.everybody(), func(s *subject) bool {
+			_, ok := w.read(t.Context(), s)
+			return ok
+		})
+	})
 }
 
 // TestCloseEndsEveryProcess: a disk that is full keeps a lab from being healed, and its processes

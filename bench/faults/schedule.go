@@ -258,6 +258,7 @@ func (l *lab) suffer(ctx context.Context, f fault, after, hold time.Duration, be
 	if err != nil {
 		return span{}, fmt.Errorf("%v: %w", f, err)
 	}
+	l.injected.Add(1)
 	_ = wait(ctx, hold) // cut short: what is broken is healed all the same
 	// Healed although the run may be over.
 	if err := f.heal(context.WithoutCancel(ctx), l); err != nil {

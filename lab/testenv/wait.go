@@ -9,17 +9,17 @@ import (
 )
 
 // HangTimeout is how long a test waits for something that must happen before it reports a hang. It is far longer than a
-// heavily loaded machine needs, so it says nothing about speed.
+// heavily loaded machine needs, so it is not a performance limit.
 const HangTimeout = 2 * time.Minute
 
-// Eventually polls done until it returns true, and fails the test after HangTimeout. The argument what describes the
-// condition. The interval between polls is a tenth of the time waited so far, so a long wait uses little CPU.
-func Eventually(t testing.TB, what string, done func() bool) {
+// Eventually polls done until it returns true, and fails the test after HangTimeout. The failure message includes the
+// description. The interval between polls is a tenth of the time waited so far, so a long wait uses little CPU.
+func Eventually(t testing.TB, description string, done func() bool) {
 	t.Helper()
 	for start := time.Now(); !done(); {
 		waited := time.Since(start)
 		if waited > HangTimeout {
-			t.Fatalf("still waiting after %v: %s", HangTimeout, what)
+			t.Fatalf("still waiting after %v: %s", HangTimeout, description)
 		}
 		time.Sleep(min(max(waited/10, 2*time.Millisecond), time.Second))
 	}
