@@ -14,11 +14,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// documents are the pages that tell people what to type, by name.
+// documents returns the text of each page that shows commands, by path.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
-	for _, pattern := range []string{"../../README.md", "../../CONTRIBUTING.md", "../../docs/*.md", "../../docs/deploy/*.md"} {
+	for _, pattern := range []string{
+		"../../README.md", "../../CONTRIBUTING.md", "../../docs/*.md", "../../docs/deploy/*.md", "../../docs/services/*.md",
+	} {
 		names, err := filepath.Glob(pattern)
 		if err != nil || len(names) == 0 {
 			t.Fatalf("%s: %d files, %v", pattern, len(names), err)

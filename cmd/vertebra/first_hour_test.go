@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,46 +14,100 @@ import (
 	"vertebra/api/access"
 )
 
-// pastedPattern is a block to paste, and what it prints where the page says so.
-var pastedPattern = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:```text\n(.*?)```)?")
+// examplePattern matches a shell block and the text block with its output, if one follows.
+var examplePattern = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:```text\n(.*?)```)?")
 
-// TestFirstHour pastes the page into a shell, and compares what each block prints.
-func TestFirstHour(t *testing.T) {
-	t.Parallel()
+// shellExample is a block of commands in the manual.
+type shellExample struct {
+	commands string
+	output   string // the exact output, in which "…" matches any text without spaces
+}
+
+// shellExamples returns the examples of a page in order.
+func shellExamples(page string) (examples []shellExample) {
+	for _, match := range examplePattern.FindAllStringSubmatch(page, -1) {
+		examples = append(examples, shellExample{commands: match[1], output: match[2]})
+	}
+	return examples
+}
+
+// startExampleSandbox starts a sandbox for the manual's examples, or skips the test if a tool that they use is missing.
+func startExampleSandbox(t *testing.T) *process {
+	t.Helper()
 	for _, tool := range []string{"bash", "curl", "jq", "openssl"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("the page needs %s, which is not installed", tool)
+			t.Skipf("the examples need %s, which is not installed", tool)
 		}
 	}
-	binary := builtBinary(t)
-	node := startProcess(t, binary, "dev", "--patients", "10")
-	blocks := pastedPattern.FindAllStringSubmatch(documents(t)["../../docs/first-hour.md"], -1)
-	if len(blocks) <= 10 {
-		t.Fatalf("only %d blocks", len(blocks))
-	}
-	const end = "end of a block\n"
+	return startProcess(t, builtBinary(t), "dev", "--patients", "10")
+}
+
+// runShellExamples runs the examples in one shell against the sandbox, and checks the output of each.
+func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
+	t.Helper()
+	const end = "end of an example\n"
 	script := "set -eu\n"
-	for _, block := range blocks {
-		pasted := strings.ReplaceAll(block[1], "127.0.0.1:8080", node.http)
-		if strings.Contains(pasted, "/access-record/") { // a reader takes longer than the second that the page speaks of
-			pasted = "until { " + pasted + "} | grep .; do sleep 0.2; done\n"
-		}
-		script += pasted + "echo " + end
+	for _, example := range examples {
+		script += strings.ReplaceAll(example.commands, "127.0.0.1:8080", sandbox.http) + "echo " + end
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-c", script)
 	shell.Dir, shell.WaitDelay = t.TempDir(), time.Second
-	shell.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+string(filepath.ListSeparator)+os.Getenv("PATH"), "VERTEBRA_OPERATOR_ADMIN="+node.admin, "no_proxy=*")
+	path := filepath.Dir(builtBinary(t)) + string(filepath.ListSeparator) + os.Getenv("PATH")
+	shell.Env = append(os.Environ(), "PATH="+path, "VERTEBRA_OPERATOR_ADMIN="+sandbox.admin, "no_proxy=*")
 	out, err := shell.CombinedOutput()
 	if err != nil {
-		t.Errorf("the shell: %v", err)
+		t.Errorf("the shell failed: %v", err)
 	}
 	printed := strings.Split(string(out), end)
-	for i, block := range blocks[:min(len(blocks), len(printed))] {
-		if want := "^" + strings.ReplaceAll(regexp.QuoteMeta(block[2]), "…", `\S+`) + "$"; !regexp.MustCompile(want).MatchString(printed[i]) {
-			t.Errorf("%sprints\n%sand the page says\n%s", block[1], printed[i], block[2])
+	for i, example := range examples[:min(len(examples), len(printed))] {
+		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(example.output), "…", `\S+`) + "$")
+		if !want.MatchString(printed[i]) {
+			t.Errorf("%sprints\n%sbut the page says\n%s", example.commands, printed[i], example.output)
 		}
+	}
+}
+
+// TestFirstHour runs the examples of the tutorial.
+func TestFirstHour(t *testing.T) {
+	t.Parallel()
+	examples := shellExamples(documents(t)["../../docs/first-hour.md"])
+	if len(examples) <= 10 {
+		t.Fatalf("only %d examples", len(examples))
+	}
+	for i, example := range examples {
+		// An audit entry appears after about a second. A reader takes longer than that to get here, but the test does not.
+		if strings.Contains(example.commands, "/access-record/") {
+			examples[i].commands = "until { " + example.commands + "} | grep .; do sleep 0.2; done\n"
+		}
+	}
+	runShellExamples(t, startExampleSandbox(t), examples)
+}
+
+// TestServicePages runs the examples of each page in docs/services in a shell of its own. The pages run in parallel and
+// share one sandbox, so a page must not depend on records or mailbox workflows that another page changes.
+func TestServicePages(t *testing.T) {
+	t.Parallel()
+	pages := documents(t)
+	index := pages["../../docs/services/README.md"]
+	sandbox := startExampleSandbox(t)
+	for path, page := range pages {
+		name, isService := strings.CutPrefix(path, "../../docs/services/")
+		if !isService || name == "README.md" {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if !strings.Contains(index, "]("+name) {
+				t.Error("docs/services/README.md does not link to the page")
+			}
+			examples := shellExamples(page)
+			if !slices.ContainsFunc(examples, func(e shellExample) bool { return e.output != "" }) {
+				t.Fatal("the page has no example with output")
+			}
+			runShellExamples(t, sandbox, examples)
+		})
 	}
 }
 
