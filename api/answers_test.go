@@ -100,11 +100,13 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 	}
 	w := newWire(t, address)
 	w.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
+	// Without a flow-control window, every response that gets room keeps it, in whatever order the calls run.
+	_ = w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 	for i := range uint32(calls) {
 		_ = w.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: w.block(vertebrav1.Locator_Get_FullMethodName), EndHeaders: true})
 		_ = w.WriteData(2*i+1, true, append([]byte{0, 0, 0, 0, byte(len(request))}, request...))
 	}
-	for refused := 0; refused < calls/2; { // the others are 64 KB on their way, and 60 KB that wait
+	for refused := 0; refused < calls/2; { // about 60 KB of responses wait
 		f, err := w.ReadFrame()
 		if err != nil {
 			t.Fatal(refused, "refused:", err)

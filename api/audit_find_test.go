@@ -3,7 +3,7 @@ package api_test
 import (
 	"context"
 	"log/slog"
-	"net/http/httptest"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -36,6 +36,10 @@ func (c busyCluster) Search(ctx context.Context, q *index.Query, f cluster.Fresh
 // auditors, and what cannot be answered at all is an error.
 func TestQuestionsTooBroadForOneSearch(t *testing.T) {
 	t.Parallel()
+	inBubble(t, testQuestionsTooBroadForOneSearch) // a slow search would return a partial response
+}
+
+func testQuestionsTooBroadForOneSearch(t *testing.T) {
 	over := busyCluster{&apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, 7}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 10000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
@@ -53,10 +57,9 @@ func TestQuestionsTooBroadForOneSearch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(services)
-	defer server.Close()
+	base := serveInBubble(t, &http.Server{Handler: services})
 	const own = "/access-record/FHIR/R4/AuditEvent?patient=9000000009"
-	ask := func() (int, string) { return audited(t, "GET", server.URL+own, "Authorization", "Bearer patient") }
+	ask := func() (int, string) { return audited(t, "GET", base+own, "Authorization", "Bearer patient") }
 	if status, body := ask(); status != 200 || gjson.Get(body, "total").Int() != blocks {
 		t.Errorf("%d %.300s", status, body)
 	}
@@ -77,6 +80,10 @@ func TestQuestionsTooBroadForOneSearch(t *testing.T) {
 // TestAnHourOfManyAccesses: a hospital patient has 240 accesses in 40 hours, and asks for one hour of them.
 func TestAnHourOfManyAccesses(t *testing.T) {
 	t.Parallel()
+	inBubble(t, testAnHourOfManyAccesses) // a slow search would return a partial response
+}
+
+func testAnHourOfManyAccesses(t *testing.T) {
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 1000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
@@ -92,14 +99,13 @@ func TestAnHourOfManyAccesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(services)
-	defer server.Close()
+	base := serveInBubble(t, &http.Server{Handler: services})
 	const own = "/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number%7C9000000009"
 	for dates, want := range map[string]int{
 		"&date=ge2026-11-18T21:00:00Z&date=le2026-11-18T22:00:00Z": 200,
 		"&date=ge2026-11-18&date=le2026-11-20":                     400, // more than are shown at once
 	} {
-		if status, body := audited(t, "GET", server.URL+own+dates, "Authorization", "Bearer patient"); status != want {
+		if status, body := audited(t, "GET", base+own+dates, "Authorization", "Bearer patient"); status != want {
 			t.Errorf("%s: %d %.300s", dates, status, body)
 		}
 	}

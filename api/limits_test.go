@@ -406,9 +406,13 @@ func routed(t *testing.T) (count int) {
 // With that stuck too, the health checks and the operator's calls still are.
 func TestOverload(t *testing.T) {
 	t.Parallel()
+	inBubble(t, testOverload) // the gate would divide its places anew if a quarter of a second passed
+}
+
+func testOverload(t *testing.T) {
 	r := newRig(t, edge.Limits{Concurrent: 8})
 	r.load(t, "testdata/people.ndjson")
-	base := r.serve(t).URL
+	base := serveInBubble(t, r.edge.Server(r.handler(t)))
 	const linearizable, anyAge = "no-cache", "max-age=60"
 	read := func(control string) (int, http.Header) {
 		status, header, _ := ask(t, base, http.MethodGet, "/Patient/9000000009", "", "Cache-Control", control)
