@@ -15,12 +15,16 @@ import (
 var machinePattern = regexp.MustCompile(`(?m)(?:^|[\s"'(=` + "`" + `])(?:/(?:work|farm|root|home|Users)/[A-Za-z0-9._-]+)|` +
 	`\b(?:GO` + `PROXY|GO` + `SUMDB|GONO` + `SUMDB)\b|\b(?:registry|proxy|artifactory|nexus)\.[a-z0-9-]+\.(?:org|com|io|net|internal|local)\b`)
 
+// smartCanonical starts the identifiers of SMART's FHIR extensions. It resembles a package registry, but is never fetched.
+const smartCanonical = "http://fhir-registry.smarthealthit.org/StructureDefinition/"
+
 func machineRule(t *tree) (violations []string) {
 	for _, name := range t.names {
 		if name == "go.sum" || strings.HasSuffix(name, ".pb.go") {
 			continue
 		}
 		for n, line := range strings.Split(t.files[name], "\n") {
+			line = strings.ReplaceAll(line, smartCanonical, "")
 			if found := machinePattern.FindString(line); found != "" {
 				violations = append(violations, fmt.Sprintf("%s:%d: %q is of one machine", name, n+1, strings.TrimSpace(found)))
 			}
