@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Visibility declares what callers may see of invitations.
+// Visibility returns the visibility rules of invitations.
 func Visibility() []visibility.Rule {
 	return []visibility.Rule{{
 		Type:         "Communication",

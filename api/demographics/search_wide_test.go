@@ -71,6 +71,9 @@ func TestADefaultDate(t *testing.T) {
 			}
 			walked += cpuTime(t) - from
 			from = cpuTime(t)
+			if q.Narrow == nil { // An exact search by family name and day is not narrowed by the given name.
+				q.Narrow = q.Any
+			}
 			err = reading.Candidates(t.Context(), &index.Query{Profile: q.Profile, Any: q.Narrow}, func(c index.Candidate) bool {
 				candidates++
 				consider(got, byID[c.ID])

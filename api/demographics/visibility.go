@@ -10,7 +10,7 @@ import (
 	"vertebra/api/visibility"
 )
 
-// Visibility declares what callers may see of a Patient. viewOf lists the parts that are shown at each confidentiality,
+// Visibility returns the visibility rules of a Patient. viewOf lists the parts that are shown at each confidentiality,
 // and Search.discloses keeps a search from matching on the others.
 func Visibility() []visibility.Rule {
 	return []visibility.Rule{{

@@ -36,7 +36,7 @@ var immunizationRule = visibility.Rule{
 	},
 }
 
-// Visibility declares what callers may see of vaccinations.
+// Visibility returns the visibility rules of vaccinations.
 func Visibility() []visibility.Rule { return []visibility.Rule{immunizationRule} }
 
 // redactPlaces removes the location of a vaccination, and replaces the patient's postcode and the performing organisation

@@ -22,5 +22,5 @@ var pointerRule = visibility.Rule{
 	}},
 }
 
-// Visibility declares what callers may see of pointers.
+// Visibility returns the visibility rules of pointers.
 func Visibility() []visibility.Rule { return []visibility.Rule{pointerRule} }

@@ -7,5 +7,5 @@ var consentRule = visibility.Rule{
 	Type: "Consent", Unrestricted: visibility.Read, Restricted: visibility.Read, VeryRestricted: visibility.Read,
 }
 
-// Visibility declares what callers may see of opt-outs.
+// Visibility returns the visibility rules of opt-outs.
 func Visibility() []visibility.Rule { return []visibility.Rule{consentRule} }

@@ -2,7 +2,7 @@ package referrals
 
 import "vertebra/api/visibility"
 
-// careRule is what the visibility rules of referrals and bookings have in common.
+// careRule holds the common part of the visibility rules of referrals and bookings.
 //
 // An application reads those in which its organisation takes part. A healthcare worker reads those that a pointer leads
 // to: a read by id shows that it did, since ids cannot be guessed, and the record search looks for the pointer.
@@ -13,7 +13,7 @@ var careRule = visibility.Rule{
 	NeedsPointer:   true,
 }
 
-// Visibility declares what callers may see of referrals and bookings.
+// Visibility returns the visibility rules of referrals and bookings.
 func Visibility() []visibility.Rule {
 	referrals, bookings := careRule, careRule
 	referrals.Type, referrals.Subject = referral, "subject"

@@ -8,7 +8,7 @@ import (
 
 const hl7CodeSystems = "http://terminology.hl7.org/CodeSystem/"
 
-// Visibility declares what callers may see of submitted activity.
+// Visibility returns the visibility rules of submitted activity.
 //
 // Providers write these resources freely, and any part of one can say where a restricted patient is treated. The record
 // search therefore skips them, and exports keep only the clinical elements. A recall finds only the types that can record
@@ -84,7 +84,7 @@ func Visibility() []visibility.Rule {
 	}
 }
 
-// codedResult is what a pseudonymised export keeps of the result in an Observation or in one of its components.
+// codedResult lists the pseudonymised elements of the result in an Observation or in one of its components.
 var codedResult = visibility.Elements{
 	"code":                 visibility.Concept,
 	"valueQuantity":        visibility.Quantity,

@@ -11,5 +11,5 @@ var summaryRule = visibility.Rule{
 	VeryRestricted: visibility.Read | visibility.RecordSearch,
 }
 
-// Visibility declares what callers may see of summaries.
+// Visibility returns the visibility rules of summaries.
 func Visibility() []visibility.Rule { return []visibility.Rule{summaryRule} }

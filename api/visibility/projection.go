@@ -12,7 +12,7 @@ import (
 // Keep returns the part of a JSON value that may be disclosed, or nil if there is none.
 type Keep func(gjson.Result) *fhir.Value
 
-// Elements maps the name of each element that is kept to what is kept of it.
+// Elements maps the name of each element that is kept to the function that filters it.
 type Elements map[string]Keep
 
 // Projection builds a new object from the listed elements of an existing one. The result has no empty object or array.

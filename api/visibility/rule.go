@@ -41,7 +41,7 @@ type Rule struct {
 	// NeedsPointer limits the record search to resources that a record pointer visible to the caller leads to.
 	NeedsPointer bool
 
-	// Pseudonymised lists what a pseudonymised export keeps, apart from the id and the reference to the patient.
+	// Pseudonymised lists the elements of a pseudonymised export, apart from the id and the reference to the patient.
 	Pseudonymised Projection
 	// Subject is the element that refers to the patient in a pseudonymised export.
 	Subject string
@@ -120,7 +120,7 @@ func NewPolicy(declared ...[]Rule) Policy {
 	return p
 }
 
-// problem describes what is inconsistent in the rule, or returns "".
+// problem describes an inconsistency in the rule, or returns "".
 func (r Rule) problem() string {
 	switch {
 	case r.Type == "":

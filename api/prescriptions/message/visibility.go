@@ -11,7 +11,7 @@ func PrescriptionRule() visibility.Rule {
 	return visibility.Rule{Type: "RequestGroup", Unrestricted: paths, Restricted: paths, VeryRestricted: paths}
 }
 
-// Visibility declares what callers may see of prescriptions, of their items and of what was dispensed. An exported item of
+// Visibility returns the visibility rules of prescriptions, their items and their dispenses. An exported item of
 // a restricted patient names neither the practice nor the pharmacy.
 func Visibility() []visibility.Rule {
 	return []visibility.Rule{PrescriptionRule(), {
