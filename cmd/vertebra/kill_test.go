@@ -213,8 +213,20 @@ func newKillClient(t *testing.T, p *process) *killClient {
 	return c
 }
 
-// send sends a request over HTTP. net/http itself repeats neither PATCH nor POST.
+// send sends a request over HTTP. Like a real client, it repeats the request while an overloaded node rejects it with 429.
 func (c *killClient) send(w *killWrite) (*killAnswer, error) {
+	pace := time.NewTicker(50 * time.Millisecond)
+	defer pace.Stop()
+	for deadline := time.Now().Add(testenv.HangTimeout); ; <-pace.C {
+		answer, err := c.sendOnce(w)
+		if err != nil || answer.status != http.StatusTooManyRequests || time.Now().After(deadline) {
+			return answer, err
+		}
+	}
+}
+
+// sendOnce sends a request once: net/http repeats neither PATCH nor POST.
+func (c *killClient) sendOnce(w *killWrite) (*killAnswer, error) {
 	request, err := http.NewRequestWithContext(c.ctx, w.method, c.base+w.path, bytes.NewReader(w.body))
 	if err != nil {
 		return nil, err
@@ -405,9 +417,12 @@ func (l *killLoad) patch() {
 	}
 }
 
-// write sends a write and enters its answer; false when there was none.
+// write sends a write, records the response and reports whether the write succeeded.
 func (l *killLoad) write(w *killWrite, kind int) bool {
 	answer, err := l.client.send(w)
+	for err == nil && answer.status == http.StatusServiceUnavailable { // until the node answers or is killed
+		answer, err = l.client.send(w)
+	}
 	if err != nil {
 		return false
 	}
@@ -416,7 +431,6 @@ func (l *killLoad) write(w *killWrite, kind int) bool {
 		l.ledger.acknowledge(w, answer)
 		l.seen(kind)
 		return true
-	case http.StatusServiceUnavailable:
 	default:
 		l.t.Errorf("%s %s: %d %s", w.method, w.path, answer.status, answer.body)
 	}

@@ -74,6 +74,7 @@ func TestMailboxCommands(t *testing.T) {
 // A compressed file of the bulk check that was cut off behind a row is no shorter file: those
 // who are missing would count as opted out.
 func TestBulkCheckRefusesAFileThatWasCutOff(t *testing.T) {
+	t.Parallel()
 	var file bytes.Buffer
 	compressed := gzip.NewWriter(&file)
 	_, _ = io.WriteString(compressed, "9995000008,\n")
