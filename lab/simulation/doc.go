@@ -12,5 +12,5 @@
 //   - Clients keep a history of what they were told. It is judged after the run, and can be judged again from a file.
 //
 // Package simnet provides the bus, the network and the clocks. Everything else is in test files, because only a test can
-// start a bubble. docs/testing.md has the commands.
+// start a bubble. docs/simulation.md has the commands.
 package simulation
