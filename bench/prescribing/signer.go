@@ -49,8 +49,9 @@ func NewSigner(now time.Time) (*Signer, error) {
 // ErrUnsigned: an order is none that can be signed.
 var ErrUnsigned = errors.New("prescribing: an order cannot be signed")
 
-// signaturePlace stands where an order's signature is to be.
-const signaturePlace = "{{signature}}"
+// signaturePlace is the placeholder for the signature in the order template. It is base64, because $prepare validates
+// the order.
+const signaturePlace = "U0lHTkFUVVJF"
 
 // Sign returns an order with its signature, in the two steps of the public interface:
 // what is to be signed is what $prepare says.
