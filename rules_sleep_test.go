@@ -203,13 +203,19 @@ func isInPoll(stack []ast.Node) bool {
 		case *ast.FuncLit:
 			return false
 		case *ast.ForStmt:
-			_, counts := n.Post.(*ast.IncDecStmt)
-			return n.Cond != nil && !counts || hasExit(n.Body)
+			return n.Cond != nil && !onlyCounts(n) || hasExit(n.Body)
 		case *ast.RangeStmt:
 			return hasExit(n.Body)
 		}
 	}
 	return false
+}
+
+// onlyCounts reports whether a loop steps a counter and has no condition but one comparison.
+func onlyCounts(loop *ast.ForStmt) bool {
+	_, steps := loop.Post.(*ast.IncDecStmt)
+	condition, binary := loop.Cond.(*ast.BinaryExpr)
+	return steps && binary && condition.Op != token.LAND && condition.Op != token.LOR
 }
 
 // hasExit reports whether the body of a loop has a return or a break.

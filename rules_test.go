@@ -122,8 +122,13 @@ var readRepository = sync.OnceValues(func() (*tree, error) {
 				return nil
 			}
 			return err
-		case entry.IsDir() && (name == ".git" || name == "tmp" || path.Base(name) == "testdata"):
+		case entry.IsDir() && (name == ".git" || name == "tmp" || path.Base(name) == "node_modules"):
 			return fs.SkipDir
+		case !entry.IsDir() && slices.Contains(strings.Split(name, "/"), "testdata"):
+			if path.Ext(name) != ".go" {
+				files[name] = "" // documents may name test data, but no rule applies to its content
+			}
+			return nil
 		case !entry.Type().IsRegular() || name == "vertebra" || name == ".git": // a worktree's .git is a file
 			return nil
 		}

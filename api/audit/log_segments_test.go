@@ -31,6 +31,7 @@ func (fs *slowFS) Create(name string) (File, error) {
 	return &slowFile{File: f, fs: fs}, err
 }
 
+// Write pauses only in simulated time.
 func (f *slowFile) Write(b []byte) (int, error) {
 	if f.begun {
 		time.Sleep(f.fs.write)

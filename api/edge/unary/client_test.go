@@ -90,7 +90,7 @@ func startRig(t *testing.T, model bool) *rig {
 	return r
 }
 
-// pass lets simulated time pass.
+// pass pauses only in simulated time: synctest.Wait panics outside a bubble.
 func pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
