@@ -405,7 +405,7 @@ func referralRequests() map[string]func(*waysOut) wayOut {
 	return named
 }
 
-// useCase is another for each referral, as far as there are: a person has one open referral to a service for each.
+// useCase returns the next use case in turn, so that referrals from the same contact do not conflict.
 func (w *waysOut) useCase() string {
 	all := strings.Fields("a1t1 a1t2 a1t3 a1t4 a1t5 a1t6 a1t7 a1t8 a1t9 a2t1 a2t2 a2t3 a2t4 a3t1 a4t1 a4t2 a4t3 a5t1 a5t2 a5t3 a6t1 a6t2 a6t3")
 	w.referred++

@@ -186,7 +186,7 @@ func TestLargeReferralMessagesAreKeptInParts(t *testing.T) {
 
 	// The parts of a message that is refused in its last step go after a day, and those of the one that was sent stay.
 	id := r.as("X27", centre, "GET", "/ServiceRequest?patient:identifier="+self, "").get("entry.0.resource.id")
-	r.send(referralMessage(self, updating(id, "revoked", msgFocus+"meta.lastUpdated", `"2020-01-01T00:00:00Z"`, msgFocus+"note", strconv.Quote(attachment[:100<<10]))...)).is(409)
+	r.send(referralMessage(self, updating(id, "revoked", msgFocus+"meta.lastUpdated", `"2020-01-01T00:00:00Z"`, msgFocus+"note", `[{"text":"`+attachment[:100<<10]+`"}]`)...)).is(409)
 	for _, want := range []int{6, 5} {
 		view, _ := r.cluster.View(t.Context(), self, cluster.Freshness{})
 		for range view.Scan(self, record.ReferralMessages) {

@@ -30,7 +30,7 @@ const moveRetry = 2 * time.Second
 // errMoved reports that a record received an NHS number after the request had located it.
 var errMoved = errors.New("immunisations: the record has moved to its patient")
 
-// move says to which patient a record under a placeholder belongs.
+// move identifies the patient who owns a record that is stored under a placeholder.
 type move struct {
 	// owner is empty while the record has no NHS number.
 	owner record.Subject

@@ -33,7 +33,7 @@ const unidentifiedDisplay = "Patient without an NHS number"
 // errMoved reports that a record received an NHS number after the request had read it.
 var errMoved = errors.New("referrals: the record has moved to its patient")
 
-// placeholderOf returns what stands in for the NHS number of the unidentified record with the given id.
+// placeholderOf returns the placeholder that replaces the NHS number of the unidentified record with the given id.
 func placeholderOf(id string) fhir.Number { return fhir.Number(idName(id).Subject()) }
 
 func isPlaceholder(n fhir.Number) bool { return strings.HasPrefix(string(n), idName("").Kind+"/") }
