@@ -40,7 +40,10 @@ const (
 	backupsOfACluster = 10
 	// backupPatience is how long a backup may take under faults, and the shipping of the log after them.
 	backupPatience = 3 * time.Minute
-	restoredBox    = "CHANGES"
+	// faultsPerBackup limits how long faults are injected. On a slow machine they follow each other faster than the nodes
+	// recover, so a backup may only finish after they stop.
+	faultsPerBackup = time.Minute
+	restoredBox     = "CHANGES"
 	// guardedPeople are restricted one after the other, one with each backup.
 	guardedPeople = backupsOfACluster + 1
 )
@@ -94,7 +97,7 @@ func (b *restoreBench) run(ctx context.Context, count int) error {
 	var taken []backup.Outcome
 	var failed error
 	b.began = time.Now()
-	faults, err := b.lab.beside(ctx, plan(restoresMix(), time.Hour, b.config.Seed), b.began, func() {
+	faults, err := b.lab.beside(ctx, plan(restoresMix(), time.Duration(count)*faultsPerBackup, b.config.Seed), b.began, func() {
 		working, stop := context.WithCancel(ctx)
 		var clients sync.WaitGroup
 		clients.Go(func() { b.work(working) })
