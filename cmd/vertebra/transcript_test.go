@@ -101,6 +101,8 @@ type transcriptRequest struct {
 	method, path string
 	header       http.Header
 	body         bytes.Buffer
+	// If set, mailbox is the mailbox that signs the request.
+	mailbox string
 	// now is one time for all of the request.
 	now time.Time
 	// tree is the body while it is edited; nil when it is not.
@@ -157,7 +159,9 @@ func (p *transcriptPlayer) step(t *testing.T, line string) {
 	case mark == "until":
 		path, want, _ := strings.Cut(rest, " ")
 		testenv.Eventually(t, line, func() bool {
-			p.sent = false
+			if p.sent = false; p.request.mailbox != "" { // a mailbox accepts each signature once
+				p.request.header.Set("Authorization", mailboxAuthorization(p.request.mailbox))
+			}
 			p.send(t)
 			return p.check(path, want) == ""
 		})
@@ -192,7 +196,7 @@ func (p *transcriptPlayer) setHeader(t *testing.T, line string) {
 		value = "Bearer " + p.token(t, persona)
 	}
 	if mailbox, ok := strings.CutPrefix(value, "mailbox "); ok {
-		value = mailboxAuthorization(mailbox)
+		p.request.mailbox, value = mailbox, mailboxAuthorization(mailbox)
 	}
 	p.request.header.Set(name, p.filled(value))
 }
