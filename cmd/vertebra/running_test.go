@@ -12,6 +12,7 @@ import (
 )
 
 // A node waits for its shards, but not for ever for one without a leader. The test pauses only in simulated time.
+// TestAwaitShards pauses only in simulated time.
 func TestAwaitShards(t *testing.T) {
 	broken := errors.New("broken")
 	for name, test := range map[string]struct {

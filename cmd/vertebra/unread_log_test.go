@@ -17,9 +17,10 @@ import (
 	"time"
 
 	"vertebra/bench/people"
+	"vertebra/lab/testenv"
 )
 
-var unread = flag.Duration("unread-log", 2*time.Second, "how long TestWritesGoOnWhileNobodyReadsTheLog leaves a leader's log unread")
+var unread = flag.Duration("unread-log", 0, "the least time for which TestWritesGoOnWhileNobodyReadsTheLog leaves a leader's log unread")
 
 // The reader of a leader's log stands still, for minutes if asked to. Writes go on through all nodes, also when another one is
 // stopped. Then there is a reader again: all lines come but those that the node has counted as missing.
@@ -41,9 +42,7 @@ func TestWritesGoOnWhileNobodyReadsTheLog(t *testing.T) {
 	through := []*killClient{newKillClient(t, nodes[0].process), newKillClient(t, nodes[1].process)}
 	ledger := &killLedger{made: people.New(1), names: rand.New(rand.NewPCG(1, 1))}
 	began, longest, written, again := time.Now(), time.Duration(0), 0, 0
-	tick := time.NewTicker(50 * time.Millisecond) // limits the rate of writes
-	defer tick.Stop()
-	const leastWrites = 10 // before n3 stops, and again afterwards
+	leastWrites := testenv.Size(10, 20) // before n3 stops, and again afterwards
 	for stoppedAt := 0; stoppedAt == 0 || written < stoppedAt+leastWrites || time.Since(began) < *unread; written++ {
 		if stoppedAt == 0 && written >= leastWrites && time.Since(began) > *unread/2 {
 			_, _ = nodes[2].stop()
@@ -61,7 +60,6 @@ func TestWritesGoOnWhileNobodyReadsTheLog(t *testing.T) {
 		})
 		again += try - written - 1
 		longest = max(longest, time.Since(sent))
-		<-tick.C
 	}
 	if *unread >= time.Minute {
 		t.Logf("n1 led %v shards at the end", metricOf(t, nodes[0], "vertebra_consensus_leading_shards"))

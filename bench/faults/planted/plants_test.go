@@ -77,7 +77,7 @@ func plants() []plant {
 		},
 		{
 			name:  "copies of a restricted person's address leave in answers",
-			edits: []edit{{"api/edge/concealment.go", "if c.concealed == nil {", "if c != nil {"}},
+			edits: []edit{{"api/edge/concealment.go", "if c.redaction == nil {", "if c != nil {"}},
 			pkg:   "./api", test: "^TestWaysOut$",
 		},
 		{
