@@ -116,7 +116,8 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 			message := strings.Replace(string(template), "2000099991", "2000099993", 1)
 			for i, status := range []string{"active", "on-hold", "active", "revoked"} {
 				sent = append(sent, uuid.NewString())
-				for path, value := range map[string]string{"id": sent[len(sent)-1], "entry.1.resource.status": status, "entry.3.resource.text.div": strings.Repeat("x", (1-i%2)*(300<<10))} {
+				for path, value := range map[string]string{"id": sent[len(sent)-1], "entry.1.resource.status": status,
+					"entry.3.resource.serviceType.text": strings.Repeat("x", 1+(1-i%2)*(300<<10))} {
 					message, _ = sjson.Set(message, path, value)
 				}
 				id := gjson.Get(must(i, "POST", bars+"/$process-message", message, referrer), "entry.1.resource.id").Str
