@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 // TestOperateAccess: an application is registered and changed part by part, its keys are

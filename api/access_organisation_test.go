@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 )
 
 // TestUserActsForTheRolesOrganisation: whatever a header says, and wherever an operation takes its organisation from

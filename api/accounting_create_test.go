@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 // TestWhomACreateTellsOfIsWrittenDown: whoever tries to create somebody is told who has that name, birth

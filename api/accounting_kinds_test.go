@@ -7,9 +7,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/audit"
-	"vertebra/api/edge"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/edge"
 )
 
 func TestAuditEntryNamesTheKindsRead(t *testing.T) {

@@ -3,8 +3,8 @@ package api_test
 import (
 	"testing"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
 )
 
 // TestWhatClientsSayForgesNoEntry: a role is written down of who has it, and whom a refused request asked about however its

@@ -24,14 +24,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/audit"
-	"vertebra/api/audit/archive"
-	"vertebra/api/demographics"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"vertebra/api/edge"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 )
 
 // gauge reads a metric that has no labels.

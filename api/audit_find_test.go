@@ -11,9 +11,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/apitest"
-	"vertebra/api/audit/archive"
-	"vertebra/api/edge"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/index"
 )

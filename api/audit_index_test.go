@@ -16,9 +16,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/apitest"
-	"vertebra/api/audit"
-	"vertebra/api/audit/archive"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

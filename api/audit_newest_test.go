@@ -13,9 +13,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/apitest"
-	"vertebra/api/audit"
-	"vertebra/api/audit/archive"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
 )
 
 // TestPersonIsAnsweredStepByStep asks who looked at a record while searches are slow and find little at once: each answer comes

@@ -14,9 +14,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/mailboxes"
-	messages "vertebra/api/mailboxes/operations"
-	"vertebra/api/service"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	messages "vertebra/api/services/mailboxes/operations"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/people"
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 

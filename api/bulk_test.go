@@ -17,7 +17,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/audit"
+	"vertebra/api/server/audit"
 	"vertebra/bench/people"
 	"vertebra/cluster"
 	"vertebra/storage/record"

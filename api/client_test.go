@@ -15,10 +15,10 @@ import (
 	"github.com/tidwall/sjson"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/demographics"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 

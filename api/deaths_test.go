@@ -14,8 +14,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/events/fact"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/fact"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

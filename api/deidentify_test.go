@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 )
 
 // TestManyPeopleAreWrittenDownOnce: however many a request is about, and however often it names them.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // TestARepeatedCoverageIsNotWrittenAgain: the request that comes again is answered as before, also where

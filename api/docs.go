@@ -8,8 +8,8 @@ import (
 
 	"github.com/klauspost/compress/gzhttp"
 
-	"vertebra/api/openapi"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/openapi"
 )
 
 // The page at /docs, and what it loads.

@@ -16,12 +16,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/demographics"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
-	"vertebra/api/quota"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/quota"
+	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 

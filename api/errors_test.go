@@ -25,10 +25,27 @@ func TestEveryErrorHasARow(t *testing.T) {
 	}
 	found := 0
 	for dir, pkg := range map[string]string{
-		"edge": "api", "access": "access", "audit": "audit", "fhir": "fhir", "demographics": "demographics", "people": "people", "summaries": "summaries", "mailboxes": "mailboxes", "pointers": "pointers", "preferences": "preferences", "safeguarding": "safeguarding", "deidentify": "deidentify", "alias": "alias",
-		"immunisations": "immunisations", "deaths": "deaths", "batchtrace": "batchtrace", "referrals": "referrals", "quality": "quality", "recall": "recall",
-		"submissions": "submissions",
-		"../cluster":  "cluster", "../index": "index", "../storage/record": "record",
+		"server/edge":            "api",
+		"framework/access":       "access",
+		"server/audit":           "audit",
+		"fhir":                   "fhir",
+		"services/demographics":  "demographics",
+		"framework/people":       "people",
+		"services/summaries":     "summaries",
+		"services/mailboxes":     "mailboxes",
+		"services/pointers":      "pointers",
+		"services/preferences":   "preferences",
+		"services/safeguarding":  "safeguarding",
+		"services/deidentify":    "deidentify",
+		"framework/alias":        "alias",
+		"services/immunisations": "immunisations",
+		"services/deaths":        "deaths",
+		"services/batchtrace":    "batchtrace",
+		"services/referrals":     "referrals",
+		"services/quality":       "quality",
+		"services/recall":        "recall",
+		"services/submissions":   "submissions",
+		"../cluster":             "cluster", "../index": "index", "../storage/record": "record",
 	} {
 		for _, name := range exportedErrors(t, dir) {
 			found++

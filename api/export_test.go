@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"vertebra/api/edge"
-	"vertebra/api/events"
-	"vertebra/api/service"
-	"vertebra/api/visibility"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/events"
 	"vertebra/cluster"
 )
 

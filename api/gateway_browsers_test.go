@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
 	"vertebra/api/fhir"
-	"vertebra/api/pointers"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/apitest"
+	"vertebra/api/services/pointers"
 )
 
 // asksFirst makes a browser's preflight and returns the headers that the page may send.

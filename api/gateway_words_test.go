@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 // TestRefusalsBeforeRoutingAreInTheServicesWords: what is refused before a request is an

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/demographics"
-	"vertebra/api/edge"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 

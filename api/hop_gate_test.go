@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 // readAllocations is what a read of a person through the whole edge may allocate: what it

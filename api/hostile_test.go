@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
 )
 
 // The tests of this file are the rows of docs/threat-model.md about hostile input, over real

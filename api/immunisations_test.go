@@ -16,11 +16,11 @@ import (
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc/metadata"
 
-	"vertebra/api/apitest"
-	"vertebra/api/edge"
-	"vertebra/api/events"
-	"vertebra/api/events/fact"
+	"vertebra/api/framework/fact"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/test/bufconn"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 // Clients that ping their connection as often as gRPC lets them, to notice a dead node, are not thrown off for it: neither with a

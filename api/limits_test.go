@@ -22,9 +22,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"vertebra/api/demographics"
-	"vertebra/api/edge"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

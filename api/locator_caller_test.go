@@ -15,12 +15,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/api/tokens"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/tokens"
 )
 
 // newTokenRig is an edge whose tokens are in the cluster.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"vertebra/api"
-	"vertebra/api/edge"
-	"vertebra/api/mailboxes"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -21,10 +21,10 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
 	"vertebra/api/fhir"
-	"vertebra/api/mailboxes"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/apitest"
+	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

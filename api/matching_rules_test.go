@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/demographics"
 	"vertebra/api/fhir"
-	"vertebra/api/mailboxes"
-	"vertebra/api/matching"
-	"vertebra/api/service"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
 

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"testing"
 
-	"vertebra/api/demographics"
 	"vertebra/api/fhir"
-	"vertebra/api/matching"
-	"vertebra/api/service"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/demographics"
 	"vertebra/index"
 )
 

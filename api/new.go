@@ -12,15 +12,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"vertebra/api/access"
-	"vertebra/api/audit/archive"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
-	"vertebra/api/quota"
-	"vertebra/api/registry"
-	"vertebra/api/service"
-	"vertebra/api/tokens"
-	"vertebra/api/tokens/published"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/quota"
+	"vertebra/api/server/registry"
+	"vertebra/api/server/tokens"
+	"vertebra/api/server/tokens/published"
 	"vertebra/cluster"
 )
 

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"vertebra/api/audit/archive"
-	"vertebra/api/edge"
-	"vertebra/api/service"
-	"vertebra/api/tokens"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/tokens"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

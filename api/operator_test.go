@@ -12,8 +12,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/edge"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 	"vertebra/storage/record"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/demographics"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/index"
 	"vertebra/lab/testenv"

@@ -15,13 +15,13 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"vertebra/api/access"
-	"vertebra/api/alias"
-	"vertebra/api/apitest"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
-	"vertebra/api/pointers"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/pointers"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/alias"
-	"vertebra/api/apitest"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
+	"vertebra/api/server/apitest"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/tidwall/gjson"
 	"github.com/tidwall/sjson"
 
-	"vertebra/api/access"
-	"vertebra/api/alias"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

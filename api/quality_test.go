@@ -12,8 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/events/fact"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/fact"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
 )
 
 // operate makes an operator's call.

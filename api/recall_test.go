@@ -15,10 +15,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/pointers"
-	"vertebra/api/prescriptions"
-	"vertebra/api/prescriptions/message"
-	"vertebra/api/prescriptions/operations"
+	"vertebra/api/services/pointers"
+	"vertebra/api/services/prescriptions"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/api/services/prescriptions/operations"
 	"vertebra/storage/record"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"vertebra/api"
-	"vertebra/api/demographics"
 	"vertebra/api/fhir"
-	"vertebra/api/people"
+	"vertebra/api/framework/people"
+	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 

@@ -19,12 +19,12 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/backend"
-	"vertebra/api/edge"
-	"vertebra/api/events"
-	"vertebra/api/service"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/backend"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/apitest"
-	"vertebra/api/edge"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

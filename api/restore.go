@@ -3,8 +3,8 @@ package api
 import (
 	"time"
 
-	"vertebra/api/people"
-	"vertebra/api/service"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

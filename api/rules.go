@@ -3,7 +3,7 @@ package api
 import (
 	"slices"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // Rules are the tables of who may do what, by the name of the service. Each stands beside

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/pointers"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/api/tokens"
+	"vertebra/api/server/tokens"
+	"vertebra/api/services/pointers"
 )
 
 // tableOf is which table the operations of an interface are in.

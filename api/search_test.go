@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 // TestMergedTwice: who was merged, and merged again, is found by what any of the records has, as one

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 )
 
 func TestServerLines(t *testing.T) {

@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api"
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/api/registry"
+	"vertebra/api/server/registry"
 )
 
 func TestSMARTSignIn(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/demographics"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -64,7 +64,7 @@ func TestCallsAreShallow(t *testing.T) {
 		method, reaches string
 		most            int
 	}{
-		{http.MethodPatch, "vertebra/api/demographics.PatchRequest.Rule", mostToRule},
+		{http.MethodPatch, "vertebra/api/services/demographics.PatchRequest.Rule", mostToRule},
 		{http.MethodGet, "vertebra/storage.(*View).Get", mostToRecord},
 	} {
 		frames := stackOf(t, c.reaches, func() {

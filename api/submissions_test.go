@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/mailboxes"
+	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -11,9 +11,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 	"vertebra/cluster"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -12,9 +12,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
-	"vertebra/api/tokens"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/tokens"
 )
 
 // TestSessionsOfAUserEnd: refresh tokens at once, access tokens on every node soon after, and nobody else's. The user

@@ -26,14 +26,14 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/apitest"
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/api/quota"
-	"vertebra/api/registry"
-	"vertebra/api/tokens"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/quota"
+	"vertebra/api/server/registry"
+	"vertebra/api/server/tokens"
 	"vertebra/storage/record"
 )
 

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/access"
-	"vertebra/api/edge"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/edge"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write what the edge answers into the transcripts")

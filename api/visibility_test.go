@@ -15,7 +15,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
-	"vertebra/api/visibility"
+	"vertebra/api/framework/visibility"
 	"vertebra/lab/testenv"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/pointers"
-	"vertebra/api/service"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/pointers"
 	"vertebra/storage/record"
 )
 

@@ -2,15 +2,15 @@ package api_test
 
 import (
 	"vertebra/api"
-	"vertebra/api/demographics"
 	"vertebra/api/fhir"
-	"vertebra/api/immunisations"
-	"vertebra/api/people"
-	"vertebra/api/pointers"
-	"vertebra/api/prescriptions/message"
-	"vertebra/api/referrals"
-	"vertebra/api/service"
-	"vertebra/api/visibility"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/immunisations"
+	"vertebra/api/services/pointers"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/api/services/referrals"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/events"
-	"vertebra/api/mailboxes"
+	"vertebra/api/services/events"
+	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/api/apitest"
+	"vertebra/api/server/apitest"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"vertebra/api/access"
-	"vertebra/api/demographics"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 

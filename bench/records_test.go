@@ -6,8 +6,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/pointers"
-	"vertebra/api/summaries"
+	"vertebra/api/services/pointers"
+	"vertebra/api/services/summaries"
 )
 
 // TestRecords: what is made up is what the services take, the same each time, and is

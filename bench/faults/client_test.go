@@ -4,8 +4,8 @@ import (
 	"net/url"
 	"testing"
 
-	"vertebra/api/access"
-	"vertebra/api/demographics"
+	"vertebra/api/framework/access"
+	"vertebra/api/services/demographics"
 )
 
 // Whoever was just made is looked for in bleve's way: a search that postings serve says nothing of

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"vertebra/api/access"
-	"vertebra/api/demographics"
+	"vertebra/api/framework/access"
+	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/index"
 	"vertebra/storage/record"

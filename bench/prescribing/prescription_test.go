@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/prescriptions/message"
+	"vertebra/api/services/prescriptions/message"
 )
 
 func TestMessagesAreWhatTheServiceTakes(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/quota"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/quota"
 	"vertebra/cmd/vertebra/textfile"
 )
 

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/api"
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 	"vertebra/cmd/vertebra/certs"
 )
 

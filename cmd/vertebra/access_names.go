@@ -17,7 +17,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/fhir"
-	"vertebra/api/registry"
+	"vertebra/api/server/registry"
 )
 
 // nameKind is a kind of thing that operators register under a name.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/api/registry"
+	"vertebra/api/server/registry"
 	"vertebra/bench/load"
 )
 

@@ -26,8 +26,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"vertebra/api/access"
-	"vertebra/api/tokens"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/tokens"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/textfile"
 	"vertebra/storage/sealed"

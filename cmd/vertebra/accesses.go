@@ -11,9 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"vertebra/api/audit"
-	"vertebra/api/audit/archive"
-	"vertebra/api/edge"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/storage"
 	"vertebra/storage/sealed"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/audit"
+	"vertebra/api/server/audit"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"vertebra/api"
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/certs"
 )

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api/access"
-	"vertebra/api/audit"
-	"vertebra/api/audit/archive"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
 	"vertebra/cmd/vertebra/textfile"
 	"vertebra/storage"
 	"vertebra/storage/sealed"

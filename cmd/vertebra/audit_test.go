@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/audit"
+	"vertebra/api/server/audit"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )

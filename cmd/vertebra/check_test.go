@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/demographics"
+	"vertebra/api/services/demographics"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )

@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"vertebra/api/edge"
 	"vertebra/api/fhir"
+	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"

@@ -18,7 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 	"vertebra/cluster/placement"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"vertebra/api"
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // BenchmarkCores reads and changes people through the HTTP handler of a whole node, with tokens and the audit log. There are no

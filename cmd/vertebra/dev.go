@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api/access"
-	"vertebra/api/sandbox"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/sandbox"
 	"vertebra/cmd/vertebra/peoplefile"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // examplePattern matches a shell block and the text block with its output, if one follows.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"vertebra/api/sandbox"
+	"vertebra/api/server/sandbox"
 	"vertebra/cluster"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/wan"

@@ -20,8 +20,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api"
-	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/load"
 	"vertebra/cmd/vertebra/peoplefile"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/preferences"
+	"vertebra/api/services/preferences"
 )
 
 // A mailbox is registered with secrets from standard input or a file; the list has none.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 	"vertebra/cluster"
 	"vertebra/lab/gossipwan"
 )

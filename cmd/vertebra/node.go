@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"vertebra/api"
-	"vertebra/api/access"
-	"vertebra/api/edge"
-	"vertebra/api/edge/unary"
-	"vertebra/api/quota"
-	"vertebra/api/tokens"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/edge/unary"
+	"vertebra/api/server/quota"
+	"vertebra/api/server/tokens"
 	"vertebra/cluster"
 	"vertebra/storage/sealed"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
-	"vertebra/api/mailboxes"
+	"vertebra/api/framework/access"
+	"vertebra/api/services/mailboxes"
 )
 
 // describedExample is one example of /openapi3.json, at one path of its operation.

@@ -20,7 +20,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/edge"
+	"vertebra/api/server/edge"
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/certs"
 )

@@ -19,8 +19,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
 
-	"vertebra/api/access"
-	"vertebra/api/audit/archive"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/audit/archive"
 	"vertebra/cmd/vertebra/certs"
 )
 

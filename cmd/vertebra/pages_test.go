@@ -17,7 +17,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // fillForPages gives a sandbox the record view's example, and the people of testdata/pages.txt.
@@ -240,7 +240,7 @@ func TestPagesOfASandbox(t *testing.T) {
 
 	t.Run("referrals and data quality", func(t *testing.T) {
 		find(t, "9995000059").sees(200, "None open, as far as", "To check with the person: No home address; No full birth date;")
-		message, err := os.ReadFile("../../api/referrals/testdata/referral.json")
+		message, err := os.ReadFile("../../api/services/referrals/testdata/referral.json")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -91,7 +91,7 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 				"NHSD-End-User-Organisation", encode(`{"identifier":[{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"` + organisation + `"}]}`)}
 		}
 	}
-	template, err := os.ReadFile("../../api/referrals/testdata/referral.json")
+	template, err := os.ReadFile("../../api/services/referrals/testdata/referral.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 	"vertebra/storage"
 )
 

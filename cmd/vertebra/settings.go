@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/api/sandbox"
+	"vertebra/api/server/sandbox"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/certs"

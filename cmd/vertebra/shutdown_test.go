@@ -17,7 +17,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/test/bufconn"
 
-	"vertebra/api/edge/unary"
+	"vertebra/api/server/edge/unary"
 )
 
 // slowHealth is a health service whose Check ignores cancellation and returns when finish yields.

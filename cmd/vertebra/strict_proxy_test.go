@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // strictProxy stands between a client that knows the sandbox's tokens and a sandbox with

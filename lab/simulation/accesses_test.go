@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
+	"vertebra/api/framework/access"
 )
 
 // accesses are reads of two people. Each one that was answered is in the person's audit log in the end, unless its node lost

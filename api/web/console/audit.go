@@ -11,8 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	"vertebra/api/web"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"slices"
 
-	"vertebra/api/access"
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	"vertebra/api/web"
 )
 

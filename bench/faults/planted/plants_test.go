@@ -77,7 +77,7 @@ func plants() []plant {
 		},
 		{
 			name:  "copies of a restricted person's address leave in answers",
-			edits: []edit{{"api/edge/concealment.go", "if c.redaction == nil {", "if c != nil {"}},
+			edits: []edit{{"api/server/edge/concealment.go", "if c.redaction == nil {", "if c != nil {"}},
 			pkg:   "./api", test: "^TestWaysOut$",
 		},
 		{
@@ -142,21 +142,21 @@ func plants() []plant {
 		},
 		{
 			name:  "a nominated release forgets what it was going to give",
-			edits: []edit{{"api/prescriptions/nominated.go", "if held.version != 0 {", "if held.version != 0 && held.pharmacy == \"\" {"}},
-			pkg:   "./api/prescriptions", test: "^TestNominatedReleaseGivesEachToOne$",
+			edits: []edit{{"api/services/prescriptions/nominated.go", "if held.version != 0 {", "if held.version != 0 && held.pharmacy == \"\" {"}},
+			pkg:   "./api/services/prescriptions", test: "^TestNominatedReleaseGivesEachToOne$",
 		},
 		{
 			name: "what is with a dispenser is released once more", leases: true,
 			edits: []edit{
-				{"api/prescriptions/machine.go", "t.from.has(from) && t.to.has(to) {", "(t.from.has(from) || e == EventRelease && from == WithDispenser) && t.to.has(to) {"},
-				{"api/prescriptions/machine.go", "t.event == e && t.from.has(from) {", "t.event == e && (t.from.has(from) || e == EventRelease && from == WithDispenser) {"},
+				{"api/services/prescriptions/machine.go", "t.from.has(from) && t.to.has(to) {", "(t.from.has(from) || e == EventRelease && from == WithDispenser) && t.to.has(to) {"},
+				{"api/services/prescriptions/machine.go", "t.event == e && t.from.has(from) {", "t.event == e && (t.from.has(from) || e == EventRelease && from == WithDispenser) {"},
 			},
-			pkg: "./api/prescriptions", test: "^TestReleaseOfEveryState$",
+			pkg: "./api/services/prescriptions", test: "^TestReleaseOfEveryState$",
 		},
 		{
 			name:  "what was to be cancelled is forgotten when it is returned",
-			edits: []edit{{"api/prescriptions/return.go", "\t\t\t\td.cancelIn(place, k, asked)\n", ""}},
-			pkg:   "./api/prescriptions", test: "^TestCancelMarkedAndReturned$",
+			edits: []edit{{"api/services/prescriptions/return.go", "\t\t\t\td.cancelIn(place, k, asked)\n", ""}},
+			pkg:   "./api/services/prescriptions", test: "^TestCancelMarkedAndReturned$",
 		},
 		{
 			name:  "a posting written during a split does not reach the new shard",
@@ -326,16 +326,16 @@ func plants() []plant {
 		},
 		{
 			name:  "a merge leaves the record that stays unrestricted",
-			edits: []edit{{"api/demographics/merged.go", "standing.Security.Stricter(s.noted.security), rec.Version+1", "standing.Security, rec.Version+1"}},
+			edits: []edit{{"api/services/demographics/merged.go", "standing.Security.Stricter(s.noted.security), rec.Version+1", "standing.Security, rec.Version+1"}},
 		},
 		{
 			name:  "accesses that could not be shipped are given up",
-			edits: []edit{{"api/audit/archive/ship.go", "done[i] = err == nil", "done[i] = true"}},
+			edits: []edit{{"api/server/audit/archive/ship.go", "done[i] = err == nil", "done[i] = true"}},
 		},
 		{
 			name:  "a prescription's change is dated by a clock that is behind",
-			edits: []edit{{"api/prescriptions/draft.go", "d.change.At = d.Changes[last].At", "_ = last"}},
-			pkg:   "./api/prescriptions", test: "^TestALogIsInOrderWhenClocksDiffer$",
+			edits: []edit{{"api/services/prescriptions/draft.go", "d.change.At = d.Changes[last].At", "_ = last"}},
+			pkg:   "./api/services/prescriptions", test: "^TestALogIsInOrderWhenClocksDiffer$",
 		},
 	}
 }

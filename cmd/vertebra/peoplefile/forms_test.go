@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 	"pgregory.net/rapid"
 
-	"vertebra/api/demographics"
+	"vertebra/api/services/demographics"
 	"vertebra/bench/people"
 )
 

@@ -1,0 +1,42 @@
+package access_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"vertebra/api/framework/access"
+)
+
+// TestAttributes: what an operator gives an application, its tokens have; a gateway in front says it
+// of its own applications.
+func TestAttributes(t *testing.T) {
+	told := access.Attributes{access.SharingConsent}
+	client, err := access.Client{APIKey: "a"}.Changed(access.ClientChange{APIKey: "a", Attributes: &told})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if caller := client.Grant(time.Now()); !caller.Attributes.Has(access.SharingConsent) || caller.Attributes.Has(access.ConfidentialRemovals) {
+		t.Error(caller.Attributes)
+	}
+	session, _, err := access.Session{Caller: access.Caller{Application: "a"}, TokenID: "1", Expires: time.Now().Add(time.Hour)}.
+		Renewed(client, "1", "2", time.Now())
+	if err != nil || !slices.Equal(session.Caller.Attributes, told) {
+		t.Error("a user's token that is renewed:", session.Caller.Attributes, err)
+	}
+	unknown := access.Attributes{"return-everything"}
+	if _, err := client.Changed(access.ClientChange{APIKey: "a", Attributes: &unknown}); !errors.Is(err, access.ErrBadClient) {
+		t.Error("an attribute that there is not:", err)
+	}
+	caller, err := access.Gateway{}.Identify(t.Context(), func(name string) (string, bool) {
+		value, sent := map[string]string{
+			"NHSD-Access-Mode": "application-restricted", "NHSD-Application-ID": "a",
+			"Nhse-Pds-Custom-Attributes": "return-empty-address-lines, return-confidential-reason-for-removal",
+		}[name]
+		return value, sent
+	})
+	if err != nil || !slices.Equal(caller.Attributes, access.Attributes{access.ConfidentialRemovals}) {
+		t.Error("from a gateway:", caller.Attributes, err)
+	}
+}

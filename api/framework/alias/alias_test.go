@@ -1,0 +1,183 @@
+package alias_test
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"testing"
+
+	"vertebra/api/framework/alias"
+	"vertebra/storage/record"
+)
+
+var thing = alias.Name{Kind: "thing", ID: "7"}
+
+// place runs a placement to its end.
+func (w *world) place(t *testing.T, m alias.Making) (*record.Outcome, error) {
+	t.Helper()
+	p, err := alias.NewPlacement(m, w.random, w.now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.run(p)
+	if !p.Ended() {
+		t.Fatal("it has not ended")
+	}
+	return p.Result()
+}
+
+// TestRetry: the same request again hears of its outcome, and leaves nothing behind.
+func TestRetry(t *testing.T) {
+	w, request := newWorld(1), record.RequestID{1}
+	m := making(thing, people[0], request)
+	if _, err := w.place(t, m); err != nil {
+		t.Fatal(err)
+	}
+	if replay, err := w.place(t, m); err != nil || replay == nil {
+		t.Errorf("again: %v, %v", replay, err)
+	}
+	w.run(&removal{name: thing})
+	replay, err := w.place(t, m)
+	if _, left, _ := alias.Locate(w, thing); err != nil || replay == nil || left {
+		t.Errorf("after it was deleted: %v, %v, an alias %t", replay, err, left)
+	}
+}
+
+// TestRefusalOfTheRule: what Make refuses is the end, and no alias stays.
+func TestRefusalOfTheRule(t *testing.T) {
+	w, m, no := newWorld(1), making(thing, people[0], record.RequestID{}), errors.New("no")
+	m.Make = func(record.Reader, alias.Name, alias.Attempt) (record.Mutation, error) { return record.Mutation{}, no }
+	_, err := w.place(t, m)
+	if !errors.Is(err, no) {
+		t.Errorf("ended with %v", err)
+	}
+	if _, left, _ := alias.Locate(w, thing); left {
+		t.Error("an alias is left")
+	}
+}
+
+// TestDrawn: a server's id is one decision, drawn again where it is taken, and the end
+// when none is free.
+func TestDrawn(t *testing.T) {
+	w, drawn := newWorld(1), 0
+	home := func() (n alias.Name, err error) {
+		for n.Kind = "thing"; ; drawn++ {
+			if n.ID = strconv.Itoa(drawn / 2); n.AtHome(people[0]) { // each twice
+				drawn++
+				return n, nil
+			}
+		}
+	}
+	for range 2 {
+		m := making(alias.Name{}, people[0], record.RequestID{})
+		m.Draw = home
+		if _, err := w.place(t, m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(w.Records) != 4 || len(w.Outcomes) != 2 {
+		t.Errorf("%d records in %d decisions", len(w.Records), len(w.Outcomes))
+	}
+	m := making(alias.Name{}, people[0], record.RequestID{})
+	m.Draw = func() (alias.Name, error) { drawn = 0; return home() }
+	if _, err := w.place(t, m); !errors.Is(err, alias.ErrContended) {
+		t.Errorf("only one id: %v", err)
+	}
+}
+
+// TestEndless: an id that is taken over without end is refused some day, and again
+// free a day after.
+func TestEndless(t *testing.T) {
+	w := newWorld(1)
+	takeOver := func() (err error) {
+		p, err := alias.NewPlacement(making(thing, people[0], record.RequestID{}), w.random, w.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before := w.attempt(t)
+		for w.attempt(t) == before { // until the alias is ours: then it crashes
+			step, more := p.Next(w.now)
+			if !more {
+				_, err := p.Result()
+				return err
+			}
+			w.now = w.now.Add(step.Wait)
+			p.Heard(w.decide(step))
+		}
+		return nil
+	}
+	var err error
+	n := 0
+	for ; err == nil && n < 1000; n++ {
+		err = takeOver()
+	}
+	if !errors.Is(err, alias.ErrTooManyRefusals) || n < 200 {
+		t.Errorf("after %d: %v", n, err)
+	}
+	w.now = w.now.Add(48 * alias.Hold * 1200)
+	if err := takeOver(); err != nil {
+		t.Errorf("later: %v", err)
+	}
+}
+
+// attempt is the one that the alias names.
+func (w *world) attempt(t *testing.T) alias.Attempt {
+	t.Helper()
+	a, _, err := alias.Locate(w, thing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a.Attempt
+}
+
+// TestCorrupt: what this package did not write is a fault without a person's name.
+func TestCorrupt(t *testing.T) {
+	for _, table := range []record.Table{record.Aliases, record.AliasRefusals} {
+		w := newWorld(1)
+		key := record.Key{Subject: thing.Subject(), Table: table}
+		if table == record.AliasRefusals {
+			key.Subject, key.Rest = people[0], string(thing.Subject())
+		}
+		w.Records[key] = record.Record{Key: key, Version: 1, Body: []byte("x")}
+		_, err := w.place(t, making(thing, people[0], record.RequestID{}))
+		if !errors.Is(err, alias.ErrCorrupt) || strings.Contains(err.Error(), string(people[0])) {
+			t.Errorf("table %d: %v", table, err)
+		}
+	}
+}
+
+// TestJoin: a new id in the person's shard takes one mutation, a wrong hint the usual two, and after a split either is
+// taken and deleted alike.
+func TestJoin(t *testing.T) {
+	for _, c := range []struct {
+		hint, oneShard bool
+		mutations      uint64
+	}{{true, true, 1}, {true, false, 2}, {false, true, 2}} {
+		w := newWorld(1)
+		w.OneShard = c.oneShard
+		place := func(m alias.Making) error {
+			p, err := alias.NewPlacement(m, w.random, w.now)
+			if err != nil {
+				t.Fatal(err)
+			}
+			p.Join(func(_, _ record.Subject) bool { return c.hint })
+			w.run(p)
+			_, err = p.Result()
+			return err
+		}
+		if err := place(making(thing, people[0], record.RequestID{})); err != nil || w.Index != c.mutations {
+			t.Errorf("%+v: %d mutations, %v", c, w.Index, err)
+		}
+		faulty := making(thing, people[1], record.RequestID{})
+		faulty.Make = func(record.Reader, alias.Name, alias.Attempt) (record.Mutation, error) {
+			return record.Mutation{}, errors.New("no")
+		}
+		if taken, ok := errors.AsType[*alias.TakenError](place(faulty)); !ok || taken.Person != people[0] {
+			t.Errorf("%+v: the id is not reported as taken", c)
+		}
+		w.OneShard = false
+		if w.run(&removal{name: thing}); len(w.Records) != 0 {
+			t.Errorf("%+v: %d records are left", c, len(w.Records))
+		}
+	}
+}

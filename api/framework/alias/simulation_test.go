@@ -1,0 +1,276 @@
+package alias_test
+
+import (
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"vertebra/api/framework/alias"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+// table is where the test's records are.
+const table = record.Table(200)
+
+// world is a cluster's records, decided on one at a time.
+type world struct {
+	*recordtest.Shelf
+	now    time.Time
+	random *rand.ChaCha8
+}
+
+func newWorld(seed byte) *world {
+	w := &world{recordtest.New(), time.Date(2024, 5, 6, 12, 0, 0, 0, time.UTC), rand.NewChaCha8([32]byte{seed})}
+	w.Strict = true
+	return w
+}
+
+// apply makes a mutation. A request that was made is not made again.
+func (w *world) apply(m record.Mutation) error {
+	if _, known := w.Outcomes[recordtest.Request{Slot: m.Subject.Slot(), ID: m.Request}]; known {
+		return nil
+	}
+	return w.Apply(m)
+}
+
+// decide takes a step.
+func (w *world) decide(step alias.Step) (*record.Outcome, error) {
+	return w.Decide(step.Subject, step.Request, step.Rule)
+}
+
+// run runs a procedure to its end.
+func (w *world) run(p alias.Procedure) {
+	for {
+		step, more := p.Next(w.now)
+		if !more {
+			return
+		}
+		w.now = w.now.Add(step.Wait)
+		p.Heard(w.decide(step))
+	}
+}
+
+func key(person record.Subject, n alias.Name) record.Key {
+	return record.Key{Subject: person, Table: table, Rest: n.ID}
+}
+
+func exists(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
+	rec, found, err := r.Get(key(person, n))
+	m.Reads = append(m.Reads, record.Read{Key: key(person, n), Version: rec.Version})
+	return found, err
+}
+
+// making is a record of nothing but its attempt.
+func making(n alias.Name, person record.Subject, request record.RequestID) alias.Making {
+	return alias.Making{
+		Name: n, Person: person, Request: request, Exists: exists,
+		Make: func(_ record.Reader, n alias.Name, a alias.Attempt) (m record.Mutation, err error) {
+			m.Writes = []record.Write{{Key: key(person, n), Version: a.Version(), Body: a[:]}}
+			return m, nil
+		},
+	}
+}
+
+// removal deletes the record of an id: looks, removes, forgets.
+type removal struct {
+	name   alias.Name
+	found  alias.Alias
+	there  bool
+	looked bool
+	rest   alias.Procedure
+}
+
+func (d *removal) Next(now time.Time) (alias.Step, bool) {
+	switch {
+	case d.rest != nil:
+		return d.rest.Next(now)
+	case d.looked && d.found.Person == "":
+		return alias.Step{}, false
+	case d.looked:
+		return alias.Step{Subject: d.found.Person, Rule: d.remove}, true
+	}
+	return alias.Step{Subject: d.name.Subject(), Rule: func(r record.Reader) (m record.Mutation, err error) {
+		d.found, _, err = alias.Locate(r, d.name)
+		return m, err
+	}}, true
+}
+
+func (d *removal) remove(r record.Reader) (m record.Mutation, err error) {
+	rec, found, err := r.Get(key(d.found.Person, d.name))
+	if d.there = found; err != nil || !found {
+		return m, err
+	}
+	m = record.Mutation{Subject: d.found.Person, Reads: []record.Read{{Key: rec.Key, Version: rec.Version}}, Writes: []record.Write{{Key: rec.Key}}}
+	d.found.Attempt = alias.Attempt(rec.Body)
+	if d.name.AtHome(d.found.Person) {
+		err = alias.Remove(r, &m, d.name, d.found.Attempt)
+	}
+	return m, err
+}
+
+func (d *removal) Heard(replay *record.Outcome, err error) {
+	switch {
+	case d.rest != nil:
+		d.rest.Heard(replay, err)
+	case err != nil:
+		d.rest = &alias.Sequel{}
+	case !d.looked:
+		d.looked = true
+	case d.there:
+		d.rest = alias.NewForgetting(d.name, d.found)
+	default:
+		d.rest = alias.NewAbandonment(d.name, d.found, exists)
+	}
+}
+
+// simulation is one id and everything that is under way about it.
+type simulation struct {
+	*rapid.T
+	*world
+	name  alias.Name
+	limbo []record.Mutation
+}
+
+// TestNeverTwoRecordsOfOneID runs some clients on one id, step by step in any order:
+// they make it about several people, delete it, abandon what they find. Between any two
+// steps a client may crash or hear that the outcome of a step is unknown; what it
+// proposed then may still be applied, at any later time, or never. Shards split and merge. After every mutation
+// there is at most one record, where the alias leads; and whoever comes last finds
+// the id in order.
+func TestNeverTwoRecordsOfOneID(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := &simulation{T: t, world: newWorld(rapid.Byte().Draw(t, "seed")), name: alias.Name{Kind: "thing", ID: "7"}}
+		for home, n := rapid.Bool().Draw(t, "at home"), 0; home && !s.name.AtHome(people[0]); n++ {
+			s.name.ID = strconv.Itoa(n)
+		}
+		s.OneShard = rapid.Bool().Draw(t, "one shard")
+		clients := make([]alias.Procedure, rapid.IntRange(2, 4).Draw(t, "clients"))
+		for i := range clients {
+			clients[i] = s.client()
+		}
+		for range 100 {
+			s.act(rapid.SampledFrom(clients).Draw(t, "client"))
+			s.look()
+			if rapid.IntRange(0, 9).Draw(t, "split or merge") == 9 {
+				s.OneShard = !s.OneShard
+			}
+		}
+		s.settle()
+	})
+}
+
+var people = []record.Subject{"9990000018", "9990000026", "9990000034"}
+
+func (s *simulation) client() alias.Procedure {
+	switch rapid.SampledFrom([]string{"make", "make", "remove", "repair"}).Draw(s.T, "what") {
+	case "remove":
+		return &removal{name: s.name}
+	case "repair":
+		return &repair{world: s.world, name: s.name}
+	}
+	var request record.RequestID
+	if rapid.Bool().Draw(s.T, "request") {
+		request[0] = byte(rapid.IntRange(1, 3).Draw(s.T, "which"))
+	}
+	return s.maker(rapid.SampledFrom(people).Draw(s.T, "person"), request)
+}
+
+func (s *simulation) maker(person record.Subject, request record.RequestID) *alias.Placement {
+	p, err := alias.NewPlacement(making(s.name, person, request), s.random, s.now)
+	if err != nil {
+		s.Fatal(err)
+	}
+	p.Join(func(_, _ record.Subject) bool { return rapid.Bool().Draw(s.T, "hint") })
+	return p
+}
+
+// repair is what a reader does that finds an alias and no record.
+type repair struct {
+	world *world
+	name  alias.Name
+	alias.Sequel
+	begun bool
+}
+
+func (r *repair) Next(now time.Time) (alias.Step, bool) {
+	if found, ok, err := alias.Locate(r.world, r.name); !r.begun && err == nil && ok {
+		r.begun = true
+		r.Add(alias.NewAbandonment(r.name, found, exists))
+	}
+	return r.Sequel.Next(now)
+}
+
+func (s *simulation) act(p alias.Procedure) {
+	if len(s.limbo) > 0 && rapid.IntRange(0, 3).Draw(s.T, "late") == 0 {
+		if err := s.apply(s.limbo[0]); err != nil && !errors.Is(err, recordtest.ErrCondition) && !errors.Is(err, recordtest.ErrSlots) {
+			s.Fatal(err)
+		}
+		s.limbo = s.limbo[1:]
+		return
+	}
+	step, more := p.Next(s.now)
+	if !more {
+		return
+	}
+	switch rapid.SampledFrom([]string{"", "", "", "", "", "later", "unknown"}).Draw(s.T, "how") {
+	case "later":
+		s.now = s.now.Add(alias.Hold)
+	case "unknown":
+		if m, err := step.Rule(s); err == nil && len(m.Writes) > 0 {
+			s.limbo = append(s.limbo, m)
+		}
+		p.Heard(nil, errors.New("outcome unknown"))
+	default:
+		s.now = s.now.Add(step.Wait)
+		replay, err := s.decide(step)
+		if errors.Is(err, recordtest.ErrCondition) || errors.Is(err, recordtest.ErrSlots) {
+			s.Fatal("decided on what was just read, and refused")
+		}
+		p.Heard(replay, err)
+	}
+}
+
+// look checks the invariant and returns whom the record is about, "" for none.
+func (s *simulation) look() (person record.Subject) {
+	for k := range s.Records {
+		if k.Table == table && person != "" {
+			s.Fatal("two records of one id")
+		} else if k.Table == table {
+			person = k.Subject
+		}
+	}
+	found, ok, err := alias.Locate(s, s.name)
+	if err != nil || person != "" && (!ok || found.Person != person) {
+		s.Fatalf("the alias does not lead to the record: %v", err)
+	}
+	return person
+}
+
+// settle has a last reader repair the id, then a last writer make it: that one is told
+// the truth, and what is there then goes without a trace.
+func (s *simulation) settle() {
+	s.now = s.now.Add(alias.Hold + time.Second)
+	s.run(&repair{world: s.world, name: s.name})
+	person := s.look()
+	if _, left, _ := alias.Locate(s, s.name); left != (person != "") {
+		s.Fatal("an alias dangles behind a repair")
+	}
+	last := s.maker(people[0], record.RequestID{})
+	s.run(last)
+	_, err := last.Result()
+	var taken *alias.TakenError
+	if person == "" && err != nil || person != "" && (!errors.As(err, &taken) || taken.Person != person) || s.look() == "" {
+		s.Fatalf("the last one is told %v", err)
+	}
+	s.run(&removal{name: s.name})
+	for k := range s.Records {
+		if k.Table != record.AliasRefusals {
+			s.Fatalf("left behind in table %d", k.Table)
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package people_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+// number is an NHS number that a letter stands for.
+func number(letter string) fhir.Number { return fhir.Number(strings.Repeat(letter, 10)) }
+
+// linked is a shard with people: "a>b" was merged into b, "b<a" notes that a was merged into b, "a!" is nobody's, "aR" restricted.
+func linked(t *testing.T, links string) people.Shards {
+	t.Helper()
+	s := recordtest.New()
+	for _, link := range strings.Fields(links) {
+		of := number(link[:1])
+		if strings.Contains(link, "<") {
+			m := people.Note{Of: of}
+			for _, old := range link[2:] {
+				m.Numbers = append(m.Numbers, number(string(old)))
+			}
+			if err := s.Apply(m.Write()); err != nil {
+				t.Fatal(err)
+			}
+			continue
+		}
+		a := people.Attributes{Standing: people.Standing{Security: people.Unrestricted}}
+		switch link[1:2] {
+		case ">":
+			a.Status = people.Status{State: people.Superseded, MergedInto: number(link[2:])}
+		case "!":
+			a.Status.State = people.Invalidated
+		case "R":
+			a.Security = people.Restricted
+		}
+		attributes, err := a.Bytes()
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Records[people.Key(of)] = record.Record{Key: people.Key(of), Version: 1, Attributes: attributes, Body: []byte("{}")}
+	}
+	return func(_ context.Context, _ record.Subject, look func(record.Reader) error) error { return look(s) }
+}
+
+// TestNumbers: from whichever number of a person one begins, all are found, and none that is another's.
+func TestNumbers(t *testing.T) {
+	for _, c := range []struct{ links, from, numbers, retained string }{
+		{"", "a", "a", "a"}, // nobody is known here
+		{"a.", "a", "a", "a"},
+		{"a>b b. b<a", "a", "ab", "b"},
+		{"a>b b. b<a", "b", "ba", "b"},
+		{"a>b b>c c. d>c b<a c<bd", "b", "bcad", "c"},
+		{"a. b. b<a", "b", "b", "b"},         // the merge was taken back
+		{"a>c b. c. b<a c<a", "b", "b", "b"}, // or made into another
+		{"a>b b>a a<b b<a", "a", "", ""},     // a circle
+	} {
+		s := linked(t, c.links)
+		numbers, err := s.Numbers(t.Context(), number(c.from))
+		found := ""
+		for _, n := range numbers {
+			found += string(n[:1])
+		}
+		if circle := errors.Is(err, people.ErrCircle); circle != (c.numbers == "") || !circle && (err != nil || found != c.numbers) {
+			t.Errorf("%s: from %s: %s %v", c.links, c.from, found, err)
+		}
+		holder, err := s.Retained(t.Context(), number(c.from))
+		if circle := errors.Is(err, people.ErrCircle); circle != (c.retained == "") || !circle && (err != nil || holder.Number != number(c.retained)) {
+			t.Errorf("%s: from %s: retained %s %v", c.links, c.from, holder.Number, err)
+		}
+	}
+}
+
+// TestRetained: a person is as restricted as the strictest of the records on the way, and conceals what the last one hides.
+func TestRetained(t *testing.T) {
+	for _, c := range []struct {
+		links       string
+		security    people.Security
+		invalidated bool
+		concealed   bool
+	}{
+		{"a. ", people.Unrestricted, false, false},
+		{"a>b bR", people.Restricted, false, true},
+		{"a>b b!", people.Unrestricted, true, true},
+	} {
+		h, err := linked(t, c.links).Retained(t.Context(), number("a"))
+		if err != nil || h.Security != c.security || h.Invalidated != c.invalidated || (h.Concealed != nil) != c.concealed {
+			t.Errorf("%s: %+v %v", c.links, h, err)
+		}
+	}
+}

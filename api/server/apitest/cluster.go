@@ -1,0 +1,248 @@
+package apitest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/index"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+// Cluster is an backend.Cluster in memory. It is safe for concurrent use. The zero
+// value is empty and stands at the zero time.
+type Cluster struct {
+	// Time is what Now returns.
+	Time time.Time
+	// The replica at hand, which answers what it may, is Stale old and lacks the newest
+	// Behind mutations. All else is answered by the leader, unless it is Leaderless: then
+	// by cluster.ErrUnavailable.
+	Stale      time.Duration
+	Behind     uint64
+	Leaderless bool
+	// Before is called before each call, with its name; an error is the call's answer.
+	Before func(ctx context.Context, name string) error
+	// Applied is called behind each mutation that was made; an error is Decide's answer
+	// although the mutation was made.
+	Applied func(m record.Mutation) error
+
+	mu    sync.Mutex
+	shelf *recordtest.Shelf // nil as long as nothing was called
+}
+
+var _ backend.Cluster = (*Cluster)(nil)
+
+func (c *Cluster) before(ctx context.Context, name string) error {
+	if c.Before != nil {
+		return c.Before(ctx, name)
+	}
+	return nil
+}
+
+// lock returns the shard, for as long as the caller needs it.
+func (c *Cluster) lock() (s *recordtest.Shelf, unlock func()) {
+	c.mu.Lock()
+	if c.shelf == nil {
+		c.shelf = recordtest.New()
+	}
+	return c.shelf, c.mu.Unlock
+}
+
+// Now implements backend.Cluster.
+func (c *Cluster) Now() time.Time { return c.Time }
+
+// Shard implements backend.Cluster: there is one.
+func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
+
+// Leaders implements backend.Cluster: they have no address.
+func (c *Cluster) Leaders() []cluster.Led { return nil }
+
+// View implements backend.Cluster.
+func (c *Cluster) View(ctx context.Context, _ record.Subject, f cluster.Freshness) (backend.View, error) {
+	if err := c.before(ctx, "View"); err != nil {
+		return nil, err
+	}
+	shelf, unlock := c.lock()
+	defer unlock()
+	at, age, err := c.choose(shelf, f)
+	if err != nil {
+		return nil, err
+	}
+	return &view{c, at, age}, nil
+}
+
+// ControlRecords implements backend.Cluster.
+func (c *Cluster) ControlRecords(ctx context.Context, table record.Table) (all []record.Record, err error) {
+	if err := c.before(ctx, "ControlRecords"); err != nil {
+		return nil, err
+	}
+	shelf, unlock := c.lock()
+	defer unlock()
+	for key, r := range shelf.Records {
+		if key.Table == table && key.Slot() == record.ControlSlot {
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
+// choose returns where a read that is as fresh as asked for stands, and how old it is.
+func (c *Cluster) choose(shelf *recordtest.Shelf, f cluster.Freshness) (at uint64, age time.Duration, err error) {
+	at = shelf.Index - min(c.Behind, shelf.Index)
+	reached := f.Position.Of(1).Index <= at+1
+	switch {
+	case reached && f.Level == cluster.Bounded && c.Stale <= f.MaxAge:
+		return at, c.Stale, nil
+	case reached && f.Level == cluster.Positioned:
+		return at, cluster.AgeUnknown, nil
+	case c.Leaderless:
+		return 0, 0, &cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}
+	case f.Position.Of(1).Index > shelf.Index+1:
+		return 0, 0, cluster.ErrBadPosition
+	}
+	return shelf.Index, 0, nil
+}
+
+// Decide implements backend.Cluster. Decisions are taken one at a time.
+func (c *Cluster) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (backend.Decided, error) {
+	if err := c.before(ctx, "Decide"); err != nil {
+		return backend.Decided{}, err
+	}
+	shelf, unlock := c.lock()
+	at, _, err := c.choose(shelf, cluster.Freshness{})
+	outcome, known := shelf.Outcomes[recordtest.Request{Slot: subject.Slot(), ID: request}]
+	unlock()
+	switch {
+	case err != nil:
+		return backend.Decided{}, err
+	case known:
+		return backend.Decided{Position: position(at), Replay: &outcome}, nil
+	}
+	for {
+		m, err := rule(&view{c, at, 0})
+		if err != nil || m.IsZero() {
+			return backend.Decided{Position: position(at)}, err
+		}
+		at, err = c.apply(m)
+		switch {
+		case errors.Is(err, recordtest.ErrCondition):
+			continue
+		case err == nil && c.Applied != nil:
+			err = c.Applied(m)
+		}
+		return backend.Decided{Position: position(at)}, err
+	}
+}
+
+// apply makes a mutation and returns where the shard then stands.
+func (c *Cluster) apply(m record.Mutation) (index uint64, err error) {
+	shelf, unlock := c.lock()
+	defer unlock()
+	m.Time = c.Time.UnixMicro()
+	err = shelf.Apply(m)
+	return shelf.Index, err
+}
+
+// DecideAll implements backend.Cluster.
+func (c *Cluster) DecideAll(ctx context.Context, asks []backend.Ask) []backend.Answer {
+	answers := make([]backend.Answer, len(asks))
+	for i, ask := range asks {
+		answers[i].Decided, answers[i].Err = c.Decide(ctx, ask.Subject, ask.Request, ask.Rule)
+	}
+	return answers
+}
+
+// Search implements backend.Cluster by looking at every document. The documents are the
+// newest, wherever the search stands.
+func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.Found, error) {
+	if err := c.before(ctx, "Search"); err != nil {
+		return backend.Found{}, err
+	}
+	shelf, unlock := c.lock()
+	defer unlock()
+	at, age, err := c.choose(shelf, f)
+	if err != nil {
+		return backend.Found{}, err
+	}
+	found := backend.Found{Position: position(at), Age: age}
+	for key, document := range shelf.Documents {
+		if uint8(key.Table) != q.Profile.Number || !q.Matches(document) { // a profile has the number of its table
+			continue
+		}
+		if match, ok := q.Check(document); ok {
+			found.Matches = append(found.Matches, match)
+		}
+	}
+	slices.SortFunc(found.Matches, func(a, b index.Match) int { return cmp.Compare(a.Of, b.Of) })
+	found.TooMany = len(found.Matches) > q.Limit
+	found.View = func(ctx context.Context, _ record.Subject) (backend.View, error) {
+		if err := c.before(ctx, "ViewFound"); err != nil {
+			return nil, err
+		}
+		return &view{c, at, age}, nil
+	}
+	return found, nil
+}
+
+// Writes is how many mutations were made.
+func (c *Cluster) Writes() uint64 {
+	shelf, unlock := c.lock()
+	defer unlock()
+	return shelf.Index
+}
+
+func position(index uint64) cluster.Position {
+	return cluster.Position{}.With(cluster.Place{Shard: 1, Index: index + 1})
+}
+
+// view is the shard at one index.
+type view struct {
+	cluster *Cluster
+	at      uint64
+	age     time.Duration
+}
+
+// Get implements backend.View.
+func (v *view) Get(key record.Key) (record.Record, bool, error) {
+	shelf, unlock := v.cluster.lock()
+	defer unlock()
+	return shelf.At(v.at).Get(key)
+}
+
+// Scan implements backend.View.
+func (v *view) Scan(subject record.Subject, table record.Table) iter.Seq2[record.Record, error] {
+	return v.ScanFrom(subject, table, "")
+}
+
+// ScanFrom implements backend.View.
+func (v *view) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
+	shelf, unlock := v.cluster.lock()
+	defer unlock()
+	return shelf.At(v.at).ScanFrom(subject, table, from)
+}
+
+// History implements backend.View.
+func (v *view) History(key record.Key) iter.Seq2[record.Record, error] {
+	shelf, unlock := v.cluster.lock()
+	defer unlock()
+	return shelf.At(v.at).History(key)
+}
+
+// Covers implements backend.View.
+func (v *view) Covers(record.Subject) bool { return true }
+
+// Position implements backend.View.
+func (v *view) Position() cluster.Position { return position(v.at) }
+
+// Age implements backend.View.
+func (v *view) Age() time.Duration { return v.age }
+
+// Close implements backend.View.
+func (v *view) Close() {}

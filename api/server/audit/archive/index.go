@@ -1,0 +1,224 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"vertebra/api/server/audit"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// The index of who is in which blocks of the audit log (audit.PeopleIndex) is made by timers: its record in each shard is
+// due when the next step is.
+
+const (
+	// indexEvery is how often the index of a shard takes new blocks up.
+	indexEvery = 10 * time.Minute
+	// indexTold is how long other nodes may take to know that all heed an index.
+	indexTold = 10 * time.Second
+	// Where there is more to do at once, as after an upgrade with years of blocks, a step rests for as long as it took while
+	// goroutines wait for a core longer than indexWait, and else for one part in indexRest of that time.
+	indexRest = 4
+	indexWait = time.Millisecond
+)
+
+// errIndexChanged: another node makes the index now.
+var errIndexChanged = errors.New("archive: the audit log's index was changed meanwhile")
+
+// homeOf is the subject under which a shard's blocks are kept: the first of a row of names that falls into it. The shard is one
+// that the cluster was formed with: splits leave the blocks and the index of its people together, in one of its parts.
+func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
+	for n := 0; ; n++ {
+		if name := record.Subject("audit/" + strconv.Itoa(n)); backend.FirstShard(c, name) == shard {
+			return name
+		}
+	}
+}
+
+// Indexer makes the indexes of a node's shards: one step at a time, since each takes a core and some memory, and at rest in
+// between.
+type Indexer struct {
+	Cluster backend.Cluster
+	Log     *slog.Logger
+	// CoreWait is how long goroutines have waited for a core since it was last called.
+	CoreWait func() time.Duration
+
+	mu    sync.Mutex // held while a step is made
+	begun bool
+}
+
+// Due is the cluster.TimerTask of record.AuditIndexes.
+func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
+	if !x.mu.TryLock() {
+		return nil, cluster.ErrLater
+	}
+	return func(ctx context.Context) cluster.TimerRule {
+		defer x.mu.Unlock()
+		began := time.Now()
+		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.UsualSteps, x.Log)
+		if err == nil && step.More {
+			step.Rest = time.Since(began) // as long as the step took, and less where cores are free
+			if waited := x.CoreWait(); x.begun && waited <= indexWait {
+				step.Rest /= indexRest
+			}
+			x.begun = true // the first wait is of all the time before
+		}
+		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
+			if err != nil {
+				return record.Mutation{}, err
+			}
+			return step.Finish(v, now)
+		}
+	}, nil
+}
+
+// IndexedStep is a step of a shard's index that is made but for the record that says so.
+type IndexedStep struct {
+	home  record.Subject
+	was   uint64 // the record's version
+	index audit.PeopleIndex
+	// More: there is more to do at once. Rest is how long to wait with the next step.
+	More bool
+	Rest time.Duration
+}
+
+// IndexStep makes one step of a shard's index.
+func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, sizes audit.StepSizes, log *slog.Logger) (*IndexedStep, error) {
+	view, err := over.View(ctx, home, cluster.Freshness{})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	rec, found, err := view.Get(audit.IndexKey(home))
+	if err != nil {
+		return nil, err
+	}
+	if !found {
+		return nil, errIndexChanged
+	}
+	s := &IndexedStep{home: home, was: rec.Version, Rest: indexEvery}
+	if s.index, err = audit.DecodePeopleIndex(rec); err != nil {
+		return nil, err
+	}
+	find := func(from, to time.Time, limit int) ([]audit.FoundBlock, bool, error) {
+		q := (&audit.Question{}).Query(from, to, limit)
+		q.In = string(home)
+		found, err := over.Search(ctx, q, cluster.Freshness{})
+		if errors.Is(err, cluster.ErrTooBroad) {
+			return nil, false, nil
+		}
+		if err != nil {
+			return nil, false, err
+		}
+		blocks, err := foundBlocks(found)
+		return blocks, !found.TooMany, err
+	}
+	var damaged int
+	s.More, damaged, err = s.index.Step(view, home, over.Now(), sizes, find, func(writes []record.Write) error {
+		_, err := over.Decide(ctx, home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return s.write(v, writes) })
+		return err
+	})
+	if damaged > 0 {
+		log.Error("blocks of the audit log cannot be read: who is in them cannot be found any more", "blocks", damaged)
+	}
+	return s, err
+}
+
+// write writes while the record is as the step found it: who led the shard before, and does not know that it does no more,
+// changes nothing.
+func (s *IndexedStep) write(v record.Reader, writes []record.Write) (record.Mutation, error) {
+	now, _, err := v.Get(audit.IndexKey(s.home))
+	if err == nil && now.Version != s.was {
+		err = errIndexChanged
+	}
+	return record.Mutation{Subject: s.home, Reads: []record.Read{{Key: audit.IndexKey(s.home), Version: s.was}}, Writes: writes}, err
+}
+
+// Finish has the index know of the step.
+func (s *IndexedStep) Finish(v record.Reader, now time.Time) (record.Mutation, error) {
+	write, err := s.index.Write(s.home, s.was+1, now.Add(s.Rest))
+	if err != nil {
+		return record.Mutation{}, err
+	}
+	return s.write(v, []record.Write{write})
+}
+
+// heedIndex makes the mutation that writes a block one that the shard's index does not miss. Where there is none it begins
+// one, once all nodes heed it.
+func (s *Shipper) heedIndex(v record.Reader, m *record.Mutation) error {
+	key := audit.IndexKey(m.Subject)
+	indexed, found, err := v.Get(key)
+	switch {
+	case err != nil:
+		return err
+	case found:
+		m.Writes, err = audit.Admit(m.Writes[0], indexed)
+	case s.Indexed != nil && s.Indexed():
+		now := s.Cluster.Now()
+		fresh := audit.NewPeopleIndex(now)
+		var write record.Write
+		write, err = fresh.Write(m.Subject, 1, now.Add(indexTold))
+		m.Writes = append(m.Writes, write)
+	default:
+		return nil
+	}
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: indexed.Version})
+	return err
+}
+
+// indexed is what the index of a person's shard says of a question.
+type indexed struct {
+	// blocks are those in which there may be answers, oldest first.
+	blocks []audit.FoundBlock
+	// through is the time through which the index has all; zero where it cannot tell.
+	through time.Time
+	// late, unless it is zero, is the second at which blocks are found that came after others of their time were taken up;
+	// where it is zero they are found at any time behind through.
+	late time.Time
+}
+
+// indexedBlocks asks the index. Of blocks with only the person's own accesses it leaves out all but the newest own.
+func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Question, own int) (of indexed, err error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	home := homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person))
+	view, err := a.Cluster.View(ctx, home, cluster.Freshness{})
+	if err != nil {
+		return of, err
+	}
+	defer view.Close()
+	rec, found, err := view.Get(audit.IndexKey(home))
+	if err != nil || !found {
+		return of, err
+	}
+	index, err := audit.DecodePeopleIndex(rec)
+	if err != nil || index.Through == 0 {
+		return of, err
+	}
+	places, listed, err := index.Find(view, home, q)
+	if err != nil || !listed {
+		return of, err
+	}
+	for i := len(places) - 1; i >= 0; i-- {
+		if places[i].Own {
+			if own--; own < 0 {
+				continue
+			}
+		}
+		key := record.Key{Subject: home, Table: record.AuditBlocks, Rest: places[i].Rest()}
+		of.blocks = append(of.blocks, audit.FoundBlock{Key: key, Time: places[i].Time})
+	}
+	slices.Reverse(of.blocks)
+	of.through = time.Unix(index.Through, 0)
+	if index.Filling {
+		of.late = time.Unix(index.Closed+1, 0)
+	}
+	return of, nil
+}

@@ -1,0 +1,159 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"vertebra/api/server/audit"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// A person's question is answered in a moment however many blocks there are: the newest are looked through first, and what
+// there is no time for is left to the next question, which the answer names. That is so only while the index of the
+// person's shard is being made (audit.PeopleIndex).
+
+const (
+	// personTime is how long a question looks through blocks, about.
+	personTime = 300 * time.Millisecond
+	// firstSpan is how much time a search is for where all is too much. The next one is for four times as much after one that
+	// took less than quickSearch, and after some that were not too much either.
+	firstSpan, quickSearch = 24 * time.Hour, 10 * time.Millisecond
+	// longestSpan is more than is kept.
+	longestSpan = 50 * 365 * 24 * time.Hour
+)
+
+// newestWalk goes through the blocks in which a person may be, from the newest on.
+type newestWalk struct {
+	archive  *Archive
+	question audit.Question
+	now      time.Time // the cluster's
+	until    time.Time
+	stepped  bool // a search or some blocks that are all older than what was asked for are done
+	yield    func(*audit.Record) error
+}
+
+// Newest implements audit.Archive.
+func (a *Archive) Newest(ctx context.Context, q audit.Question, numbers []record.Subject, yield func(*audit.Record) bool) (since time.Time, err error) {
+	until := time.Now().Add(personTime)
+	each := func(r *audit.Record) error {
+		if !yield(r) {
+			return errEnough
+		}
+		return nil
+	}
+	for _, n := range numbers {
+		q.Person = n
+		w := newestWalk{archive: a, question: q, now: a.Cluster.Now(), until: until, yield: each}
+		left, err := w.run(ctx)
+		switch {
+		case errors.Is(err, errEnough):
+			return since, nil
+		case errors.Is(err, cluster.ErrTooBroad):
+			return since, errTooBroad()
+		case err != nil:
+			return since, err
+		}
+		if !left.IsZero() { // of the other numbers no more than that is told either
+			since, q.From = left, left
+		}
+	}
+	return since, nil
+}
+
+func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
+	from, to := w.question.Blocks()
+	latest := w.now.Add(time.Hour) // clocks of nodes differ
+	to = earlier(to, latest)
+	indexed, err := w.archive.indexedBlocks(ctx, &w.question, audit.MostShown)
+	if err != nil {
+		return since, err
+	}
+	if !indexed.through.IsZero() {
+		if behind := indexed.through.Add(time.Second); from.Before(behind) {
+			from = behind
+		}
+		switch {
+		case indexed.late.IsZero(): // a block that came late is found by any time behind its accesses
+			to = latest
+		case to.Before(indexed.late):
+			if since, err = w.search(ctx, indexed.late, indexed.late, nil); err != nil || !since.IsZero() {
+				return since, err
+			}
+		}
+	}
+	known := make(map[record.Key]bool, len(indexed.blocks))
+	for _, b := range indexed.blocks {
+		known[b.Key] = true
+	}
+	if since, err = w.search(ctx, from, to, known); err != nil || !since.IsZero() {
+		return since, err
+	}
+	return w.read(ctx, indexed.blocks)
+}
+
+// search reads the blocks that end in a time but for those that are known.
+func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[record.Key]bool) (since time.Time, err error) {
+	to = to.Truncate(time.Second)
+	for span, fits := longestSpan, 0; !to.Before(from); {
+		if since = to.Add(time.Second); w.mayEnd(since) {
+			return since, nil
+		}
+		first := to.Add(-span).Truncate(time.Second)
+		if first.Before(from) {
+			first = from
+		}
+		began := time.Now()
+		blocks, err := w.archive.blocksWithin(ctx, &w.question, first, to)
+		if errors.Is(err, cluster.ErrTooBroad) && to.Sub(first) > shortestSpan {
+			span, fits = min(to.Sub(first)/4, firstSpan), 0
+			continue
+		}
+		if err != nil {
+			return since, err
+		}
+		if fits++; fits == 4 || time.Since(began) < quickSearch {
+			span, fits = min(4*span, longestSpan), 0
+		}
+		blocks = slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return known[b.Key] })
+		if since, err = w.read(ctx, blocks); err != nil || !since.IsZero() {
+			return since, err
+		}
+		w.stepped = w.stepped || to.Before(w.newest())
+		to = first.Add(-time.Second)
+	}
+	return time.Time{}, nil
+}
+
+// read yields what is asked for of some blocks, which it is given oldest first.
+func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since time.Time, err error) {
+	slices.Reverse(blocks)
+	for some := range slices.Chunk(blocks, blocksAView) {
+		if since = time.Unix(some[0].Time+1, 0); w.mayEnd(since) {
+			return since, nil
+		}
+		if err := w.archive.eachAnswer(ctx, &w.question, some, w.yield); err != nil {
+			return since, err
+		}
+		w.stepped = w.stepped || since.Before(w.newest())
+	}
+	return time.Time{}, nil
+}
+
+// newest is when the newest access was that may be asked for.
+func (w *newestWalk) newest() time.Time { return earlier(w.question.To, w.now) }
+
+// mayEnd reports whether the time is over, and what is left is less than what was asked for by more than a moment: the next
+// question is for that, and so each is a step.
+func (w *newestWalk) mayEnd(since time.Time) bool {
+	return w.stepped && since.Before(w.newest()) && time.Now().After(w.until)
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}

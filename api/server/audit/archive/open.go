@@ -1,0 +1,49 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"vertebra/api/server/audit"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+)
+
+// OpenLog opens a node's audit log with the cluster's secret, behind what the cluster knows of it. It waits while the control
+// group has no leader, since other nodes may be starting too, and while the disk is full.
+func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Log, error) {
+	for warned := false; ; {
+		var known Anchor
+		var log *audit.Log
+		var err error
+		if o.Secret, err = Secret(ctx, c, o.Random); err == nil {
+			known, _, err = ReadAnchor(ctx, c, o.Name)
+		}
+		if o.AtLeast = known.Number; err != nil {
+			err = fmt.Errorf("audit: %w", err)
+		} else if log, err = audit.Open(o); err == nil {
+			return log, nil
+		}
+		var retry *cluster.RetryError
+		full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+		if !full && !errors.As(err, &retry) && !errors.Is(err, cluster.ErrOutcomeUnknown) {
+			return nil, err
+		}
+		pause := 200 * time.Millisecond
+		if full {
+			pause = 2 * time.Second // a try may leave an empty segment behind
+			if !warned && o.Logger != nil {
+				o.Logger.Warn("the audit log waits for room on the disk")
+			}
+			warned = true
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package archive
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net/url"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/audit"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// ContentType is that of an answer with AuditEvents, one a line.
+const ContentType = "application/fhir+ndjson"
+
+// Operate are the operator's calls about accesses, which log signs; nil on a node that has none. Beside the admin port the first
+// asks for a token with access.AuditScope, and it is written down like any other access.
+//
+//	POST /admin/v1/accesses {"nhsNumber"|"user", "from", "to"}   FHIR AuditEvents, one a line, chained and signed
+//	POST /admin/v1/accesses/log {"log": "node@incarnation"}      what the cluster knows of a node's log
+func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
+	return []service.OperatorCall{
+		{Pattern: "POST /admin/v1/accesses", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+			var asked request
+			unread := service.DecodeOperation(body, &asked)
+			question, wrong := asked.question(a.Cluster.Now())
+			service.LineOf(ctx).About(question.Person) // also where the question is refused
+			caller, err := service.LineOf(ctx).Identify(ctx)
+			if err != nil {
+				return nil, err
+			}
+			if !slices.Contains(caller.Scopes, access.AuditScope) {
+				return nil, fhir.Refused(403, "forbidden", "The token has not the scope "+access.AuditScope)
+			}
+			if unread != nil {
+				return nil, unread
+			}
+			return service.Stream{ContentType: ContentType, Write: func(ctx context.Context, out io.Writer) error {
+				// A stream: the names of one search's blocks are in memory at a time, and the entries of a few.
+				if log == nil {
+					return errNoLog
+				}
+				numbers, err := a.Numbers(ctx, question.Person)
+				if err != nil {
+					return err
+				}
+				buffer := bufio.NewWriterSize(out, 64<<10)
+				export := audit.NewExportWriter(buffer)
+				if err := a.each(ctx, question, numbers, export.Write); err != nil {
+					return err
+				}
+				return errors.Join(export.Close(log, a.Cluster.Now().UTC().Format(time.RFC3339)), buffer.Flush())
+			}}, wrong
+		}},
+		{Pattern: "POST /admin/v1/accesses/log", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+			var asked struct {
+				Log string `json:"log"`
+			}
+			if err := service.DecodeOperation(body, &asked); err != nil {
+				return nil, err
+			}
+			anchor, found, err := ReadAnchor(ctx, a.Cluster, asked.Log)
+			if err == nil && !found {
+				err = service.ErrNoneOfThatName
+			}
+			return anchor, err
+		}},
+	}
+}
+
+// request is an auditor's question: one about a person, a user, or neither for all.
+type request struct {
+	Number string    `json:"nhsNumber,omitempty"`
+	User   string    `json:"user,omitempty"`
+	From   time.Time `json:"from,omitzero"`
+	To     time.Time `json:"to,omitzero"`
+}
+
+// question checks a request. Without a time it asks for all that is kept.
+func (r request) question(now time.Time) (q audit.Question, err error) {
+	q = audit.Question{User: r.User, From: r.From, To: r.To}
+	if r.Number != "" {
+		number, ok := fhir.ParseNumber(r.Number)
+		if !ok {
+			return q, fhir.CatalogueWords.Coded(400, "value", "INVALID_RESOURCE_ID", "Resource Id is invalid", "")
+		}
+		q.Person = record.Subject(number)
+	}
+	if q.Person != "" && q.User != "" {
+		return q, &service.BadOperationError{Reason: "both nhsNumber and user"}
+	}
+	if q.To.IsZero() {
+		q.To = now.Add(time.Hour) // clocks of nodes differ
+	}
+	if q.From.IsZero() {
+		q.From = now.AddDate(-100, 0, 0)
+	}
+	if q.From.After(q.To) {
+		return q, &service.BadOperationError{Reason: "from is after to"}
+	}
+	return q, nil
+}
+
+// errNoLog: there is nothing to sign an export with. Only tests have such edges.
+var errNoLog = errors.New("archive: there is no audit log")
+
+// Timers are the timers of the archive by table: blocks whose time is over are forgotten.
+func Timers() map[record.Table]cluster.TimerRule {
+	return map[record.Table]cluster.TimerRule{record.AuditBlocks: func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
+	}}
+}

@@ -1,0 +1,89 @@
+package audit
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// Service declares the service by which people see who looked at their record.
+func Service() service.Service {
+	return service.Service{
+		Name: "audit", Prefix: prefix, Words: words, Types: []string{"application/fhir+json"}, Access: table,
+		Allow: func(_ string, caller access.Caller) error {
+			if table.Line("FindAccesses").Admits(caller) && caller.Proved() {
+				return nil
+			}
+			return words.Forbidden("Only a patient may ask who looked at their own record")
+		},
+		Stored: service.Stored{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
+	}
+}
+
+// Archive is the accesses that the cluster keeps.
+type Archive interface {
+	// Numbers are those under which accesses to a person are written down.
+	Numbers(ctx context.Context, person record.Subject) ([]record.Subject, error)
+	// Newest yields the accesses that a question asks for, the newest first, under one number after the other, until yield
+	// returns false. It returns behind which moment it has yielded all of them; the zero time where it has all.
+	Newest(ctx context.Context, q Question, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
+}
+
+// Serve returns the service's operation.
+func Serve(e service.Edge, all Archive, extracts service.Extracts) vertebrav1.AccessRecordServer {
+	return &server{edge: e, archive: all, extracts: extracts}
+}
+
+type server struct {
+	vertebrav1.UnsafeAccessRecordServer
+	edge     service.Edge
+	archive  Archive
+	extracts service.Extracts
+}
+
+// FindAccesses implements vertebrav1.AccessRecordServer.
+func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "FindAccesses"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		parameters := service.Parameters(r)
+		q, err := ParseOwn(parameters, c.Caller(), s.edge.Now())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		c.About(q.Person)
+		numbers, err := s.archive.Numbers(ctx, q.Person)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		told := NewPersonView(numbers)
+		since, err := s.archive.Newest(ctx, q, numbers, told.Add)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		extracts, looked, err := s.extracts(ctx, s.edge, numbers, later(q.From, since), q.To)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		for _, e := range extracts {
+			told.AddExtract(e, q.Person)
+		}
+		if since = later(since, looked); !since.IsZero() {
+			told.Continue(since, q.Person, parameters["date"])
+		}
+		return told.Answer()
+	})
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

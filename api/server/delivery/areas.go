@@ -1,0 +1,42 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// maxAreaRequestBytes limits the body of a request that sets areas. It has room for events.MaxSectors full sectors.
+const maxAreaRequestBytes = 1 << 20
+
+// setArea sets the area of one postcode or practice, or loads the sectors of a postcode file.
+func (d *Deliverer) setArea(ctx context.Context, r Request) (Answer, error) {
+	if len(r.Sectors) > 0 {
+		return d.loadSectors(ctx, r)
+	}
+	if (r.Postcode == "") == (r.Practice == "") {
+		return Answer{}, badOperation("a postcode or a practice is needed")
+	}
+	return d.persistControl(ctx, events.AreasSubject, func(v record.Reader) (record.Mutation, error) {
+		return events.SetArea(v, r.Postcode, r.Practice, r.Area)
+	})
+}
+
+func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Answer, error) {
+	if r.Postcode != "" || r.Practice != "" {
+		return Answer{}, badOperation("a request has either sectors, or a postcode or a practice")
+	}
+	if !d.Writes(cluster.VersionPostcodeSectors) {
+		return Answer{}, badOperation("a postcode file cannot be loaded until every node has been upgraded")
+	}
+	answer, err := d.persistControl(ctx, events.AreasSubject, func(v record.Reader) (record.Mutation, error) {
+		return events.LoadSectors(v, r.Sectors)
+	})
+	if errors.Is(err, events.ErrInvalidSector) {
+		return answer, badOperation(err.Error())
+	}
+	return answer, err
+}

@@ -1,0 +1,284 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/url"
+	"strconv"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/server/backend"
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// letters is what an operator may do with deliveries, where the cluster has an outbox.
+type letters interface {
+	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
+	Resend(ctx context.Context, id string) error
+	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
+	Replay(ctx context.Context, to record.Subject, since time.Time) (int, error)
+	ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind cluster.EventID) (int, *cluster.EventID, error)
+}
+
+// maxDeadLetters bounds one list of them.
+const maxDeadLetters = 1000
+
+// Request is an operator's call about events: the members that its path needs.
+type Request struct {
+	// ID is of a dead letter, or of a webhook.
+	ID string `json:"id,omitempty"`
+	// Number is the NHS number of a person.
+	Number string `json:"nhsNumber,omitempty"`
+	// Mailbox, or Webhook, is whom to send again what happened since.
+	Mailbox string    `json:"mailbox,omitempty"`
+	Webhook string    `json:"webhook,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+	// Behind asks for a part of that: the zero one for the first, and then what was answered.
+	Behind *cluster.EventID `json:"behind,omitempty"`
+	// Event and Stage of its life.
+	Event string           `json:"event,omitempty"`
+	Stage events.Lifecycle `json:"stage,omitempty"`
+	// Postcode or its start, or Practice, and where it lies.
+	Postcode string `json:"postcode,omitempty"`
+	Practice string `json:"practice,omitempty"`
+	events.Area
+	// Sectors is a part of a postcode file.
+	Sectors []events.Sector `json:"sectors,omitempty"`
+	// ASID of a system, and ODS of whom it belongs to.
+	ASID string `json:"asid,omitempty"`
+	ODS  string `json:"ods,omitempty"`
+	// Council is the code of a local authority, whose notices go to Mailbox.
+	Council string `json:"council,omitempty"`
+	// Criteria and URL of a webhook.
+	Criteria string `json:"criteria,omitempty"`
+	URL      string `json:"url,omitempty"`
+}
+
+// Answer is what is answered to one.
+type Answer struct {
+	Letters []cluster.DeadLetter `json:"letters,omitempty"`
+	// Replayed is how many deliveries are made again.
+	Replayed int `json:"replayed,omitempty"`
+	// Behind is what the next part of a replay is asked for with; nil after the last.
+	Behind *cluster.EventID `json:"behind,omitempty"`
+	// ID and Secret are of a new webhook.
+	ID     string `json:"id,omitempty"`
+	Secret string `json:"secret,omitempty"`
+	// Note is what may surprise of it.
+	Note string `json:"note,omitempty"`
+	// Webhooks are those behind one, without their secrets.
+	Webhooks []Webhook `json:"webhooks,omitempty"`
+	// Events and Subscriptions are a person's.
+	Events        []Happening  `json:"events,omitempty"`
+	Subscriptions []Subscriber `json:"subscriptions,omitempty"`
+	// Paused: no webhook is called, as after a restore. The answer to resume says whether that was so.
+	Paused bool `json:"paused,omitempty"`
+}
+
+// Webhook is what an operator is shown of one.
+type Webhook struct {
+	ID       string `json:"id"`
+	Criteria string `json:"criteria"`
+	URL      string `json:"url"`
+	// Failing is since when the URL has taken nothing, and Reason why; absent where it works.
+	Failing time.Time `json:"failing,omitzero"`
+	Reason  string    `json:"reason,omitempty"`
+}
+
+// Operate returns the operator's calls about events:
+//
+//	GET  /admin/v1/events/dead-letters?limit=100
+//	POST /admin/v1/events/resend {"id"}
+//	POST /admin/v1/events/replay {"mailbox" or "webhook", "since", "behind" for a part}
+//	POST /admin/v1/events/stage {"event", "stage"}
+//	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}, or {"sectors"}
+//	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
+//	POST /admin/v1/events/webhook {"criteria", "url"}, or {"id"} to end one
+//	POST /admin/v1/events/resume {}
+//	POST /admin/v1/events/person {"nhsNumber"}
+//	GET  /admin/v1/events/webhooks?behind=
+func (d *Deliverer) Operate() (all []service.OperatorCall) {
+	for path, answer := range map[string]func(context.Context, Request) (Answer, error){
+		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
+		"resume": d.resume, "person": d.person,
+	} {
+		limit := int64(4 << 10)
+		if path == "area" {
+			limit = maxAreaRequestBytes
+		}
+		all = append(all, service.OperatorCall{Pattern: "POST /admin/v1/events/" + path, Most: limit, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+			var request Request
+			if service.DecodeOperation(body, &request) != nil {
+				return nil, badOperation("the body is not understood")
+			}
+			return answer(ctx, request)
+		}})
+	}
+	return append(all,
+		service.OperatorCall{Pattern: "GET /admin/v1/events/dead-letters", Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+			return d.deadLetters(ctx, query.Get("limit"))
+		}},
+		service.OperatorCall{Pattern: "GET /admin/v1/events/webhooks", Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+			return d.webhooks(ctx, query.Get("behind"))
+		}})
+}
+
+// webhooks lists them: one whose id was lost with an answer would be told for ever.
+func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err error) {
+	err = backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) error {
+		page, err := events.ListHooks(v, behind)
+		for _, s := range page {
+			a.Webhooks = append(a.Webhooks, Webhook{ID: s.ID, Criteria: s.Criteria, URL: s.Endpoint})
+		}
+		if err == nil {
+			_, a.Paused, err = v.Get(PauseKey())
+		}
+		return err
+	})
+	for i := range a.Webhooks {
+		w := &a.Webhooks[i]
+		err = errors.Join(err, backend.Look(ctx, d.Cluster, events.HookSubject(w.ID), cluster.Freshness{}, func(v backend.View) (err error) {
+			w.Failing, w.Reason, err = events.HookFails(v, w.ID)
+			return err
+		}))
+	}
+	return a, err
+}
+
+// badOperation refuses an operator's call.
+func badOperation(reason string) error { return &service.BadOperationError{Reason: reason} }
+
+func (d *Deliverer) outbox() (letters, error) {
+	c := d.Cluster
+	if w, ok := c.(interface{ Unwatched() backend.Cluster }); ok {
+		c = w.Unwatched()
+	}
+	if l, ok := c.(letters); ok {
+		return l, nil
+	}
+	return nil, d.NoOutbox
+}
+
+// deadLetters lists them. Whom a relayed fact is about is not told.
+func (d *Deliverer) deadLetters(ctx context.Context, limit string) (Answer, error) {
+	n, err := strconv.Atoi(limit)
+	if err != nil || n < 1 || n > maxDeadLetters {
+		n = maxDeadLetters
+	}
+	l, err := d.outbox()
+	if err != nil {
+		return Answer{}, err
+	}
+	all, err := l.DeadLetters(ctx, n)
+	for i := range all {
+		if all[i].Kind == kindRelay {
+			all[i].To = record.Subject(all[i].To).Redacted()
+		}
+	}
+	return Answer{Letters: all}, err
+}
+
+func (d *Deliverer) resend(ctx context.Context, r Request) (Answer, error) {
+	l, err := d.outbox()
+	if err != nil {
+		return Answer{}, err
+	}
+	return Answer{}, l.Resend(ctx, r.ID)
+}
+
+// replayTo refuses a name that nobody has: that nothing is delivered again would look like a replay in which there was nothing.
+func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err error) {
+	if (r.Mailbox == "") == (r.Webhook == "") || r.Since.IsZero() {
+		return a, badOperation("a mailbox or a webhook, and a time are needed")
+	}
+	to, there := d.Post.Subject(r.Mailbox), false
+	if r.Webhook == "" {
+		var ods string
+		ods, err = d.Post.Owner(ctx, backend.People(d.Cluster, cluster.Freshness{}), r.Mailbox)
+		there = ods != ""
+	} else {
+		to = events.HookSubject(r.Webhook)
+		err = backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) (err error) {
+			_, there, err = events.FindHook(v, r.Webhook)
+			return err
+		})
+	}
+	if err != nil {
+		return a, err
+	}
+	if !there {
+		return a, badOperation("there is no such mailbox or webhook")
+	}
+	l, err := d.outbox()
+	if err != nil {
+		return a, err
+	}
+	if r.Behind != nil {
+		a.Replayed, a.Behind, err = l.ReplayPart(ctx, to, r.Since, *r.Behind)
+		return a, err
+	}
+	a.Replayed, err = l.Replay(ctx, to, r.Since)
+	return a, err
+}
+
+// persistControl has a rule of the control group decided.
+func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) (Answer, error) {
+	_, err := d.Cluster.Decide(ctx, subject, record.RequestID{}, rule)
+	return Answer{}, err
+}
+
+func (d *Deliverer) setStage(ctx context.Context, r Request) (Answer, error) {
+	if err := events.CheckStage(r.Event, r.Stage); err != nil {
+		return Answer{}, badOperation(err.Error())
+	}
+	a, err := d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) { return events.SetStage(v, r.Event, r.Stage) })
+	return a, inOperatorWords(err)
+}
+
+func (d *Deliverer) setSystem(ctx context.Context, r Request) (Answer, error) {
+	switch {
+	case events.IsASID(r.ASID) && r.ODS != "":
+		return d.persistControl(ctx, events.SystemKey(r.ASID).Subject, func(v record.Reader) (record.Mutation, error) { return events.SetSystem(v, r.ASID, r.ODS) })
+	case r.Council != "" && r.Mailbox != "":
+		return d.persistControl(ctx, events.AuthoritySubject, func(v record.Reader) (record.Mutation, error) { return events.SetAuthority(v, r.Council, r.Mailbox) })
+	}
+	return Answer{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
+}
+
+// setWebhook makes a webhook and answers its secret, once; or ends one.
+func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err error) {
+	if r.ID != "" {
+		return d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) { return events.EndHook(v, r.ID) })
+	}
+	to, err := url.Parse(r.URL)
+	if err != nil || to.Host == "" || to.Scheme != "https" && to.Scheme != "http" || to.User != nil {
+		return a, badOperation("the URL of a webhook is http: or https: without a user")
+	}
+	if _, ok := events.ParseFilter(r.Criteria); !ok {
+		return a, badOperation("the criteria is not understood")
+	}
+	if a.ID, err = events.NewOrganisationID(d.Random); err != nil {
+		return a, err
+	}
+	var key []byte
+	key, a.Secret = events.NewSecret()
+	a.Note = events.AboutSignal(r.Criteria)
+	now := d.Cluster.Now()
+	_, err = d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) {
+		return events.NewHook(v, a.ID, r.Criteria, r.URL, key, now)
+	})
+	return a, inOperatorWords(err)
+}
+
+// inOperatorWords says to an operator what subscribers are told in words of their own.
+func inOperatorWords(err error) error {
+	var refusal *events.Refusal
+	if errors.As(err, &refusal) {
+		return badOperation(refusal.Reason())
+	}
+	return err
+}

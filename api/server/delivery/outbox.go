@@ -1,0 +1,330 @@
+package delivery
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Outbox is the services' part in delivering events: who is told of one, and how a
+// target takes it. It is a node's before its edge is, and safe for concurrent use.
+type Outbox struct {
+	book        events.Book
+	authorities *events.Authorities
+	mailboxes   *registered
+	told        []Told
+	post        service.Post
+	// writes reports whether all nodes know what a cluster version brought. Until Began is called none do.
+	writes atomic.Pointer[func(version int) bool]
+	// links is events.Book.Links; nil while it is not known where clients reach this node.
+	links atomic.Pointer[string]
+}
+
+// LinkTo says what the addresses in events begin with, such as https://spine.example. Until it is called they are paths.
+func (o *Outbox) LinkTo(url string) {
+	url = strings.TrimRight(url, "/")
+	o.links.Store(&url)
+}
+
+// Began tells what may be written, once the node that delivers knows.
+func (o *Outbox) Began(writes func(version int) bool) { o.writes.Store(&writes) }
+
+// NewOutbox returns one that knows of no subscription yet. told are service.Service.Told of the services that have it.
+func NewOutbox(post service.Post, told ...Told) *Outbox {
+	return &Outbox{
+		told:        told,
+		post:        post,
+		book:        events.Book{Index: events.NewIndex(), Areas: events.NewAreas(), Lives: &events.Lives{}},
+		authorities: events.NewAuthorities(),
+		mailboxes:   &registered{post: post, ids: map[record.Subject]service.Addressee{}},
+	}
+}
+
+// Told says which organisations are told of an event of a service.
+type Told func(record.Reader, service.Event) ([]service.Notice, error)
+
+// Rules are what the cluster delivers by.
+func (o *Outbox) Rules() *cluster.Outbox {
+	return &cluster.Outbox{Match: o.Match, Deliver: o.Deliver, Withheld: withheld}
+}
+
+// Follow are the tables of the control group that it goes by.
+func (o *Outbox) Follow() map[record.Table]cluster.Follower {
+	return map[record.Table]cluster.Follower{
+		record.Subscriptions: o.book.Index,
+		record.Areas:         o.book.Areas,
+		record.EventStages:   o.book.Lives,
+		record.Systems:       o.authorities,
+		record.Mailboxes:     o.mailboxes,
+	}
+}
+
+// registered are the mailboxes that there are. It locks itself.
+type registered struct {
+	post service.Post
+	mu   sync.RWMutex
+	ids  map[record.Subject]service.Addressee
+}
+
+// Reset implements cluster.Follower.
+func (m *registered) Reset() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ids = map[record.Subject]service.Addressee{}
+}
+
+// Put implements cluster.Follower. A registration that cannot be read is there, and found
+// by nobody.
+func (m *registered) Put(key record.Key, body []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if body == nil {
+		delete(m.ids, key.Subject)
+		return
+	}
+	m.ids[key.Subject] = m.post.Addressee(body)
+}
+
+func (m *registered) has(id string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	_, has := m.ids[m.post.Registration(id)]
+	return has
+}
+
+// of are the mailboxes of an organisation that take a workflow, in the order of their ids.
+// It looks at all: for what happens seldom.
+func (m *registered) of(organisation, workflow string) (ids []string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	for _, a := range m.ids {
+		if strings.EqualFold(a.Organisation, organisation) && a.Takes(workflow) {
+			ids = append(ids, a.Mailbox)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// The kinds of delivery.
+const (
+	// kindMessage goes into a mailbox as it is.
+	kindMessage = "message"
+	// kindTransfer is a message that is too large for that.
+	kindTransfer = "transfer"
+	// kindRelay is a fact for another shard.
+	kindRelay = "relay"
+	// kindHook goes to a URL.
+	kindHook = "hook"
+)
+
+// Match says where an event goes.
+func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+	if e.Type == events.GivenUp {
+		n, err := events.DecodeNotice(e.Body)
+		if err != nil {
+			return nil, nil // nobody can be told of it: the outbox must go on
+		}
+		return o.deliveries([]events.Notice{n})
+	}
+	book := o.book
+	if links := o.links.Load(); links != nil {
+		book.Links = *links
+	}
+	notices, err := book.Match(v, events.Event{Event: e.Event, Index: e.Index, Time: e.Time,
+		ID: fmt.Sprintf("%d/%d/%d/%d", e.Shard, e.Index, e.Ordinal, e.Time)})
+	if err != nil {
+		return nil, err
+	}
+	all := notices
+	for _, told := range o.told {
+		of, err := told(v, service.Event{Event: e.Event, Place: fmt.Sprintf("%d/%d/%d", e.Shard, e.Index, e.Ordinal)})
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range of {
+			all = append(all, o.addressed(n, e.Subject)...)
+		}
+	}
+	if writes := o.writes.Load(); writes != nil && (*writes)(cluster.VersionMessagePeople) {
+		for i := range all {
+			all[i].Of = peopleOf(e.Subject, all[i].About)
+		}
+	}
+	return o.deliveries(all)
+}
+
+// peopleOf are whom a notice of an event tells of: whose event it is, and the others that it names.
+func peopleOf(subject record.Subject, about []string) (people []string) {
+	if len(subject) == 10 && strings.Trim(string(subject), "0123456789") == "" {
+		people = append(people, string(subject))
+	}
+	for _, number := range about {
+		if !slices.Contains(people, number) {
+			people = append(people, number)
+		}
+	}
+	return people
+}
+
+// addressed is a service's notice of an event about a subject, once for each mailbox that it goes to.
+func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events.Notice) {
+	notice := events.Notice{ID: n.ID, Workflow: n.Workflow, ContentType: n.ContentType, LocalID: n.LocalID, Subject: n.Subject, Body: n.Body}
+	if n.Parts.Table != 0 {
+		notice.Line = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // it becomes part of a key
+	}
+	if n.Parts.Count > 0 {
+		notice.Parts = &events.Parts{Of: string(about), Table: n.Parts.Table, ID: n.Parts.ID, Count: n.Parts.Count}
+	}
+	to := []string{cmp.Or(n.Mailbox, o.authorities.Mailbox(n.Authority))}
+	if n.Organisation != "" {
+		to = o.mailboxes.of(n.Organisation, n.Workflow)
+	}
+	for _, notice.Mailbox = range to {
+		if notice.Mailbox != "" {
+			all = append(all, notice)
+		}
+	}
+	return all
+}
+
+// maxDeliveryBytes is the most that a delivery carries, and portionBytes the most that a target is given at once (cluster.Outbox).
+const (
+	maxDeliveryBytes = 64 << 10
+	portionBytes     = 256 << 10
+)
+
+// errBehindTransfer has deliveries wait, and be tried again.
+var errBehindTransfer = errors.New("a large message about the same person is still on its way")
+
+func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
+	all := make([]cluster.Delivery, 0, len(notices))
+	for _, n := range notices {
+		body, err := n.Encode()
+		if err != nil {
+			return nil, err
+		}
+		if len(body) > maxDeliveryBytes {
+			continue // nothing that is made here is: what others publish is kept in parts
+		}
+		d := cluster.Delivery{Kind: kindMessage, To: o.post.Subject(n.Mailbox), Body: body, Unjudged: n.Elsewhere}
+		if n.Packed {
+			d.Unpacked = events.UnpackedSize(n.Body)
+		}
+		switch {
+		case n.Relay != nil:
+			d.Kind, d.To = kindRelay, n.Relay.Of
+		case n.Hook != "":
+			d.Kind, d.To = kindHook, events.HookSubject(n.Hook)
+		case n.Queue != "":
+			continue // nothing here reaches queues: see DESIGN.md of package events
+		case n.Parts != nil:
+			d.Kind = kindTransfer
+			if n.Line != "" {
+				d.Unpacked = portionBytes // given by itself, so that what follows it sees its transfer
+			}
+		}
+		all = append(all, d)
+	}
+	return all, nil
+}
+
+// Deliver gives deliveries to one target. All of one target are of one kind, but for
+// mailboxes, where large messages are fetched later.
+func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
+	var drafts []service.Message
+	for _, d := range given {
+		n, err := events.DecodeNotice(d.Body)
+		if err != nil {
+			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
+		}
+		if d.Again {
+			n.ID += "/" + now.UTC().Format(time.RFC3339Nano) // it is another
+		} else if n.GivenUp != "" {
+			return record.Mutation{}, fmt.Errorf("%w: %s", undeliverable(given), n.GivenUp)
+		}
+		switch overtakes, err := events.Overtakes(v, to, n); {
+		case err != nil:
+			return record.Mutation{}, err
+		case overtakes:
+			return record.Mutation{}, errBehindTransfer
+		case n.Line != "" && !o.mailboxes.has(n.Mailbox): // a dead letter, and no transfer that cannot end
+			return record.Mutation{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
+		}
+		switch d.Kind {
+		case kindRelay:
+			m.Events = append(m.Events, n.Relay.Event())
+		case kindHook:
+			err = events.QueueHook(v, n, d.Body, &m, now)
+		case kindTransfer:
+			err = events.BeginTransfer(v, to, n, &m, now)
+		default:
+			var draft service.Message
+			draft, err = o.draft(n)
+			drafts = append(drafts, draft)
+		}
+		if err != nil {
+			return record.Mutation{}, err
+		}
+	}
+	if len(drafts) == 0 {
+		m.Subject = to
+		return m, nil
+	}
+	messages, err := o.post.Deliver(v, now, drafts)
+	messages.Reads, messages.Writes = append(messages.Reads, m.Reads...), append(messages.Writes, m.Writes...)
+	return messages, err
+}
+
+// withheld reports whether a delivery tells of somebody who is hidden by now. What came to nothing before is a
+// dead letter in any case, and judged when an operator sends that again.
+func withheld(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
+	n, err := events.DecodeNotice(d.Body)
+	if err != nil || n.GivenUp != "" && !d.Again {
+		return false, nil // deliver says what is wrong with it
+	}
+	return n.Hidden(get)
+}
+
+// undeliverable is the error of deliveries one of which was given up before: where all were, that of all.
+func undeliverable(given []cluster.Delivery) error {
+	for _, d := range given {
+		if n, err := events.DecodeNotice(d.Body); err != nil || n.GivenUp == "" || d.Again {
+			return cluster.ErrUndeliverable
+		}
+	}
+	return cluster.ErrNoneDeliverable
+}
+
+// draft is the message of a notice.
+func (o *Outbox) draft(n events.Notice) (service.Message, error) {
+	if !o.mailboxes.has(n.Mailbox) {
+		return service.Message{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
+	}
+	body := n.Body
+	if n.Packed {
+		var err error
+		if body, err = events.Unpack(body); err != nil {
+			return service.Message{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
+		}
+	}
+	m := noticeMessage(n)
+	m.Body = body
+	return m, nil
+}
+
+func noticeMessage(n events.Notice) service.Message {
+	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.Of,
+		LocalID: n.LocalID, Subject: n.Subject}
+}

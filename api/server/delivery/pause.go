@@ -1,0 +1,49 @@
+package delivery
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// PauseKey is a record of the control group that keeps a cluster from calling any webhook. A restore writes it: the copy of a
+// cluster must not tell the receivers of the live one anything. Signals wait meanwhile, and none is given up.
+func PauseKey() record.Key {
+	return record.Key{Subject: record.ControlPrefix + "webhooks-paused", Table: record.Settings}
+}
+
+// pausePatience bounds the look at the pause, which a shard's timers wait for.
+const pausePatience = time.Second
+
+// paused reports whether webhooks are paused. The record is written only before a cluster first starts, so an old view errs on
+// the safe side, and a node that has seen it absent need not look again.
+func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
+	if d.book.resumed.Load() {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pausePatience)
+	defer cancel()
+	err = backend.Look(ctx, d.Cluster, PauseKey().Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge}, func(v backend.View) (err error) {
+		_, paused, err = v.Get(PauseKey())
+		return err
+	})
+	if err == nil && !paused {
+		d.book.resumed.Store(true)
+	}
+	return paused, err
+}
+
+// resume ends the pause. The answer says whether there was one.
+func (d *Deliverer) resume(ctx context.Context, _ Request) (a Answer, err error) {
+	_, err = d.persistControl(ctx, PauseKey().Subject, func(v record.Reader) (m record.Mutation, err error) {
+		var was record.Record
+		if was, a.Paused, err = v.Get(PauseKey()); a.Paused {
+			m.Reads, m.Writes = []record.Read{{Key: PauseKey(), Version: was.Version}}, []record.Write{{Key: PauseKey()}}
+		}
+		return m, err
+	})
+	return a, err
+}

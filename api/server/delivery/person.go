@@ -1,0 +1,62 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/server/backend"
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Happening is an event of a person, as an operator is shown it.
+type Happening struct {
+	Type string    `json:"type"`
+	Time time.Time `json:"time"`
+}
+
+// Subscriber is a subscription that names a person, as an operator is shown it.
+type Subscriber struct {
+	ID       string    `json:"id"`
+	Owner    string    `json:"owner"`
+	Endpoint string    `json:"endpoint"`
+	Criteria string    `json:"criteria"`
+	Created  time.Time `json:"created"`
+}
+
+// person lists the latest events under an NHS number, the newest first, and the subscriptions that name it. Of a restricted
+// person it lists none: a subscriber may be a place where the person is treated.
+func (d *Deliverer) person(ctx context.Context, r Request) (a Answer, err error) {
+	number, ok := fhir.ParseNumber(r.Number)
+	if !ok {
+		return a, badOperation("nhsNumber is not an NHS number")
+	}
+	restricted := false
+	err = backend.Look(ctx, d.Cluster, record.Subject(number), cluster.Freshness{}, func(v backend.View) (err error) {
+		var all []events.Subscription
+		all, restricted, err = events.SubscriptionsAbout(v, number)
+		a.Subscriptions = nil
+		for _, s := range all {
+			a.Subscriptions = append(a.Subscriptions, Subscriber{s.ID, s.Owner, s.Endpoint, s.Criteria, time.UnixMicro(s.Created).UTC()})
+		}
+		return err
+	})
+	if err != nil {
+		return Answer{}, err
+	}
+	if restricted {
+		return Answer{Note: "nothing is listed of a restricted person, or of a number that was merged"}, nil
+	}
+	l, err := d.outbox()
+	if err != nil {
+		return Answer{}, err
+	}
+	recent, err := l.RecentEvents(ctx, record.Subject(number))
+	for _, e := range slices.Backward(recent) {
+		a.Events = append(a.Events, Happening{e.Type, time.UnixMicro(e.Time).UTC()})
+	}
+	return a, err
+}

@@ -1,0 +1,197 @@
+package delivery
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/server/backend"
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Task is the task of table Hooks: the first signals that wait for a URL are sent,
+// or a large message is put into its mailbox.
+func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
+	if events.IsTransfer(key) {
+		return d.transfer(v, key)
+	}
+	if paused, err := d.paused(context.Background()); paused || err != nil {
+		return nil, cluster.ErrLater
+	}
+	hook, since, err := events.HookWaits(v, key)
+	if err != nil {
+		return nil, err
+	}
+	end, ok := d.book.begin(hook)
+	if !ok {
+		return nil, cluster.ErrLater
+	}
+	first, err := events.FirstOfHook(v, key)
+	if err != nil {
+		end(hookTry{})
+		return nil, err
+	}
+	if !since.IsZero() {
+		d.book.wait.WithLabelValues(hook).Observe(d.Cluster.Now().Sub(since).Seconds())
+	}
+	return func(ctx context.Context) cluster.TimerRule {
+		try := d.postAll(ctx, first)
+		rest, changed := end(try)
+		if changed {
+			d.told(hook, try)
+		}
+		sent := events.Sent{Taken: try.taken, Failed: try.failed(), Rest: rest}
+		if !backend.HasOlder(d.Cluster, cluster.VersionHookReasons) {
+			sent.Why = try.why
+		}
+		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+			return events.HookSent(v, key, sent, now)
+		}
+	}, nil
+}
+
+// hooksTime is for how long signals are sent before it is written down that they were: with the
+// last request (hookTime) it is within what a job may take.
+const hooksTime = 10 * time.Second
+
+// postAll sends signals in order, as many as there is time for, until one is not taken.
+func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hookTry) {
+	for began := time.Now(); try.taken < len(first) && time.Since(began) < hooksTime; try.taken++ {
+		if n := first[try.taken]; n.Hook != "" {
+			if d.post(ctx, n, &try); try.failed() {
+				return try
+			}
+		}
+	}
+	return try
+}
+
+// hiddenAge is how long after somebody became sensitive a node may not know that yet: no leader is asked.
+const hiddenAge = time.Second
+
+// hides reports whether a notice that had to wait tells of somebody who is hidden by now.
+func (d *Deliverer) hides(ctx context.Context, n events.Notice) (bool, error) {
+	return n.Hidden(func(key record.Key) (rec record.Record, err error) {
+		err = backend.Look(ctx, d.Cluster, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: hiddenAge}, func(v backend.View) (err error) {
+			rec, _, err = v.Get(key)
+			rec.Attributes = slices.Clone(rec.Attributes) // they outlive the view
+			return err
+		})
+		return rec, err
+	})
+}
+
+// hookTime bounds one request to a URL.
+const hookTime = 15 * time.Second
+
+// post sends a signal to the URL of its subscription, and notes how that went.
+// A subscription that has ended takes everything, so it is certain that it has: one of which
+// this node has not heard may be new.
+func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
+	var hook events.Subscription
+	var found bool
+	err := backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) (err error) {
+		hook, found, err = events.FindHook(v, n.Hook)
+		return err
+	})
+	if err != nil || !found {
+		try.inside = err != nil
+		return
+	}
+	if to, err := url.Parse(hook.Endpoint); err == nil {
+		try.host = to.Scheme + "://" + to.Host // all that may be logged of it
+	}
+	if hidden, err := d.hides(ctx, n); err != nil || hidden {
+		try.inside = err != nil
+		return
+	}
+	began := time.Now()
+	if try.why = d.send(ctx, hook, n); ctx.Err() != nil {
+		try.why, try.inside = "", true // the node ends, or leads no more
+	}
+	try.slow = try.slow || time.Since(began) > hookSlow
+}
+
+// send makes the request, and returns why the URL did not take it.
+func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events.Notice) (why string) {
+	ctx, cancel := context.WithTimeout(ctx, hookTime)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, hook.Endpoint, bytes.NewReader(n.Body))
+	if err != nil {
+		return "the URL is none"
+	}
+	request.Header.Set("Content-Type", contentTypeCloudEvent)
+	for name, value := range events.SignHook(hook.Secret, n.ID, d.Cluster.Now(), n.Body) {
+		request.Header.Set(name, value)
+	}
+	answer, err := d.client.Do(request)
+	if err != nil {
+		return whyNoAnswer(err)
+	}
+	defer answer.Body.Close()
+	_, _ = io.CopyN(io.Discard, answer.Body, 4<<10) // so that the connection can be used again
+	if answer.StatusCode/100 != 2 {
+		why = strings.TrimSpace(fmt.Sprintf("answered %d %s", answer.StatusCode, http.StatusText(answer.StatusCode)))
+	}
+	if answer.StatusCode/100 == 3 {
+		why += ": redirects are not followed"
+	}
+	return why
+}
+
+// newHookClient sends webhooks. It follows nobody elsewhere: an operator named one URL.
+func newHookClient() *http.Client {
+	return &http.Client{
+		Timeout:       hookTime,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// transfer puts a large message into a mailbox: its parts are in the person's shard.
+func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, error) {
+	n, err := events.Transfer(v, key)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) cluster.TimerRule {
+		err := d.Fetch(ctx, n)
+		lost := errors.Is(err, events.ErrCorruptMessage)
+		return func(v record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+			if err != nil && !lost {
+				return record.Mutation{}, err
+			}
+			return events.EndTransfer(v, key, lost)
+		}
+	}, nil
+}
+
+// Fetch puts a message into its mailbox that is too large for a delivery, unless whom it is about is hidden by now.
+func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
+	if hidden, err := d.hides(ctx, n); err != nil || hidden {
+		return err
+	}
+	view, err := d.Cluster.View(ctx, n.Parts.Subject(), cluster.Freshness{})
+	if err != nil {
+		return err
+	}
+	packed, err := n.Parts.Read(view)
+	view.Close()
+	if err != nil {
+		return err
+	}
+	body, form, err := n.Open(packed)
+	if err != nil {
+		return err
+	}
+	n.ContentType = form
+	return d.Send(ctx, noticeMessage(n), bytes.NewReader(body))
+}

@@ -1,0 +1,148 @@
+package delivery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/framework/people"
+	"vertebra/api/server/backend"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// lateCluster has one record, of which this node has not heard yet.
+type lateCluster struct {
+	backend.Cluster
+	record record.Record
+}
+
+func (c lateCluster) Now() time.Time { return time.Unix(1, 0) }
+
+func (c lateCluster) View(_ context.Context, _ record.Subject, f cluster.Freshness) (backend.View, error) {
+	return lateView{record: c.record, here: f.Level == cluster.Linearizable}, nil
+}
+
+type lateView struct {
+	backend.View
+	record record.Record
+	here   bool
+}
+
+func (v lateView) Get(record.Key) (record.Record, bool, error) { return v.record, v.here, nil }
+func (v lateView) Close()                                      {}
+
+// TestHookIsNew: what happens right after a webhook was made is sent, and not taken for a
+// signal of one that has ended.
+func TestHookIsNew(t *testing.T) {
+	sent := 0
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { sent++ }))
+	defer server.Close()
+	body, err := json.Marshal(events.Subscription{Service: events.Hooks, Endpoint: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, client: newHookClient()}
+	if try := e.postAll(t.Context(), []events.Notice{{ID: "1", Hook: "h"}}); try.taken != 1 || sent != 1 {
+		t.Errorf("%+v, sent %d times", try, sent)
+	}
+}
+
+// TestHookInOrder: what a URL does not take is not overtaken, and what cannot be read holds nobody up.
+func TestHookInOrder(t *testing.T) {
+	var sent []string
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if sent = append(sent, r.Header.Get("webhook-id")); len(sent) == 2 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	defer server.Close()
+	body, err := json.Marshal(events.Subscription{Service: events.Hooks, Endpoint: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, client: newHookClient()}
+	first := []events.Notice{{}, {ID: "1", Hook: "h"}, {ID: "2", Hook: "h"}, {ID: "3", Hook: "h"}}
+	for _, want := range []struct {
+		taken  int
+		failed bool
+	}{{2, true}, {4, false}} {
+		if try := e.postAll(t.Context(), first); try.taken != want.taken || try.failed() != want.failed {
+			t.Errorf("%+v", try)
+		}
+	}
+	if got := strings.Join(sent, ""); got != "12123" {
+		t.Errorf("sent %s", got)
+	}
+}
+
+// hidingCluster has one person, who is sensitive, beside the record of every other subject.
+type hidingCluster struct {
+	lateCluster
+	person record.Record
+}
+
+func (c hidingCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
+	if subject == c.person.Key.Subject {
+		return lateView{record: c.person, here: true}, nil
+	}
+	return c.lateCluster.View(ctx, subject, f)
+}
+
+// TestWhatWaitedOfTheSensitive: what waited for a URL or a mailbox is not sent when it tells of somebody who is
+// sensitive by now, and holds up nobody.
+func TestWhatWaitedOfTheSensitive(t *testing.T) {
+	const number = "9995000008"
+	var sent []string
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { sent = append(sent, r.Header.Get("webhook-id")) }))
+	defer server.Close()
+	hook, err := json.Marshal(events.Subscription{Service: events.Hooks, Endpoint: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	attributes, err := demographics.Attributes([]byte(`{"meta":{"security":[{"code":"R"}]}}`), people.Status{State: people.Live})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := &Deliverer{client: newHookClient(), Cluster: hidingCluster{lateCluster{record: record.Record{Version: 1, Body: hook}},
+		record.Record{Key: record.Key{Subject: number, Table: record.Demographics}, Version: 1, Attributes: attributes}}}
+	about := []string{number}
+	first := []events.Notice{{ID: "1", Hook: "h", About: about}, {ID: "2", Hook: "h"}}
+	if try := e.postAll(t.Context(), first); try.taken != 2 || try.failed() || len(sent) != 1 || sent[0] != "2" {
+		t.Errorf("%+v, sent %q", try, sent)
+	}
+	if err := e.Fetch(t.Context(), events.Notice{Mailbox: "M", About: about, Parts: &events.Parts{Of: number, ID: "gone", Count: 1}}); err != nil {
+		t.Errorf("a large message: %v", err)
+	}
+}
+
+// TestWithheld: only a delivery that can be given is judged again; what came to nothing goes to the dead letters.
+func TestWithheld(t *testing.T) {
+	unread := func(record.Key) (record.Record, error) { return record.Record{}, context.DeadlineExceeded }
+	about := []string{"9995000008"}
+	for _, c := range []struct {
+		n     events.Notice
+		again bool
+		want  error
+	}{
+		{events.Notice{}, false, nil},
+		{events.Notice{About: about}, false, context.DeadlineExceeded},
+		{events.Notice{About: about, GivenUp: "late"}, false, nil},
+		{events.Notice{About: about, GivenUp: "late"}, true, context.DeadlineExceeded},
+	} {
+		body, err := c.n.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if gone, err := NewOutbox(nil).Rules().Withheld(cluster.Delivery{Body: body, Again: c.again}, unread); gone || !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v, %v", c, gone, err)
+		}
+	}
+}

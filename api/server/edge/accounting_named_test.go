@@ -1,0 +1,47 @@
+package edge
+
+import (
+	"slices"
+	"testing"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/framework/access"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// TestWhomACallNames: a refused call is an access to whom it names, and to nobody else: a telephone number or a code that looks like an
+// NHS number is none.
+func TestWhomACallNames(t *testing.T) {
+	const one, two = "9000000009", "9000000017"
+	known := &access.Caller{}
+	for _, c := range []struct {
+		name string
+		x    *Exchange
+		want []record.Subject
+	}{
+		{"path", &Exchange{path: "/Patient/" + one + "/RelatedPerson"}, []record.Subject{one}},
+		{"query", &Exchange{account: account{query: "patient=https%3A%2F%2Ffhir.nhs.uk%2FId%2Fnhs-number%7C" + one + "&x=" + two}}, []record.Subject{one, two}},
+		{"a longer number", &Exchange{path: "/Patient/0" + one, account: account{query: "phone=0" + two}}, nil},
+		{"body", &Exchange{account: account{caller: known, body: []byte(`{"subject":{"identifier":{"value":"` + one + `","system":"https://fhir.nhs.uk/Id/nhs-number"}}}`)}}, []record.Subject{one}},
+		{"reference in a body", &Exchange{account: account{caller: known, body: []byte(`{"criteria":"/Bundle?Patient.identifier=http://fhir.nhs.net/Id/nhs-number|` + one + `&x=1"}`)}}, []record.Subject{one}},
+		{"what only looks so", &Exchange{account: account{caller: known, body: []byte(`{"telecom":[{"system":"phone","value":"` + one + `"}],"code":{"coding":[{"system":"http://snomed.info/sct","code":"` + two + `"}]},"note":"ring ` + one + `"}`)}}, nil},
+		{"body of nobody known", &Exchange{account: account{body: []byte(`{"nhsNumber":"` + one + `"}`)}}, nil},
+		{"too many", &Exchange{account: account{caller: known, body: []byte(`["9000000009","9000000017","9000000025","9000000033","9000000041","9000000068"]`)}},
+			[]record.Subject{"9000000009", "9000000017", "9000000025", "9000000033"}},
+		{"gRPC", &Exchange{account: account{caller: known, message: &vertebrav1.PatchPatientRequest{NhsNumber: one, Body: &httpbody.HttpBody{Data: []byte(`["` + two + `"]`)}}}}, []record.Subject{one, two}},
+	} {
+		got := c.x.named()
+		if slices.Sort(got); !slices.Equal(got, c.want) { // the fields of a message have no order
+			t.Errorf("%s: %q, want %q", c.name, texts(got), texts(c.want))
+		}
+	}
+}
+
+func texts(subjects []record.Subject) (all []string) {
+	for _, s := range subjects {
+		all = append(all, string(s))
+	}
+	return all
+}

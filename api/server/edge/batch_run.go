@@ -1,0 +1,347 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// All implements service.Batches.
+func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*vertebrav1.Result, error) {
+	tasks := make([]task, 0, min(b.Size, s.edge.limits.BatchOperations))
+	failure := s.begin(ctx, func(caller access.Caller) error {
+		freshness, err := freshnessAsked(b.Freshness)
+		if err != nil {
+			return err
+		}
+		if b.Size > s.edge.limits.BatchOperations {
+			return ErrBatchTooLarge
+		}
+		for i := range b.Size {
+			tasks = append(tasks, s.task(caller, freshness, b.Task(caller, i)))
+		}
+		return nil
+	})
+	if failure != nil {
+		return nil, failure
+	}
+	hands := newCrew(&s.idle)
+	defer hands.close()
+	x := exchangeOf(ctx)
+	x.held = &answer{in: s.edge.answers, whose: s.edge.known.application(x)}
+	results, _ := s.doAll(ctx, hands, name, tasks, x.held)
+	return results, nil
+}
+
+// Stream implements service.Batches. Batches run beside each other, at
+// most Limits.StreamBatches at a time, and they wait while the stream has no room for
+// more answers: with as many unanswered, nothing more is read, and gRPC's flow control
+// holds the client back.
+func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error), send func(any) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ctx = withExchange(ctx, exchangeOf(ctx)) // what all its operations came with
+	if s.edge.audit != nil {
+		_ = exchangeOf(ctx).source() // found out once, before many read it
+	}
+	var caller access.Caller
+	if failure := s.begin(ctx, func(known access.Caller) error { caller = known; return nil }); failure != nil {
+		return failure
+	}
+	var (
+		batches sync.WaitGroup
+		places  = make(chan struct{}, s.edge.limits.StreamBatches)
+		room    = newStreamRoom(s.edge.limits.StreamBytes)
+		sending sync.Mutex // a stream takes one Send at a time
+		unsent  error      // why the first answer was not sent
+	)
+	hands := newCrew(&s.idle)
+	defer hands.close()
+	for ctx.Err() == nil {
+		b, err := next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			cancel() // the client has gone: whatever still runs has no reader
+			batches.Wait()
+			return err
+		}
+		places <- struct{}{}
+		batches.Add(1)
+		hands.run(func() {
+			defer batches.Done()
+			defer func() { <-places }() // no sooner than the client has read its answer
+			x := &Exchange{held: &answer{in: s.edge.answers, whose: caller.Application, stream: room}}
+			response, _ := s.edge.sending(ctx, x, s.batch(ctx, hands, caller, b, x.held)) // what is held is not refused
+			sending.Lock()
+			defer sending.Unlock()
+			if err := send(response); err != nil {
+				x.held.end()
+				if unsent == nil {
+					unsent = err
+					cancel()
+				}
+			}
+		})
+	}
+	batches.Wait()
+	return unsent
+}
+
+// batch runs a stream's batch and answers each operation.
+func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, b service.Batch, made *answer) any {
+	freshness, err := freshnessAsked(b.Freshness)
+	if ends := caller.Expires; !ends.IsZero() && !ends.After(s.edge.cluster.Now()) { // the stream may go on for longer
+		err = access.InvalidToken()
+	}
+	if b.Size > s.edge.limits.BatchOperations {
+		err = ErrBatchTooLarge
+	}
+	tasks := make([]task, b.Size)
+	for i := range tasks {
+		if err != nil {
+			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "refused", Refused: err})
+			continue
+		}
+		panicking := Caught(func() error {
+			tasks[i] = s.task(caller, freshness, b.Task(caller, i))
+			return nil
+		})
+		if panicking != nil {
+			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "unknown", Refused: panicking})
+		}
+	}
+	results, position := s.doAll(ctx, hands, "Stream", tasks, made)
+	return b.Answer(results, positionMessage(position))
+}
+
+// doAll runs the tasks of a call, or of a batch of it, beside each other, those on one
+// subject in order, and returns their results in the order of the tasks, with the
+// position of all that succeeded. made accounts for the answer.
+func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []task, made *answer) ([]*vertebrav1.Result, cluster.Position) {
+	ctx, span := s.edge.tracing.start(ctx, s.operation(name, false))
+	defer s.edge.tracing.end(span, &Exchange{})
+	results := make([]*vertebrav1.Result, len(tasks))
+	origin := exchangeOf(ctx)
+	for i := range tasks {
+		t := &tasks[i]
+		t.in(newTaskExchange(t.call.operation.name))
+		t.call.origin, t.call.batched = origin, true
+	}
+	s.doLines(hands, s.lines(tasks), func(l line) { s.doLine(ctx, l, tasks, results, made) })
+	calls := make([]*call, len(tasks))
+	for i := range tasks {
+		tasks[i].call.about(tasks[i].Subject)
+		calls[i] = tasks[i].call
+	}
+	if err := s.edge.accountedAll(calls); err != nil {
+		unaccounted := s.edge.failer.fail(err)
+		for i := range results {
+			results[i] = result(nil, unaccounted)
+		}
+	}
+	var position cluster.Position
+	for i := range tasks {
+		position = position.Join(tasks[i].call.position)
+	}
+	return results, position
+}
+
+// doLines does lines beside each other, at most Limits.StreamWorkers at a time.
+func (s *batches) doLines(hands *crew, lines []line, do func(line)) {
+	if len(lines) == 1 {
+		do(lines[0])
+		return
+	}
+	var workers sync.WaitGroup
+	places := make(chan struct{}, min(len(lines), s.edge.limits.StreamWorkers))
+	for _, l := range lines {
+		places <- struct{}{}
+		workers.Add(1)
+		hands.run(func() {
+			defer workers.Done()
+			do(l)
+			<-places
+		})
+	}
+	workers.Wait()
+}
+
+// line is tasks, by their numbers, that one worker does in order.
+type line struct {
+	tasks []int
+	// shares: they are reads, and read at one view.
+	shares bool
+	// together: they are decisions on different subjects, and taken together.
+	together bool
+}
+
+// lines divides the tasks of a batch among workers. Reads alone go by shard, so that
+// those of one share its view. As soon as something is written they go by subject: a
+// read behind a write shows it.
+func (s *batches) lines(tasks []task) []line {
+	for i := range tasks {
+		if tasks[i].call.operation.effect == writes {
+			// Decisions that are alone in their lines are put into lines together.
+			lines := linesBy(tasks, false, func(t *task) record.Subject { return t.Subject })
+			others, together := lines[:0], []line(nil)
+			for _, l := range lines {
+				if len(l.tasks) > 1 || tasks[l.tasks[0]].decision == nil {
+					others = append(others, l)
+					continue
+				}
+				if n := len(together); n == 0 || len(together[n-1].tasks) == decisionsTogether {
+					together = append(together, line{together: true})
+				}
+				last := &together[len(together)-1]
+				last.tasks = append(last.tasks, l.tasks[0])
+			}
+			return append(others, together...)
+		}
+	}
+	return linesBy(tasks, true, func(t *task) cluster.ShardID { return s.edge.cluster.Shard(t.Subject) })
+}
+
+// readsPerView bounds the reads that wait for each other: what is not in memory comes
+// from disk, and disks answer many at a time.
+const readsPerView = 32
+
+func linesBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []line {
+	lines := make([]line, 0, len(tasks))
+	at := make(map[K]int, len(tasks))
+	for i := range tasks {
+		key := keyOf(&tasks[i])
+		k, ok := at[key]
+		if !ok || shares && len(lines[k].tasks) == readsPerView {
+			k = len(lines)
+			at[key] = k
+			lines = append(lines, line{shares: shares})
+		}
+		lines[k].tasks = append(lines[k].tasks, i)
+	}
+	return lines
+}
+
+// decisionsTogether bounds the decisions that are taken together, and so wait for each other's
+// rules.
+const decisionsTogether = 64
+
+// decideTogether does tasks that are decisions, as many at a time as there are places for.
+func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result) {
+	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
+	defer cancel()
+	for len(numbers) > 0 {
+		application := tasks[numbers[0]].call.caller.Application
+		flow, places, err := s.edge.gate.queueSome(ctx, classWrite, application, len(numbers))
+		if err != nil {
+			places = len(numbers)
+		}
+		s.decideSome(ctx, numbers[:places], tasks, results, err)
+		numbers = numbers[places:]
+		for ; err == nil && places > 0; places-- {
+			s.edge.gate.leave(classWrite, flow)
+		}
+	}
+}
+
+// decideSome has decisions taken together, or refuses all of them with an error.
+func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result, refused error) {
+	if refused == nil {
+		refused = s.edge.accountable()
+	}
+	answers, done := make([]Answer, len(numbers)), make([]func(*Exchange), len(numbers))
+	asks, asked := make([]Ask, 0, len(numbers)), make([]int, 0, len(numbers))
+	for k, i := range numbers {
+		c := tasks[i].call
+		done[k] = s.edge.metrics.begin(c.operation)
+		err := refused
+		if err == nil {
+			err = s.edge.rates.take(ctx, c.Exchange, c.operation, c.caller.Application)
+		}
+		if answers[k].Err = err; err == nil {
+			asks, asked = append(asks, tasks[i].decision.ask()), append(asked, k)
+		}
+	}
+	for n, answer := range s.decideAll(ctx, asks) {
+		answers[asked[n]] = answer
+	}
+	for k, i := range numbers {
+		results[i] = s.decided(ctx, &tasks[i], answers[k])
+		done[k](tasks[i].call.Exchange)
+	}
+}
+
+// decideAll has decisions taken together. If their leader is lost on the way, the outcome is unknown, and they are taken
+// once more by its successor: a load does the same over again, so what was stored the first time is found and not
+// changed.
+func (s *batches) decideAll(ctx context.Context, asks []Ask) []Answer {
+	answers := s.edge.cluster.DecideAll(ctx, asks)
+	var open []int
+	var again []Ask
+	for i, answer := range answers {
+		if errors.Is(answer.Err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil {
+			open, again = append(open, i), append(again, asks[i])
+		}
+	}
+	if len(again) > 0 {
+		for n, answer := range s.edge.cluster.DecideAll(ctx, again) {
+			answers[open[n]] = answer
+		}
+	}
+	return answers
+}
+
+// decided is what a task answers that is one decision.
+func (s *batches) decided(ctx context.Context, t *task, a Answer) *vertebrav1.Result {
+	answer, err := s.edge.decided(ctx, t.call, t.decision, a.Decided, a.Err)
+	number, records := string(t.Subject), t.loaded(answer)
+	if errors.Is(err, service.ErrAlone) {
+		number, records, err = s.run(ctx, t)
+	}
+	if err != nil {
+		t.call.failed = s.edge.fail(ctx, t.call.Exchange, t.call.operation, err)
+		return result(nil, t.call.failed)
+	}
+	return result(t.call.held(number, records), nil)
+}
+
+// doLine does the tasks of a line one after the other, or together.
+func (s *batches) doLine(ctx context.Context, l line, tasks []task, results []*vertebrav1.Result, made *answer) {
+	if l.together {
+		s.decideTogether(ctx, l.tasks, tasks, results)
+		return
+	}
+	var shared *sharedView
+	if l.shares {
+		shared = &sharedView{cluster: s.edge.cluster}
+		defer shared.close()
+	}
+	for _, i := range l.tasks {
+		tasks[i].call.shared = shared
+		if made.bytes() >= s.edge.limits.AnswerBytes {
+			tasks[i].Refused = ErrAnswerTooLarge
+		} else if !made.hasRoom() {
+			if shared != nil {
+				shared.close() // a client may let it wait for long, and a view keeps what is deleted
+			}
+			if err := made.await(ctx); err != nil {
+				tasks[i].Refused = err
+			}
+		}
+		found, failure := s.do(ctx, &tasks[i])
+		bytes := 0
+		for _, r := range found.GetRecords() {
+			bytes += len(r.GetJson())
+		}
+		made.add(bytes)
+		results[i] = result(found, failure)
+	}
+}

@@ -1,0 +1,42 @@
+package edge
+
+import (
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/visibility"
+)
+
+// A service that reads a patient's resources calls Conceal while it has the patient's shard open, and serve redacts the
+// response. A service whose response is about several patients applies its rule to each part itself.
+
+// redaction is a visibility rule with what one patient's record hides from the caller.
+type redaction struct {
+	rule   visibility.Rule
+	hidden *people.Concealment
+}
+
+// Conceal implements service.Call.
+func (c *call) Conceal(rule visibility.Rule, of people.Holder) {
+	if of.Concealed != nil || !rule.Allows(visibility.Read, people.Unrestricted) {
+		c.redaction = &redaction{rule, of.Concealed.From(c.caller)}
+	}
+}
+
+// disclosed returns the response as the rule given to Conceal shows it.
+func (c *call) disclosed(a fhir.Answer) (fhir.Answer, error) {
+	if c.redaction == nil {
+		return a, nil
+	}
+	rule, hidden := c.redaction.rule, c.redaction.hidden
+	if !rule.Allows(visibility.Read, hidden.Security()) {
+		return fhir.Answer{}, fhir.SpineWords.NotFound("There is no such resource")
+	}
+	var err error
+	a.Body, err = rule.Show(visibility.Read, hidden, a.Body)
+	return a, err
+}
+
+// standingAge is how long a node may cache whether an NHS number is merged or invalidated.
+const standingAge = time.Second

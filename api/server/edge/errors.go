@@ -1,0 +1,315 @@
+package edge
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/quota"
+	"vertebra/cluster"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// The errors of the edge itself.
+var (
+	// ErrTooManyCalls: as many calls are in progress as Limits.Concurrent allows.
+	ErrTooManyCalls = errors.New("api: too many calls in progress")
+	// ErrBodyTooLarge: a request body over its limit.
+	ErrBodyTooLarge = errors.New("api: request body over the limit")
+	// ErrNotUpgraded: a call of a service that some node of the cluster does not have yet.
+	ErrNotUpgraded = errors.New("api: the service begins when every node is upgraded")
+	// ErrBatchTooLarge: a batch or a list of names over its limit.
+	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
+	// ErrAnswerTooLarge: an operation of a batch whose answer is as large as it may be.
+	ErrAnswerTooLarge = errors.New("api: the answer is over the limit")
+	// ErrQueryTooLong: path and query over their limit.
+	ErrQueryTooLong = errors.New("api: path and query over the limit")
+	// ErrMalformedQuery: a query string that cannot be decoded.
+	ErrMalformedQuery = errors.New("api: malformed query")
+	// ErrBodyUnread: the connection ended or stalled before the body was here.
+	ErrBodyUnread = errors.New("api: request body incomplete")
+	// ErrEncodedBody: a request body with a Content-Encoding. A small compressed body
+	// becomes a large one, so none is unpacked.
+	ErrEncodedBody = errors.New("api: encoded request bodies are not accepted")
+	// ErrUnsupportedMethod: the path is a service's, the method is not.
+	ErrUnsupportedMethod = errors.New("api: unsupported method")
+	// ErrNoOperation: an operation of a batch, or a kind of record, that says nothing.
+	ErrNoOperation = service.ErrNoOperation
+	// ErrMayNotLoad: a caller without access.LoadScope put a person.
+	ErrMayNotLoad = service.ErrMayNotLoad
+	// ErrNoAccess: the table of the service does not open the operation to the caller, or the
+	// caller's token is not for the service. The service's own rules say most of it earlier
+	// and in its words.
+	ErrNoAccess = service.ErrNoAccess
+	// ErrTooManyTransfers: the node has as many uploads or downloads under way as it takes.
+	ErrTooManyTransfers = errors.New("api: too many transfers in progress")
+	// ErrPanic: a defect. What panicked is logged by its type and place only, since a value
+	// may be a person's.
+	ErrPanic = errors.New("api: panic")
+)
+
+// UnsupportedPathError is a path that no service has.
+type UnsupportedPathError struct {
+	// Path is the path behind the service's prefix.
+	Path string
+}
+
+// Error implements error without the path, which may carry an NHS number.
+func (e *UnsupportedPathError) Error() string { return "api: unsupported path" }
+
+// Failure is an error as it is answered: over HTTP its OperationOutcome, over
+// gRPC as a status with the OperationOutcome as its one detail.
+type Failure struct {
+	// Name is the row of the table: a stable code for logs and metrics.
+	Name string
+	// Status is the HTTP status.
+	Status int
+	// Code is the gRPC code.
+	Code codes.Code
+	// Issue is what the OperationOutcome says.
+	Issue *fhir.Issue
+	// ContentType is what the OperationOutcome is sent in; empty means application/fhir+json.
+	ContentType string
+	// Body is what is answered by a service that has no OperationOutcomes; nil for one.
+	Body []byte
+	// RetryAfter is over 0 when the same request may be sent again after it.
+	RetryAfter time.Duration
+	// Cause is the error that was turned into this answer.
+	Cause error
+	// Fault: the fault is ours, so that it is logged as an error, under MessageID.
+	Fault     bool
+	MessageID string
+}
+
+// Error implements error.
+func (f *Failure) Error() string { return f.Name }
+
+// outcome is the OperationOutcome. A refusal of several issues, and one of a service
+// that has no OperationOutcomes, brings its own.
+func (f *Failure) outcome() []byte {
+	var own ownForm
+	switch {
+	case f.Body != nil:
+		return f.Body
+	case errors.As(f.Cause, &own):
+		return own.JSON()
+	}
+	return fhir.OutcomeJSON(f.Issue)
+}
+
+// Unwrap returns the cause.
+func (f *Failure) Unwrap() error { return f.Cause }
+
+// GRPCStatus is what package status looks for.
+func (f *Failure) GRPCStatus() *status.Status {
+	s := status.New(f.Code, f.Issue.Error())
+	detailed, err := s.WithDetails(protoadapt.MessageV1Of(&httpbody.HttpBody{
+		ContentType: contentTypeFHIR, Data: f.outcome()}))
+	if err != nil { // only for codes.OK, which no row has
+		return s
+	}
+	return detailed
+}
+
+// unavailableRetry is the least that a 503 says in Retry-After (demographics contract 1.3). The locator's
+// errors say less where less is enough.
+const unavailableRetry = 5 * time.Second
+
+// Errors is every error that can reach the edge and its answer; services bring rows of their own. The first row that is
+// for an error counts.
+func (all Services) Errors() []service.Row {
+	const soon, later = time.Second, unavailableRetry
+	rows := []service.Row{
+		{Name: "fhir.Issue", Is: is[*fhir.Issue], Issue: ownIssue},
+		{Name: "service.BadOperationError", Is: is[*service.BadOperationError], Issue: badOperationIssue},
+		{Name: "service.ErrNoneOfThatName", Is: service.Equals(service.ErrNoneOfThatName), Issue: always(issues.ResourceNotFound())},
+		{Name: "fhir.SyntaxError", Is: is[*fhir.SyntaxError], Issue: malformed},
+		{Name: "access.Refusal", Is: is[*access.Refusal], Issue: refused},
+		{Name: "api.UnsupportedPathError", Is: is[*UnsupportedPathError], Issue: unsupportedPath},
+		{Name: "api.ErrUnsupportedMethod", Is: service.Equals(ErrUnsupportedMethod), Issue: always(issues.UnsupportedService())},
+		{Name: "api.ErrTooManyCalls", Is: service.Equals(ErrTooManyCalls), Issue: always(tooManyRequests()), Retry: soon},
+		{Name: "api.ErrBodyTooLarge", Is: service.Equals(ErrBodyTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The request body is too large"))},
+		{Name: "api.ErrBatchTooLarge", Is: service.Equals(ErrBatchTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The batch has too many operations"))},
+		{Name: "api.ErrAnswerTooLarge", Is: service.Equals(ErrAnswerTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-costly", "The answer to the batch is too large for this operation: send it with the next"))},
+		{Name: "api.ErrNotUpgraded", Is: service.Equals(ErrNotUpgraded), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "service.ErrCrowded", Is: service.Equals(service.ErrCrowded), Fault: true},
+		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: always(issues.WithStatus(http.StatusRequestURITooLong, "too-long", "The path and query are too long"))},
+		{Name: "api.ErrMalformedQuery", Is: service.Equals(ErrMalformedQuery), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The query is malformed"))},
+		{Name: "api.ErrBodyUnread", Is: service.Equals(ErrBodyUnread), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The request body is incomplete"))},
+		{Name: "api.ErrEncodedBody", Is: service.Equals(ErrEncodedBody), Issue: always(encodedBody())},
+		{Name: "api.ErrNoOperation", Is: service.Equals(ErrNoOperation), Issue: always(issues.UnsupportedService())},
+		{Name: "api.ErrMayNotLoad", Is: service.Equals(ErrMayNotLoad), Issue: always(mayNotLoad())},
+		{Name: "cluster.ErrBadPosition", Is: service.Equals(cluster.ErrBadPosition), Issue: always(issues.WithStatus(http.StatusBadRequest, "value", "Invalid value in header 'Vertebra-Position'"))},
+		{Name: "cluster.ErrTooBroad", Is: service.Equals(cluster.ErrTooBroad), Issue: always(issues.TooManyMatches())},
+		{Name: "cluster.ErrOverloaded", Is: service.Equals(cluster.ErrOverloaded), Issue: always(tooManyRequests()), Retry: soon},
+		{Name: "cluster.ErrContended", Is: service.Equals(cluster.ErrContended), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: soon},
+		{Name: "cluster.ErrReadOnly", Is: service.Equals(cluster.ErrReadOnly), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrUnavailable", Is: service.Equals(cluster.ErrUnavailable), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrOutcomeUnknown", Is: service.Equals(cluster.ErrOutcomeUnknown), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrStale", Is: service.Equals(cluster.ErrStale), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrClosed", Is: service.Equals(cluster.ErrClosed), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "cluster.ErrUnknownQuery", Is: service.Equals(cluster.ErrUnknownQuery), Issue: always(issues.ServiceUnavailable()), Retry: later}, // a node of another build
+		{Name: "cluster.ErrNoNode", Is: service.Equals(cluster.ErrNoNode), Fault: true},
+		{Name: "cluster.ErrRemoved", Is: service.Equals(cluster.ErrRemoved), Fault: true},
+		{Name: "cluster.ErrNoDeadLetter", Is: service.Equals(cluster.ErrNoDeadLetter), Issue: always(issues.WithStatus(http.StatusNotFound, "not-found", "There is no such dead letter"))},
+		{Name: "cluster.ErrUndeliverable", Is: service.Equals(cluster.ErrUndeliverable), Fault: true},
+		{Name: "cluster.ErrNoneDeliverable", Is: service.Equals(cluster.ErrNoneDeliverable), Fault: true},
+		{Name: "cluster.ErrTimersLeft", Is: service.Equals(cluster.ErrTimersLeft), Fault: true},
+		{Name: "cluster.ErrLater", Is: service.Equals(cluster.ErrLater), Fault: true},
+		{Name: "cluster.ErrCopied", Is: service.Equals(cluster.ErrCopied), Fault: true},
+		{Name: "cluster.ErrNotAdmitted", Is: service.Equals(cluster.ErrNotAdmitted), Fault: true},
+		{Name: "cluster.ErrTooOld", Is: service.Equals(cluster.ErrTooOld), Fault: true},
+		{Name: "cluster.ErrNotAlone", Is: service.Equals(cluster.ErrNotAlone), Fault: true},
+		{Name: "cluster.ErrStep", Is: service.Equals(cluster.ErrStep), Fault: true},
+		{Name: "cluster.ErrNoSuchNode", Is: service.Equals(cluster.ErrNoSuchNode), Fault: true},
+		{Name: "cluster.ErrNoSuchShard", Is: service.Equals(cluster.ErrNoSuchShard), Fault: true},
+		{Name: "cluster.RefusedError", Is: is[*cluster.RefusedError], Fault: true},
+		{Name: "cluster.RetryError", Is: is[*cluster.RetryError], Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "people.ErrCircle", Is: service.Equals(people.ErrCircle), Issue: always(issues.InvalidatedResource())},
+		{Name: "people.SupersededError", Is: is[*people.SupersededError], Fault: true},
+		{Name: "people.ErrCorrupt", Is: service.Equals(people.ErrCorrupt), Code: codes.DataLoss, Fault: true},
+		{Name: "alias.ErrContended", Is: service.Equals(alias.ErrContended), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: soon},
+		{Name: "alias.ErrTooManyRefusals", Is: service.Equals(alias.ErrTooManyRefusals), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: later},
+		{Name: "alias.ErrCorrupt", Is: service.Equals(alias.ErrCorrupt), Code: codes.DataLoss, Fault: true},
+		{Name: "alias.TakenError", Is: is[*alias.TakenError], Fault: true}, // each service has its own answer
+		{Name: "quota.Refusal", Is: is[*quota.Refusal], Issue: overRate, Retry: soon},
+		{Name: "quota.ErrBadRate", Is: service.Equals(quota.ErrBadRate), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "There is no such limit"))},
+		{Name: "record.ErrTooLarge", Is: service.Equals(record.ErrTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The record would be too large"))},
+		{Name: "context.DeadlineExceeded", Is: service.Equals(context.DeadlineExceeded), Issue: always(issues.ServiceUnavailable()), Code: codes.DeadlineExceeded, Retry: later},
+		{Name: "context.Canceled", Is: service.Equals(context.Canceled), Issue: always(issues.ServiceUnavailable()), Code: codes.Canceled, Retry: later},
+		{Name: "record.ErrCorrupt", Is: service.Equals(record.ErrCorrupt), Code: codes.DataLoss, Fault: true},
+		{Name: "index.ErrClosed", Is: service.Equals(index.ErrClosed), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "index.ErrFailed", Is: service.Equals(index.ErrFailed), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "index.ErrUnknownProfile", Is: service.Equals(index.ErrUnknownProfile), Fault: true},
+		{Name: "index.ErrOutdated", Is: service.Equals(index.ErrOutdated), Fault: true},
+		{Name: "fhir.PatchError", Is: is[*fhir.PatchError], Fault: true},
+		{Name: "index.ErrCorruptDocument", Is: service.Equals(index.ErrCorruptDocument), Code: codes.DataLoss, Fault: true},
+		{Name: "api.ErrTooManyTransfers", Is: service.Equals(ErrTooManyTransfers), Issue: always(tooManyRequests()), Retry: later},
+		{Name: "access.TokenRefusal", Is: is[*access.TokenRefusal], Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "No token is given out"))},
+		{Name: "api.ErrNoAccess", Is: service.Equals(ErrNoAccess), Issue: always(noAccess())},
+		{Name: "access.ErrBadIssuer", Is: service.Equals(access.ErrBadIssuer), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "The issuer cannot be registered"))},
+		{Name: "access.ErrBadOrganisation", Is: service.Equals(access.ErrBadOrganisation), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "The organisation cannot be registered"))},
+		{Name: "access.ErrBadKeySet", Is: service.Equals(access.ErrBadKeySet), Fault: true},
+		{Name: "access.ErrBadClient", Is: service.Equals(access.ErrBadClient), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "The application cannot be registered"))},
+		{Name: "audit.ErrUnwritable", Is: service.Equals(audit.ErrUnwritable), Issue: always(issues.ServiceUnavailable()), Retry: soon},
+		{Name: "audit.ErrCorrupt", Is: service.Equals(audit.ErrCorrupt), Code: codes.DataLoss, Fault: true},
+		{Name: "cluster.ErrDamaged", Is: service.Equals(cluster.ErrDamaged), Code: codes.DataLoss, Fault: true},
+		{Name: "index.ErrDamaged", Is: service.Equals(index.ErrDamaged), Code: codes.DataLoss, Fault: true},
+		{Name: "index.ErrNotSealed", Is: service.Equals(index.ErrNotSealed), Code: codes.DataLoss, Fault: true},
+		{Name: "index.ErrSealed", Is: service.Equals(index.ErrSealed), Code: codes.DataLoss, Fault: true},
+		{Name: "api.ErrPanic", Is: service.Equals(ErrPanic), Fault: true},
+	}
+	for _, s := range all {
+		rows = append(rows, s.Errors...)
+	}
+	return rows
+}
+
+func is[E error](err error) bool {
+	var target E
+	return errors.As(err, &target)
+}
+
+func always(issue *fhir.Issue) func(error) *fhir.Issue {
+	return func(error) *fhir.Issue { return issue }
+}
+
+func ownIssue(err error) *fhir.Issue {
+	var issue *fhir.Issue
+	errors.As(err, &issue)
+	return issue
+}
+
+// failer turns errors into failures.
+type failer struct {
+	table  []service.Row
+	random io.Reader
+}
+
+// fail returns the failure for err. An error without a row is a defect, answered
+// as an unknown error and never with its text.
+func (f *failer) fail(err error) *Failure {
+	var done *Failure
+	if errors.As(err, &done) {
+		return done
+	}
+	for _, r := range f.table {
+		if r.Is(err) {
+			return f.failure(r, err)
+		}
+	}
+	return f.failure(service.Row{Name: "unknown", Fault: true}, err)
+}
+
+func (f *failer) failure(r service.Row, err error) *Failure {
+	failure := &Failure{Name: r.Name, Code: r.Code, RetryAfter: r.Retry, Cause: err, Fault: r.Fault}
+	if r.Fault {
+		var id [8]byte
+		failure.MessageID = "none" // the answer counts for more than its id
+		if _, err := io.ReadFull(f.random, id[:]); err == nil {
+			failure.MessageID = hex.EncodeToString(id[:])
+		}
+		failure.Issue = issues.UnknownError(failure.MessageID)
+	} else {
+		failure.Issue = r.Issue(err)
+	}
+	failure.Status = failure.Issue.Status
+	var typed interface{ ContentType() string }
+	if errors.As(err, &typed) {
+		failure.ContentType = typed.ContentType()
+	}
+	if failure.Code == codes.OK {
+		failure.Code = codeOf(failure.Status)
+	}
+	var over *quota.Refusal
+	if errors.As(err, &over) {
+		failure.RetryAfter = max(over.After, time.Second)
+	}
+	var retry *cluster.RetryError
+	if r.Retry > 0 && errors.As(err, &retry) && retry.After > 0 {
+		failure.RetryAfter = retry.After
+	}
+	return failure
+}
+
+// codeOf is the gRPC code that says what an HTTP status says.
+func codeOf(httpStatus int) codes.Code {
+	switch httpStatus {
+	case http.StatusUnauthorized:
+		return codes.Unauthenticated
+	case http.StatusForbidden:
+		return codes.PermissionDenied
+	case http.StatusNotFound:
+		return codes.NotFound
+	case http.StatusRequestTimeout:
+		return codes.DeadlineExceeded
+	case http.StatusConflict:
+		return codes.Aborted
+	case http.StatusPreconditionFailed:
+		return codes.FailedPrecondition
+	case http.StatusTooManyRequests, http.StatusRequestEntityTooLarge:
+		return codes.ResourceExhausted
+	case http.StatusServiceUnavailable:
+		return codes.Unavailable
+	}
+	if httpStatus >= 500 {
+		return codes.Internal
+	}
+	return codes.InvalidArgument
+}

@@ -1,0 +1,121 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// TestErrorAnswers: what HTTP and gRPC answer for every error that an error value
+// can be made of, wrapped as callers wrap them.
+func TestErrorAnswers(t *testing.T) {
+	f := &failer{Services(nil).Errors(), zeros{}}
+	for _, c := range []struct {
+		err    error
+		status int
+		code   codes.Code
+		issue  string
+		retry  time.Duration
+	}{
+		{issues.ResourceNotFound(), 404, codes.NotFound, "RESOURCE_NOT_FOUND", 0},
+		{issues.PreconditionFailed(), 412, codes.FailedPrecondition, "PRECONDITION_FAILED", 0},
+		{issues.VersionMismatch(), 409, codes.Aborted, "RESOURCE_VERSION_MISMATCH", 0},
+		{&access.Refusal{Reason: "Missing access token"}, 401, codes.Unauthenticated, "ACCESS_DENIED", 0},
+		{ErrMayNotLoad, 403, codes.PermissionDenied, "ACCESS_DENIED", 0},
+		{&UnsupportedPathError{"/x"}, 400, codes.InvalidArgument, "UNSUPPORTED_REQUEST", 0},
+		{ErrUnsupportedMethod, 400, codes.InvalidArgument, "UNSUPPORTED_SERVICE", 0},
+		{ErrTooManyCalls, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", time.Second},
+		{ErrBodyTooLarge, 413, codes.ResourceExhausted, "INVALID_VALUE", 0},
+		{ErrQueryTooLong, 414, codes.InvalidArgument, "INVALID_VALUE", 0},
+		{ErrEncodedBody, 415, codes.InvalidArgument, "UNSUPPORTED_SERVICE", 0},
+		{cluster.ErrOverloaded, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", time.Second},
+		{&cluster.RetryError{Err: cluster.ErrOverloaded, After: 3 * time.Second}, 429, codes.ResourceExhausted, "TOO_MANY_REQUESTS", 3 * time.Second},
+		{&cluster.RetryError{Err: cluster.ErrReadOnly, After: 5 * time.Second}, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 5 * time.Second},
+		{&cluster.RetryError{Err: cluster.ErrUnavailable, After: 2 * time.Second}, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 2 * time.Second},
+		{cluster.ErrOutcomeUnknown, 503, codes.Unavailable, "SERVICE_UNAVAILABLE", 5 * time.Second},
+		{cluster.ErrContended, 503, codes.Aborted, "SERVICE_UNAVAILABLE", time.Second},
+		{cluster.ErrTooBroad, 200, codes.InvalidArgument, "TOO_MANY_MATCHES", 0},
+		{cluster.ErrBadPosition, 400, codes.InvalidArgument, "INVALID_VALUE", 0},
+		{context.DeadlineExceeded, 503, codes.DeadlineExceeded, "SERVICE_UNAVAILABLE", 5 * time.Second},
+		{context.Canceled, 503, codes.Canceled, "SERVICE_UNAVAILABLE", 5 * time.Second},
+		{record.ErrTooLarge, 413, codes.ResourceExhausted, "INVALID_VALUE", 0},
+		{record.ErrCorrupt, 500, codes.DataLoss, "UNKNOWN_ERROR", 0},
+		{people.ErrCircle, 404, codes.NotFound, "INVALIDATED_RESOURCE", 0},
+		{&people.SupersededError{}, 500, codes.Internal, "UNKNOWN_ERROR", 0},
+		{ErrPanic, 500, codes.Internal, "UNKNOWN_ERROR", 0},
+		{errors.New("open /secret: 9000000009"), 500, codes.Internal, "UNKNOWN_ERROR", 0},
+	} {
+		got := f.fail(fmt.Errorf("wrapped: %w", c.err))
+		if got.Status != c.status || got.Code != c.code || got.Issue.Coding.Code != c.issue || got.RetryAfter != c.retry {
+			t.Errorf("%v: %d %v %s %v", c.err, got.Status, got.Code, got.Issue.Coding.Code, got.RetryAfter)
+		}
+		if got.Fault != (c.status == 500) || strings.Contains(string(got.outcome()), "9000000009") {
+			t.Errorf("%v: fault %v, %s", c.err, got.Fault, got.outcome())
+		}
+		checkStatus(t, got)
+	}
+}
+
+// checkStatus: over gRPC the OperationOutcome travels as the status's detail.
+func checkStatus(t *testing.T, f *Failure) {
+	t.Helper()
+	s, ok := status.FromError(f)
+	if !ok || s.Code() != f.Code || len(s.Details()) != 1 {
+		t.Errorf("%s: status %v", f.Name, s)
+		return
+	}
+	detail, ok := s.Details()[0].(*httpbody.HttpBody)
+	if !ok || string(detail.GetData()) != string(fhir.OutcomeJSON(f.Issue)) {
+		t.Errorf("%s: detail %v", f.Name, s.Details()[0])
+	}
+}
+
+type zeros struct{}
+
+func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
+
+// FuzzFreshness: whatever the headers say, there is an answer, and what cannot be
+// read is never taken for leave to be stale.
+func FuzzFreshness(f *testing.F) {
+	for _, seed := range []string{"", "no-cache", "max-age=5", "max-age=5, no-cache", `max-age="3"`, "max-age=-1", "max-age=99999999999", "max-stale, max-age=0"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, control string) {
+		age := maxAge([]string{control})
+		if twice := maxAge([]string{control, "max-age=7"}); twice > 7*time.Second || twice > 0 && age > 0 && twice != min(age, 7*time.Second) {
+			t.Errorf("%q beside a smaller one: %v", control, twice)
+		}
+		if age < 0 || age > maxAgeMost {
+			t.Errorf("%q: %v", control, age)
+		}
+		if age > 0 && !strings.Contains(strings.ToLower(control), "max-age") {
+			t.Errorf("%q: %v", control, age)
+		}
+	})
+}
+
+// TestSyncWait: the range of X-Sync-Wait, and what is outside of it.
+func TestSyncWait(t *testing.T) {
+	for value, want := range map[string]time.Duration{
+		"": 10 * time.Second, "0.25": 250 * time.Millisecond, "29": 29 * time.Second, "1.5": 1500 * time.Millisecond,
+		"0.2": 10 * time.Second, "29.1": 10 * time.Second, "-1": 10 * time.Second, "NaN": 10 * time.Second, "1e300": 10 * time.Second, "x": 10 * time.Second,
+	} {
+		if got := syncWait(value, 10*time.Second); got != want {
+			t.Errorf("%q: %v", value, got)
+		}
+	}
+}

@@ -1,0 +1,373 @@
+package edge
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"google.golang.org/genproto/googleapis/api/httpbody"
+	"google.golang.org/protobuf/proto"
+
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// gateway is the HTTP side of an edge: what has to be settled before a request
+// is a call, then grpc-gateway's routes, in process.
+type gateway struct {
+	edge *Edge
+	// routes are each service's own, by its first prefix: grpc-gateway tries one after the other, and allocates for each.
+	routes map[string]*runtime.ServeMux
+	// bodies are the bytes of bodies that are in memory, shared by applications; all whose credentials
+	// are not known have one share.
+	bodies *shares
+	// nothing is the header that grpc-gateway gets to see: exchange carries the real one.
+	// It is never written to.
+	nothing http.Header
+}
+
+// Handler returns the handler of all FHIR routes. It answers every path, and
+// never with anything but FHIR JSON.
+func (e *Edge) Handler() (http.Handler, error) {
+	g := &gateway{edge: e, routes: map[string]*runtime.ServeMux{}, bodies: newShares(e.limits.BodiesBytes), nothing: http.Header{}}
+	for _, s := range e.services {
+		if s.Routes == nil || g.routes[s.base] != nil { // it speaks gRPC alone, or this is a further prefix
+			continue
+		}
+		mux := runtime.NewServeMux(
+			runtime.WithMarshalerOption(runtime.MIMEWildcard, rawMarshaler{}),
+			runtime.SetQueryParameterParser(queryParser{}),
+			runtime.WithErrorHandler(g.writeError),
+			runtime.WithRoutingErrorHandler(g.routingError),
+			runtime.WithForwardResponseOption(g.writeStatus),
+			runtime.WithDisablePathLengthFallback(),
+			runtime.WithDisableHTTPMethodOverride(),
+		)
+		if err := s.Routes(context.Background(), mux); err != nil {
+			return nil, err
+		}
+		g.routes[cmp.Or(s.base, s.Prefix)] = mux
+	}
+	return g, nil
+}
+
+// Server returns an HTTP server for the handler with every timeout set: a client
+// that sends or reads slowly holds a connection, and for no longer than this.
+func (e *Edge) Server(handler http.Handler) *http.Server {
+	return &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: e.limits.HeaderTime,
+		ReadTimeout:       e.limits.RequestTime,
+		WriteTimeout:      e.limits.answerTime(),
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    e.limits.HeaderBytes,
+		ErrorLog:          slog.NewLogLogger(ServerLines{e.log.Handler()}, slog.LevelWarn),
+	}
+}
+
+// ServeHTTP implements http.Handler.
+func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	r.URL.Path = g.edge.services.describing(r.URL.Path)
+	x := &Exchange{carrier: httpCarrier{r.Header, w.Header()}, method: r.Method, path: r.URL.Path, tls: r.TLS}
+	x.remote, x.query = r.RemoteAddr, r.URL.RawQuery
+	ctx := withExchange(r.Context(), x)
+	if r.Header.Get("Origin") != "" {
+		share(w.Header())
+	}
+	if err := g.prepare(r); err != nil {
+		g.refuse(ctx, w, x, err)
+		return
+	}
+	service, rest := g.edge.services.At(r.URL.Path)
+	if service != nil && service.base != "" && (rest == "" || rest == "/") {
+		r.URL.Path = service.base
+	}
+	page := g.edge.pages[r.URL.Path]
+	if preflight(r) && (service != nil || page.Serve != nil) {
+		x.mirror()
+		_, behind := g.edge.access.(access.Gateway)
+		allow(w.Header(), r.Header.Values("Access-Control-Request-Headers"), behind)
+		w.WriteHeader(http.StatusOK)
+		return
+	}
+	if page.Serve != nil {
+		page.Serve(ctx, w, r, x)
+		return
+	}
+	if g.answerDirectly(ctx, w, r, x) {
+		return
+	}
+	if service.streams != nil {
+		service.streams.ServeHTTP(w, r.WithContext(ctx))
+		return
+	}
+	arriving := &arrivingBody{r.Body, g.bodies, g.edge.known.application(x), 0, func() string { return g.edge.meet(ctx, x) }}
+	defer func() { g.bodies.leave(arriving.whose, arriving.bytes) }()
+	body, err := g.body(w, r, arriving)
+	if err != nil {
+		g.refuse(ctx, w, x, err)
+		return
+	}
+	if raw, ok := body.(*rawBody); ok {
+		x.body = raw.data
+	}
+	inner := r.WithContext(ctx)
+	inner.Header, inner.Body, inner.RemoteAddr, inner.Host = g.nothing, body, "", ""
+	if r.Method == http.MethodHead { // GET, of which net/http sends no body
+		inner.Method, x.method = http.MethodGet, http.MethodGet
+	}
+	defer func() { x.held.end() }()
+	g.routes[cmp.Or(service.base, service.Prefix)].ServeHTTP(w, inner)
+}
+
+// prepare refuses what no operation may see. A path is decoded once, here: an
+// encoded slash would make a path out of a name and is refused, any other escape
+// means what it stands for, $ in an operation's name above all.
+func (g *gateway) prepare(r *http.Request) error {
+	if len(r.URL.Path)+len(r.URL.RawQuery) > g.edge.limits.QueryBytes {
+		return ErrQueryTooLong
+	}
+	if _, err := url.ParseQuery(r.URL.RawQuery); r.URL.RawQuery != "" && err != nil {
+		return ErrMalformedQuery
+	}
+	if strings.Contains(strings.ToLower(r.URL.RawPath), "%2f") {
+		_, rest := g.edge.services.At(r.URL.RawPath)
+		return &UnsupportedPathError{rest}
+	}
+	r.URL.RawPath = ""
+	return nil
+}
+
+// answerDirectly answers what is no call of a service: health, paths outside of every service.
+func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) bool {
+	s, rest := g.edge.services.At(r.URL.Path)
+	of, isPing := strings.CutSuffix(r.URL.Path, "/_ping")
+	switch {
+	case isPing && g.edge.pages[of].Pinged:
+		g.ping(ctx, w, r, x)
+	case s == nil:
+		g.refuse(ctx, w, x, noSuchPath())
+	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.PlainStatus:
+		g.describeService(ctx, w, r, s, rest)
+	case rest == "/_status" && s.Keyed && r.Header.Get("apikey") == "":
+		g.refuse(ctx, w, x, issues.Unauthorised("Missing apikey header")) // contract 1.1
+	case rest == "/_ping" || rest == "/_status":
+		g.ping(ctx, w, r, x)
+	default:
+		return false
+	}
+	return true
+}
+
+// describeService serves a service's CapabilityStatement or its plain status, neither of which needs a token. The status
+// is OK if the node can read the control group, which holds the permissions.
+func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r *http.Request, s *Mounted, rest string) {
+	x := exchangeOf(ctx)
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		g.refuse(ctx, w, x, s.Unrouted(ctx, x, rest))
+		return
+	}
+	x.mirror()
+	w.Header().Set(headerCacheControl, "no-store")
+	if rest == metadataPath {
+		g.edge.writeStatement(w, r, x, s)
+		return
+	}
+	w.Header().Set(headerContentType, "text/plain")
+	fresh := cluster.Freshness{Level: cluster.Bounded, MaxAge: time.Second}
+	err := g.edge.people(fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
+		_, _, err := r.Get(record.Key{Subject: record.ControlPrefix, Table: record.PointerPermissions})
+		return err
+	})
+	if err != nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = io.WriteString(w, "Service unavailable")
+		return
+	}
+	_, _ = io.WriteString(w, "OK")
+}
+
+// ping serves /_ping and /_status. The latter also has the health check that monitors of the national services read.
+func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		g.refuse(ctx, w, x, ErrUnsupportedMethod)
+		return
+	}
+	x.mirror()
+	w.Header().Set(headerCacheControl, "no-store")
+	w.Header().Set(headerContentType, "application/json")
+	b := thisBuild()
+	var checks json.RawMessage
+	if strings.HasSuffix(r.URL.Path, "/_status") {
+		checks = json.RawMessage(`{"healthcheck":{"status":"pass"}}`)
+	}
+	_ = json.NewEncoder(w).Encode(struct {
+		Status    string          `json:"status"`
+		Version   string          `json:"version"`
+		Revision  string          `json:"revision"`
+		ReleaseID string          `json:"releaseId"`
+		CommitID  string          `json:"commitId"`
+		Checks    json.RawMessage `json:"checks,omitempty"`
+	}{"pass", b.version, b.commit, b.version, b.commit, checks})
+}
+
+// body reads the request's body whole. Reading it here and not in the marshaler
+// keeps its error: grpc-gateway would make a text of it.
+func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadCloser) (io.ReadCloser, error) {
+	if r.Body == nil || r.Body == http.NoBody {
+		return http.NoBody, nil
+	}
+	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
+		return nil, ErrEncodedBody
+	}
+	if g.edge.gate.full(classWrite) { // before the body takes memory: serve would refuse it after
+		return nil, ErrTooManyCalls
+	}
+	most := g.edge.limits.BodyBytes
+	if s, rest := g.edge.services.At(r.URL.Path); s != nil {
+		most = max(most, s.Large[rest])
+	}
+	data, err := readAnnounced(http.MaxBytesReader(w, arriving, int64(most)), r.ContentLength)
+	var over *http.MaxBytesError
+	switch {
+	case errors.As(err, &over):
+		return nil, ErrBodyTooLarge
+	case errors.Is(err, ErrTooManyCalls):
+		return nil, err
+	case err != nil:
+		return nil, ErrBodyUnread
+	}
+	return &rawBody{contentType: r.Header.Get(headerContentType), data: data}, nil
+}
+
+// announcedBytes is the largest body that gets its room before it has arrived. The headers of a request may take as much.
+const announcedBytes = 32 << 10
+
+// readAnnounced is io.ReadAll without copies for a small body of known length.
+func readAnnounced(body io.Reader, length int64) ([]byte, error) {
+	if length <= 0 || length > announcedBytes {
+		return io.ReadAll(body)
+	}
+	data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
+	_, err := data.ReadFrom(body)
+	return data.Bytes(), err
+}
+
+// arrivingBody is a body whose bytes count among those in memory as they come: who announces
+// many and sends none keeps nobody out.
+type arrivingBody struct {
+	io.ReadCloser
+	all   *shares
+	whose string
+	bytes int
+	// meet finds out whose a body is that came with credentials which are not known.
+	meet func() string
+}
+
+// Read implements io.Reader. It returns ErrTooManyCalls where all bodies together are too large.
+func (a *arrivingBody) Read(b []byte) (int, error) {
+	n, err := a.ReadCloser.Read(b)
+	if n > 0 && !a.all.take(a.whose, n) && !a.introduced(n) {
+		return n, ErrTooManyCalls
+	}
+	a.bytes += n
+	return n, err
+}
+
+// introduced takes n bytes for an application that strangers have left no room as one of them. A token
+// lasts ten minutes: who only writes would be kept out with the next.
+func (a *arrivingBody) introduced(n int) bool {
+	if a.whose != "" {
+		return false
+	}
+	whose := a.meet()
+	if whose == "" || !a.all.take(whose, a.bytes+n) {
+		return false
+	}
+	a.all.leave("", a.bytes)
+	a.whose = whose
+	return true
+}
+
+// refuse answers what did not become a call.
+func (g *gateway) refuse(ctx context.Context, w http.ResponseWriter, x *Exchange, err error) {
+	x.mirror()
+	op := operation{"edge", "refused", reads}
+	done := g.edge.metrics.begin(op)
+	ctx, span := g.edge.tracing.start(ctx, op)
+	x.failed = g.edge.fail(ctx, x, op, err)
+	if s, _ := g.edge.services.At(x.path); s != nil {
+		if err := g.edge.accounted(x, op, x.failed); err != nil {
+			x.failed = g.edge.fail(ctx, x, op, err)
+		}
+	}
+	done(x)
+	g.edge.tracing.end(span, x)
+	x.failed.write(w)
+}
+
+// writeError is grpc-gateway's error handler. Calls bring a Failure; anything else
+// is an error of grpc-gateway itself.
+func (g *gateway) writeError(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
+	var failure *Failure
+	if errors.As(err, &failure) {
+		failure.write(w)
+		return
+	}
+	g.refuse(ctx, w, exchangeOf(ctx), err)
+}
+
+// routingError answers a path within a service that no route fits, as that service does.
+func (g *gateway) routingError(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, _ int) {
+	s, rest := g.edge.services.At(r.URL.Path)
+	if s == nil { // answerDirectly has answered it
+		g.refuse(ctx, w, exchangeOf(ctx), noSuchPath())
+		return
+	}
+	x := exchangeOf(ctx)
+	in, err := g.edge.enter(classRead, x) // some services look first who calls
+	if err == nil {
+		defer in.leave()
+		err = s.Unrouted(ctx, x, rest)
+	}
+	g.refuse(ctx, w, x, err)
+}
+
+// write answers with the OperationOutcome.
+func (f *Failure) write(w http.ResponseWriter) {
+	body := f.outcome()
+	h := w.Header()
+	h.Set(headerContentType, cmp.Or(f.ContentType, contentTypeFHIR))
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	w.WriteHeader(f.Status)
+	_, _ = w.Write(body) // a client that has gone needs no answer
+}
+
+// kernelBytes is what the kernel takes of an answer at once, so that it does not wait for its client.
+const kernelBytes = 64 << 10
+
+// writeStatus is what remains to be done for a good answer.
+func (g *gateway) writeStatus(ctx context.Context, w http.ResponseWriter, m proto.Message) error {
+	x := exchangeOf(ctx)
+	if body, ok := m.(*httpbody.HttpBody); ok && len(body.GetData()) > kernelBytes {
+		if err := g.edge.hold(x, len(body.GetData())); err != nil {
+			return err
+		}
+	}
+	if x.status != 0 && x.status != http.StatusOK {
+		w.WriteHeader(x.status)
+	}
+	return nil
+}

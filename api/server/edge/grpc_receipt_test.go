@@ -1,0 +1,106 @@
+package edge
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/tap"
+
+	"vertebra/api/framework/access"
+)
+
+// TestStrangersCutOffNobody: a crowd whose messages come slowly leaves room for those of who has called before.
+func TestStrangersCutOffNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newReceipts(Limits{BodiesBytes: 8, MessageBytes: 1, RequestTime: 10 * time.Second}, func(header metadata.MD) string { return header["authorization"][0] })
+		known, _ := r.begin(t.Context(), &tap.Info{Header: metadata.MD{"authorization": {"known"}}})
+		time.Sleep(time.Millisecond)
+		for range 20 {
+			_, _ = r.begin(t.Context(), &tap.Info{Header: metadata.MD{"authorization": {""}}})
+		}
+		time.Sleep(3 * time.Second)
+		synctest.Wait()
+		if r.mu.Lock(); known.Err() != nil || len(r.coming) != 7 {
+			t.Errorf("%v, %d left", known.Err(), len(r.coming))
+		}
+		r.mu.Unlock()
+		time.Sleep(10 * time.Second)
+	})
+}
+
+// TestACrowdOnASlowLine: an application that makes hundreds of calls at once has time for all of them,
+// and not for as long as it likes.
+func TestACrowdOnASlowLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newReceipts(Limits{BodiesBytes: 64, MessageBytes: 1, RequestTime: 30 * time.Second}, func(metadata.MD) string { return "region" })
+		calls := make([]context.Context, 400)
+		for i := range calls {
+			calls[i], _ = r.begin(t.Context(), &tap.Info{})
+		}
+		for _, c := range []struct {
+			after time.Duration
+			left  int
+		}{{9 * time.Second, 400}, {3 * time.Second, 48}, {20 * time.Second, 0}} {
+			time.Sleep(c.after)
+			left := 0
+			for _, ctx := range calls {
+				if ctx.Err() == nil {
+					left++
+				}
+			}
+			if left != c.left {
+				t.Errorf("%v later: %d, want %d", c.after, left, c.left)
+			}
+		}
+	})
+}
+
+// TestEndedCredentialsAreNobodys: a token that was good once has the patience that strangers have.
+func TestEndedCredentialsAreNobodys(t *testing.T) {
+	k, now := newKnown(), time.Now()
+	for token, c := range map[string]struct {
+		ends time.Time
+		want string
+	}{"good": {now.Add(time.Minute), "a"}, "ended": {now, ""}, "endless": {time.Time{}, "a"}} {
+		sent := metadataCarrier{in: metadata.MD{"authorization": {token}}}
+		k.saw(sent, &access.Caller{Application: "a", Expires: c.ends})
+		if got := k.good(sent, now); got != c.want {
+			t.Errorf("%s: %q, want %q", token, got, c.want)
+		}
+	}
+}
+
+// TestReceipts: of messages that come slowly the oldest are cut off when there are too many, and
+// all of them in the end; a call whose message is here goes on.
+func TestReceipts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newReceipts(Limits{BodiesBytes: 3, MessageBytes: 1, RequestTime: 10 * time.Second}, func(metadata.MD) string { return "" })
+		calls := make([]context.Context, 6)
+		for i := range calls {
+			calls[i], _ = r.begin(t.Context(), &tap.Info{})
+			time.Sleep(time.Millisecond)
+		}
+		r.end(calls[0])
+		for _, c := range []struct {
+			after time.Duration
+			left  string
+		}{{0, "111111"}, {2 * time.Second, "100111"}, {6 * time.Second, "100111"}, {3 * time.Second, "100000"}} {
+			time.Sleep(c.after)
+			left := ""
+			for _, ctx := range calls {
+				left += map[bool]string{true: "1", false: "0"}[ctx.Err() == nil]
+			}
+			if left != c.left {
+				t.Errorf("%v later: %s, want %s", c.after, left, c.left)
+			}
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if len(r.coming) != 0 || r.sweeping {
+			t.Error("something is kept")
+		}
+	})
+}

@@ -1,0 +1,124 @@
+package edge
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/quota"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// limitStore keeps what callers may do, in the control group.
+type limitStore struct {
+	cluster Cluster
+	// rules name the services and operations that there are.
+	rules map[string]access.Table
+}
+
+// limitChange is what an operator says of one limit.
+type limitChange struct {
+	// Of is all, each, application, service or operation; Name says which of the last three.
+	Of   string    `json:"of"`
+	Name string    `json:"name,omitempty"`
+	To   quota.Own `json:"to"`
+}
+
+// exists refuses to limit what is not there: a misspelt name would bind nobody, and nobody would notice.
+// A limit that is there already can be taken away under any name.
+func (c limitChange) exists(tables map[string]access.Table) error {
+	if c.To.IsZero() || c.Of != "service" && c.Of != "operation" {
+		return nil
+	}
+	service, _, _ := strings.Cut(c.Name, "/")
+	names := slices.Sorted(maps.Keys(tables))
+	if table, known := tables[service]; known && c.Of == "operation" {
+		names = nil
+		for _, line := range table {
+			names = append(names, operation{service: service, name: line.Operation}.path())
+		}
+	}
+	if !slices.Contains(names, c.Name) {
+		return fmt.Errorf("%w: no %s %.40q, but %s", quota.ErrBadRate, c.Of, c.Name, strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// change sets one limit, in one decision, so that two operators do not undo each other's.
+// Errors: quota.ErrBadRate, the cluster's.
+func (s limitStore) change(ctx context.Context, c limitChange) error {
+	if err := cmp.Or(c.To.Check(), c.exists(s.rules)); err != nil {
+		return err
+	}
+	if c.Of == "application" {
+		if c.Name == "" || len(c.Name) > access.MaxAPIKeyBytes {
+			return quota.ErrBadRate
+		}
+		return s.write(ctx, ownLimitKey(c.Name), func([]byte) ([]byte, error) { return json.Marshal(c.To) })
+	}
+	return s.write(ctx, limitsKey, func(old []byte) ([]byte, error) {
+		var limits quota.Limits
+		if len(old) > 0 {
+			if err := json.Unmarshal(old, &limits); err != nil {
+				return nil, err
+			}
+		}
+		if err := limits.Set(c.Of, c.Name, c.To.Limit); err != nil {
+			return nil, err
+		}
+		return json.Marshal(limits)
+	})
+}
+
+func (s limitStore) write(ctx context.Context, key record.Key, to func(old []byte) ([]byte, error)) error {
+	_, err := s.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		old, _, err := v.Get(key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		body, err := to(old.Body)
+		return record.Mutation{
+			Subject: key.Subject,
+			Reads:   []record.Read{{Key: key, Version: old.Version}},
+			Writes:  []record.Write{{Key: key, Version: old.Version + 1, KeepHistory: true, Body: body}},
+		}, err
+	})
+	return err
+}
+
+// OperateLimits are the operator's calls about limits:
+//
+//	POST /admin/v1/limits {"of": "each", "to": {"quota": "300/1m", "spike": 15}}
+//	GET  /admin/v1/limits?application=          the cluster's, and what is said of one application
+func OperateLimits(e *Edge) []service.OperatorCall {
+	return []service.OperatorCall{
+		{Pattern: "POST /admin/v1/limits", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+			var change limitChange
+			if err := service.DecodeOperation(body, &change); err != nil {
+				return nil, err
+			}
+			return struct{}{}, service.RefusedBy(limitStore{e.cluster, e.rules}.change(ctx, change), quota.ErrBadRate)
+		}},
+		{Pattern: "GET /admin/v1/limits", Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+			var shown struct {
+				Cluster     quota.Limits `json:"cluster"`
+				Application *quota.Own   `json:"application,omitempty"`
+			}
+			err := e.rates.read(ctx, cluster.Freshness{}, limitsKey, &shown.Cluster)
+			if application := query.Get("application"); err == nil && application != "" {
+				shown.Application = &quota.Own{}
+				err = e.rates.read(ctx, cluster.Freshness{}, ownLimitKey(application), shown.Application)
+			}
+			return shown, err
+		}},
+	}
+}

@@ -1,0 +1,495 @@
+package edge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/genproto/googleapis/api/annotations"
+	"google.golang.org/genproto/googleapis/api/httpbody"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// served is one service of a node.
+type served struct {
+	service.Service
+	edge *Edge
+}
+
+// Serve implements service.Edge.
+func (s *served) Serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call) (fhir.Answer, error)) (body *httpbody.HttpBody, failed error) {
+	e, op := s.edge, operation{s.Name, o.Name, reads}
+	if o.Writes {
+		op.effect = writes
+	}
+	c := &call{Exchange: exchangeOf(ctx), edge: e, operation: op}
+	c.mirror()
+	c.sent = o.Body
+	if !s.Uncorrelated && !o.Uncorrelated {
+		e.correlate(c.Exchange)
+	}
+	var failure *Failure
+	ctx, end := e.begin(ctx, c.Exchange, op)
+	defer func() {
+		if failure = end(recover(), failure); failure != nil {
+			body, failed = nil, failure
+		}
+	}()
+	refuse := func(err error) (*httpbody.HttpBody, error) {
+		failure = e.fail(ctx, c.Exchange, op, err)
+		return nil, failure
+	}
+	if err := e.accountable(); err != nil {
+		return refuse(err)
+	}
+	// Read before the caller is known, since it decides which calls are shed; that it is wrong is said after that, as the contract's
+	// order has it.
+	freshness, unreadable := freshnessOf(c.Exchange)
+	if o.Dated && freshness.Level == cluster.Positioned {
+		freshness.Level = cluster.Linearizable
+	}
+	c.freshness = freshness
+	in, err := e.enter(op.class(freshness), c.Exchange)
+	if err != nil {
+		return refuse(err)
+	}
+	defer in.leave()
+	if err := s.admit(ctx, c, o); err != nil {
+		return refuse(err)
+	}
+	e.known.saw(c.Exchange, &c.caller)
+	if err := in.identified(ctx, c.Exchange, op, c.caller.Application); err != nil {
+		return refuse(err)
+	}
+	if unreadable != nil {
+		return refuse(unreadable)
+	}
+	if !s.Enabled() {
+		return refuse(ErrNotUpgraded)
+	}
+	a, err := answer(ctx, c)
+	if err == nil {
+		a, err = c.disclosed(a)
+	}
+	if err == nil {
+		if s.Form != nil && len(a.Body) > 0 {
+			if body, contentType := s.Form(c.said(), a.Body); contentType != "" {
+				a.Body, a.ContentType = body, contentType
+			}
+		}
+		return c.reply(a), nil
+	}
+	if body, err = e.answerIssue(c, s.inOwnWords(err)); err != nil {
+		return refuse(err)
+	}
+	return body, nil
+}
+
+// admit identifies the caller, in the order of the operation's own admission or of the rules that all services have.
+func (s *served) admit(ctx context.Context, c *call, o service.Operation) error {
+	identify := func() (known access.Caller, err error) {
+		if s.OnTrust {
+			known, err = whoCalls(ctx, s.edge.access, c.lookup)
+		} else {
+			known, err = s.edge.knownCaller(ctx, c.lookup)
+		}
+		if err == nil {
+			c.caller = known // admission may still refuse this caller, which is written down
+			c.identified(&c.caller)
+		}
+		return known, err
+	}
+	var admitted access.Caller
+	var err error
+	if o.Admit != nil {
+		admitted, err = o.Admit(c.lookup, identify)
+	} else {
+		admitted, err = s.admitted(o, c.lookup, identify)
+	}
+	if err != nil {
+		return err
+	}
+	c.caller = admitted
+	c.identified(&c.caller)
+	return s.edge.allows(c.operation, c.caller)
+}
+
+// admitted is the admission of services that have none of their own (contract services.md, section 0): ids are UUIDs, the
+// caller is known by a token that was given out, a user's role is digits, the body is of the right type, in this order.
+func (s *served) admitted(o service.Operation, header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+	for _, name := range [...]string{"X-Request-ID", "X-Correlation-ID"} {
+		if id := header.Get(name); id != "" && !fhir.IsUUID(id) {
+			return access.Caller{}, s.Words.InvalidValue(id, name)
+		}
+	}
+	caller, err := identify()
+	if err != nil {
+		return access.Caller{}, unauthorised(s.Words, err)
+	}
+	role := header.Get(headerSessionURID)
+	if caller.Roleless {
+		return access.Caller{}, s.Words.InvalidValue(role, "NHSD-Session-URID")
+	}
+	if s.Allow != nil {
+		if err := s.Allow(o.Name, caller); err != nil {
+			return access.Caller{}, err
+		}
+	}
+	if caller.Mode == access.HealthcareWorker && strings.Trim(role, "0123456789") != "" {
+		return access.Caller{}, s.Words.InvalidValue(role, "NHSD-Session-URID")
+	}
+	if o.Body != nil {
+		contentType := cmp.Or(o.Body.GetContentType(), header.Get(headerContentType)) // over gRPC the body says its own
+		if untyped := contentType == "" && s.Untyped; !untyped && !slices.Contains(s.Types, fhir.MediaType(contentType)) {
+			return access.Caller{}, s.Words.UnsupportedType(s.Types[0])
+		}
+	}
+	return caller, nil
+}
+
+// inOwnWords is an error of an operation as the service's clients are told of it.
+func (s *served) inOwnWords(err error) error {
+	var own *fhir.Issue
+	if errors.As(err, &own) || s.Say == nil && s.Words == (fhir.Words{}) {
+		return err
+	}
+	failure := s.edge.failer.fail(err)
+	failure.in(&s.Service)
+	return failure
+}
+
+// in says the failure in a service's words.
+func (f *Failure) in(s *service.Service) {
+	var said error
+	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded)
+	switch {
+	case errors.As(f.Cause, new(ownForm)):
+		return
+	case s.Say != nil:
+		said = s.Say(f.Issue, unknown)
+	default:
+		said = s.Words.InOwnWords(f.Issue, unknown)
+	}
+	errors.As(said, &f.Issue)
+	f.Status = f.Issue.Status
+	if errors.As(said, new(ownForm)) {
+		f.Cause = said
+	}
+}
+
+// ownForm is a refusal that brings what is answered.
+type ownForm interface {
+	error
+	JSON() []byte
+}
+
+// unrouted is why a request that no operation fits is refused: a path that the service does not have, nobody, or a method.
+func (s *served) unrouted(ctx context.Context, x *Exchange, rest string, methods []string) error {
+	if !s.Uncorrelated {
+		s.edge.correlate(x)
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
+	defer cancel()
+	if s.Unrouted != nil {
+		err := s.Unrouted(x.method, rest, methods, func() (access.Caller, error) { return s.edge.knownCaller(ctx, x.lookup) })
+		var refusal *fhir.Issue
+		if errors.As(err, &refusal) && refusal.Status == http.StatusMethodNotAllowed {
+			x.answer("Allow", strings.Join(methods, ", "))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(methods) == 0 {
+		return s.Words.NotFound("The requested resource is not available")
+	}
+	if _, err := s.edge.spineCaller(ctx, s.Words, x.lookup); err != nil {
+		return s.inOwnWords(err)
+	}
+	if slices.Contains(methods, x.method) {
+		return s.Words.NotFound("The requested resource is not available")
+	}
+	x.answer("Allow", strings.Join(methods, ", "))
+	return s.Words.MethodNotAllowed()
+}
+
+// Now implements service.Cluster.
+func (s *served) Now() time.Time { return s.edge.cluster.Now() }
+
+// Random implements service.Cluster.
+func (s *served) Random() io.Reader { return s.edge.random }
+
+// Together implements service.Cluster.
+func (s *served) Together(a, b record.Subject) bool {
+	node, ok := s.edge.unwatched().(interface {
+		Together(a, b record.Subject) bool
+	})
+	return ok && node.Together(a, b)
+}
+
+// Correlate implements service.Edge.
+func (s *served) Correlate(ctx context.Context) { s.edge.correlate(exchangeOf(ctx)) }
+
+// Strict implements service.Edge.
+func (s *served) Strict() bool {
+	_, strict := s.edge.access.(access.Strict)
+	return strict
+}
+
+// Within implements service.Cluster.
+func (s *served) Within(age time.Duration) people.Shards {
+	if age > 0 {
+		return s.edge.people(cluster.Freshness{Level: cluster.Bounded, MaxAge: age})
+	}
+	return s.edge.people(cluster.Freshness{})
+}
+
+// Since implements service.Cluster.
+func (s *served) Since(r record.Reader) people.Shards {
+	seen, open := r.(View)
+	if !open {
+		return s.Within(0)
+	}
+	return s.edge.people(cluster.Freshness{Level: cluster.Positioned, Position: seen.Position()})
+}
+
+// Unchanged implements service.Cluster.
+func (s *served) Unchanged(err error) bool { return service.Is[*cluster.RetryError](err) }
+
+// Unknown implements service.Cluster.
+func (s *served) Unknown(err error) bool { return errors.Is(err, cluster.ErrOutcomeUnknown) }
+
+// Change implements service.Cluster.
+func (s *served) Change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+	_, err := s.edge.cluster.Decide(ctx, subject, record.RequestID{}, s.edge.Followed(rule))
+	return err
+}
+
+// ChangeAll implements service.Cluster. The cluster may run a rule in a goroutine of its own, where a panic would end the process.
+func (s *served) ChangeAll(ctx context.Context, changes []service.SubjectRule) error {
+	asks := make([]Ask, len(changes))
+	for i, c := range changes {
+		rule := s.edge.Followed(c.Rule)
+		asks[i] = Ask{Subject: c.Subject, Rule: func(r record.Reader) (m record.Mutation, err error) {
+			err = Caught(func() (err error) { m, err = rule(r); return err })
+			return m, err
+		}}
+	}
+	for _, answer := range s.edge.cluster.DecideAll(ctx, asks) {
+		if answer.Err != nil {
+			return answer.Err
+		}
+	}
+	return nil
+}
+
+// Enabled implements service.Edge.
+func (s *served) Enabled() bool { return s.edge.knows(s.Service.Since) }
+
+// knows reports whether every node knows a cluster version.
+func (e *Edge) knows(version int) bool { return version == 0 || !backend.HasOlder(e.cluster, version) }
+
+// Moments implements service.Edge; nil for a cluster that has none.
+func (s *served) Moments() service.Moments {
+	moments, _ := s.edge.unwatched().(service.Moments)
+	return moments
+}
+
+// Busy implements service.Edge.
+func (s *served) Busy() bool { return s.edge.gate.busy() }
+
+// Steps implements service.Edge.
+func (s *served) Steps() service.Steps {
+	return &steps{call: &call{Exchange: &Exchange{}, edge: s.edge}}
+}
+
+// Account implements service.Edge.
+func (s *served) Account(operation string, caller access.Caller, people []record.Subject) error {
+	return s.account(operation, reads, caller, people)
+}
+
+// AccountChange implements service.Edge.
+func (s *served) AccountChange(operation string, caller access.Caller, people []record.Subject) error {
+	return s.account(operation, writes, caller, people)
+}
+
+func (s *served) account(operation string, does effect, caller access.Caller, people []record.Subject) error {
+	if s.edge.audit == nil || len(people) == 0 {
+		return nil
+	}
+	return s.edge.audit.Append(audit.Entry{
+		Time: s.Now().UnixMicro(), Service: s.Name, Operation: operation, Changes: does == writes, Status: http.StatusOK,
+		Mode: string(caller.Mode), Application: caller.Application, Organisation: caller.Organisation,
+		Subjects: slices.Compact(slices.Sorted(slices.Values(people))),
+	})
+}
+
+// Each implements service.Cluster. It runs in goroutines of its own, where a panic would end the process.
+func (s *served) Each(ctx context.Context, n, atOnce int, do func(ctx context.Context, i int) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(atOnce)
+	for i := range n {
+		all.Go(func() error { return Caught(func() error { return do(ctx, i) }) })
+	}
+	return all.Wait()
+}
+
+// Links implements service.Cluster.
+func (s *served) Links() string { return s.edge.links() }
+
+// Log implements service.Cluster.
+func (s *served) Log() *slog.Logger { return s.edge.log }
+
+// Search implements service.Cluster.
+func (s *served) Search(ctx context.Context, q *index.Query) (service.Found, error) {
+	found, err := s.edge.cluster.Search(ctx, q, cluster.Freshness{})
+	return foundBy(found), err
+}
+
+// SearchWithin implements service.Cluster.
+func (s *served) SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (service.Found, error) {
+	var freshness cluster.Freshness
+	if age > 0 {
+		freshness = cluster.Freshness{Level: cluster.Bounded, MaxAge: age}
+	}
+	found, err := s.edge.cluster.Search(ctx, q, freshness)
+	if errors.Is(err, cluster.ErrTooBroad) {
+		return service.Found{TooMany: true}, nil
+	}
+	return foundBy(found), err
+}
+
+// Backfilled implements service.Cluster. A cluster that has no backfills has none left.
+func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
+	node, has := s.edge.unwatched().(interface {
+		Backfilled(context.Context, string) (bool, error)
+	})
+	if !has {
+		return true, nil
+	}
+	return node.Backfilled(ctx, name)
+}
+
+// foundBy is what a search of the cluster found, for a service.
+func foundBy(found Found) service.Found {
+	look := func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
+		view, err := found.View(ctx, subject)
+		if err != nil {
+			return err
+		}
+		defer view.Close()
+		return look(view)
+	}
+	return service.Found{Matches: found.Matches, TooMany: found.TooMany, Look: look, Away: found.Away, Age: found.Age}
+}
+
+// correlate returns the request's correlation id. One that has none is answered with one
+// in upper case.
+func (e *Edge) correlate(x *Exchange) string {
+	if id := x.header(headerCorrelationID); id != "" {
+		return id
+	}
+	id, err := service.NewUUID(e.random)
+	if err != nil { // an answer counts for more than its id
+		return ""
+	}
+	id = strings.ToUpper(id)
+	x.answer(headerCorrelationID, id)
+	return id
+}
+
+// knownCaller identifies a caller by what was given out only, where the authenticator
+// also takes callers on trust.
+func (e *Edge) knownCaller(ctx context.Context, header access.Headers) (access.Caller, error) {
+	who := e.access
+	if lenient, ok := who.(interface{ Known() access.Authenticator }); ok {
+		who = lenient.Known()
+	}
+	caller, err := whoCalls(ctx, who, header)
+	if err == nil {
+		exchangeOf(ctx).identified(&caller)
+	}
+	return caller, err
+}
+
+// unauthorised says in a service's words why nobody could be identified.
+func unauthorised(w fhir.Words, err error) error {
+	var refusal *access.Refusal
+	if errors.As(err, &refusal) {
+		return w.Unauthorised(refusal.Reason)
+	}
+	return err
+}
+
+// methodsAt returns what may be sent to a path, as the .proto files say: of the routes that are the path, or else of those that
+// it fits.
+func methodsAt(path string) []string {
+	patterns := map[string][]string{}
+	protoregistry.GlobalFiles.RangeFilesByPackage("vertebra.v1", func(file protoreflect.FileDescriptor) bool {
+		for i := range file.Services().Len() {
+			all := file.Services().Get(i).Methods()
+			for j := range all.Len() {
+				rule, _ := proto.GetExtension(all.Get(j).Options(), annotations.E_Http).(*annotations.HttpRule)
+				for method, pattern := range map[string]string{"GET": rule.GetGet(), "POST": rule.GetPost(), "PUT": rule.GetPut(), "DELETE": rule.GetDelete(), "PATCH": rule.GetPatch()} {
+					patterns[method] = append(patterns[method], pattern)
+				}
+			}
+		}
+		return true
+	})
+	for _, fit := range [...]func(pattern string) bool{
+		func(pattern string) bool { return pattern == path },
+		func(pattern string) bool { // in which {name} stands for any part
+			return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(path, "/"), func(want, have string) bool { return want == have || strings.HasPrefix(want, "{") })
+		},
+	} {
+		var methods []string
+		for _, method := range [...]string{"GET", "POST", "PUT", "DELETE", "PATCH"} {
+			if slices.ContainsFunc(patterns[method], fit) {
+				methods = append(methods, method)
+			}
+		}
+		if len(methods) > 0 {
+			return methods
+		}
+	}
+	return nil
+}
+
+// allows reports, as an error, that the tables do not let the caller come to an operation.
+// The services' own rules have been asked by then and say so in their words; a rule that
+// was forgotten, or an operation that no table has, ends here.
+func (e *Edge) allows(op operation, caller access.Caller) error {
+	line := e.rules[op.service].Line(op.name)
+	// Where a gateway in front, or the sandbox, identifies the caller, it was for that to see whether the token is for the service.
+	_, strict := e.access.(access.Strict)
+	if line.Without != "" || (line.Late && caller.Mode.Known() || line.Admits(caller)) && (!strict || line.Within(caller)) {
+		return nil
+	}
+	return ErrNoAccess
+}
+
+// spineCaller identifies the caller, with a refusal in the service's words.
+func (e *Edge) spineCaller(ctx context.Context, w fhir.Words, header access.Headers) (access.Caller, error) {
+	caller, err := e.knownCaller(ctx, header)
+	return caller, unauthorised(w, err)
+}

@@ -1,0 +1,341 @@
+package edge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// What transfers may hold of a node. An upload has a piece in memory, and while that is
+// proposed its copies in the log; a download has one.
+const (
+	uploadsAtOnce   = 64
+	downloadsAtOnce = 128
+)
+
+const (
+	// drained is how much of a body is read that is refused.
+	drained = 1 << 20
+	// stalledTransfer is how long a client may take to send or to read one piece.
+	stalledTransfer = 30 * time.Second
+)
+
+// streamed serves a service that answers HTTP itself, whose bodies are not read whole.
+type streamed struct {
+	*served
+	server service.HTTPServer
+	routes []service.Route
+	// uploads and downloads are shared by callers.
+	uploads, downloads *shares
+}
+
+// ServeHTTP implements http.Handler.
+func (s *streamed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	x := exchangeOf(r.Context())
+	x.mirror()
+	c := &streamedCall{
+		Exchange: x, on: s, w: w, r: r, control: http.NewResponseController(w),
+		operation: operation{s.Name, "unrouted", reads}, correlation: s.edge.correlate(x),
+	}
+	ctx := r.Context()
+	route, err := c.route(ctx)
+	if s.edge.audit != nil {
+		c.w = &accountingWriter{ResponseWriter: w, account: c.accounted, refusal: c.unaccounted}
+	}
+	done := s.edge.metrics.begin(c.operation)
+	ctx, span := s.edge.tracing.start(ctx, c.operation)
+	defer func() {
+		if p := recover(); p != nil {
+			c.refuse(ctx, panicked(p))
+		}
+		done(x)
+		s.edge.tracing.end(span, x)
+		if c.begun && x.failed != nil {
+			panic(http.ErrAbortHandler) // the client must not take what it got for all
+		}
+	}()
+	if err == nil {
+		err = c.serve(ctx, route)
+	}
+	if err != nil {
+		c.refuse(ctx, err)
+	}
+}
+
+// streamedCall implements service.HTTPCall.
+type streamedCall struct {
+	*Exchange
+	on        *streamed
+	operation operation
+	w         http.ResponseWriter
+	r         *http.Request
+	control   *http.ResponseController
+	// arguments are what the path has in place of the route's stars.
+	arguments []string
+	// correlation is the id that the answer and its log lines are found by.
+	correlation string
+	// begun: the answer's status is out, so that it can only be cut off.
+	begun bool
+}
+
+// route finds the operation.
+func (c *streamedCall) route(ctx context.Context) (service.Route, error) {
+	rest := strings.TrimPrefix(c.r.URL.Path, c.on.Prefix)
+	elements := strings.Split(strings.TrimSuffix(strings.TrimPrefix(rest, "/"), "/"), "/")
+	var allowed []string
+	for _, route := range c.on.routes {
+		arguments, fits := matchPath(route.Path, elements)
+		if !fits {
+			continue
+		}
+		if slices.Contains(route.Methods, c.r.Method) {
+			c.arguments, c.operation.name = arguments, route.Name
+			if route.Writes {
+				c.operation.effect = writes
+			}
+			return route, nil
+		}
+		allowed = append(allowed, route.Methods...)
+	}
+	if allowed != nil {
+		c.Set("Allow", strings.Join(allowed, ", "))
+	}
+	return service.Route{}, c.on.Unrouted(c.r.Method, rest, allowed, func() (access.Caller, error) { return c.on.edge.knownCaller(ctx, c.lookup) })
+}
+
+// matchPath fits the elements of a path into a route's.
+func matchPath(path string, elements []string) (arguments []string, fits bool) {
+	pattern := strings.Split(path, "/")
+	if len(pattern) != len(elements) {
+		return nil, false
+	}
+	for i, want := range pattern {
+		switch {
+		case want == "*" && elements[i] != "":
+			arguments = append(arguments, elements[i])
+		case want != elements[i]:
+			return nil, false
+		}
+	}
+	return arguments, true
+}
+
+// serve lets the caller in and has the operation answer.
+func (c *streamedCall) serve(ctx context.Context, route service.Route) error {
+	class := classRead
+	if route.Writes {
+		class = classWrite
+	}
+	if err := c.on.edge.accountable(); err != nil {
+		return err
+	}
+	in, err := c.on.edge.enter(class, c.Exchange)
+	if err != nil {
+		return err
+	}
+	defer in.leave()
+	answer, err := c.admit(ctx, route)
+	if err != nil {
+		return err
+	}
+	if c.caller != nil {
+		if err := in.identified(ctx, c.Exchange, c.operation, string(c.caller.Mode)+" "+c.caller.Application); err != nil {
+			return err
+		}
+	}
+	if route.Streams {
+		return answer(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.on.edge.limits.Wait)
+	defer cancel()
+	return answer(ctx)
+}
+
+// admit has the service identify the caller, which is written down whether the call is refused or not.
+func (c *streamedCall) admit(ctx context.Context, route service.Route) (func(context.Context) error, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.on.edge.limits.Wait)
+	defer cancel()
+	caller, answer, err := route.Admit(ctx, c)
+	if caller.Application != "" {
+		c.identified(&caller)
+	}
+	return answer, err
+}
+
+// accounted writes the call down, which is about to be answered.
+func (c *streamedCall) accounted(status int) error {
+	c.status = status
+	return c.on.edge.accounted(c.Exchange, c.operation, nil)
+}
+
+// unaccounted is the answer to a call that cannot be written down.
+func (c *streamedCall) unaccounted(err error) (string, []byte) {
+	c.failed = c.on.edge.failer.fail(err)
+	body, contentType := c.refusal()
+	return contentType, body
+}
+
+// refuse answers an error.
+func (c *streamedCall) refuse(ctx context.Context, err error) {
+	c.failed = c.on.edge.fail(ctx, c.Exchange, c.operation, err)
+	if c.begun {
+		return
+	}
+	if c.failed.Status == http.StatusTooManyRequests && c.w.Header().Get("Retry-After") == "" {
+		c.Set("Retry-After", ageSeconds(time.Second))
+	}
+	if c.Header("Expect") == "" { // else the client waits to be told to send
+		c.Moving()
+		_, _ = io.CopyN(io.Discard, c.r.Body, drained) // one that is still sending would not hear the answer
+	}
+	body, contentType := c.refusal()
+	c.Answer(c.failed.Status, contentType, body)
+}
+
+// refusal is the failure as the service says it.
+func (c *streamedCall) refusal() (body []byte, contentType string) {
+	f := c.failed
+	return c.on.server.Refusal(c.said(), f.Cause, f.Status, plainText(f), cmp.Or(f.MessageID, c.correlation))
+}
+
+// plainText is what a failure says to a client that is not answered in FHIR.
+func plainText(f *Failure) string {
+	if f.Issue != nil && f.Issue.Diagnostics != "" {
+		return f.Issue.Diagnostics
+	}
+	return http.StatusText(f.Status)
+}
+
+// Method implements service.HTTPCall.
+func (c *streamedCall) Method() string { return c.r.Method }
+
+// Path implements service.HTTPCall.
+func (c *streamedCall) Path() string { return c.r.URL.Path }
+
+// Arguments implements service.HTTPCall.
+func (c *streamedCall) Arguments() []string { return c.arguments }
+
+// Query implements service.HTTPCall.
+func (c *streamedCall) Query() url.Values { return c.r.URL.Query() }
+
+// RawQuery implements service.HTTPCall.
+func (c *streamedCall) RawQuery() string { return c.r.URL.RawQuery }
+
+// Origin implements service.HTTPCall.
+func (c *streamedCall) Origin() string { return c.on.edge.origin(c.r) }
+
+// Admitted implements service.HTTPCall.
+func (c *streamedCall) Admitted(ctx context.Context) (caller access.Caller, err error) {
+	_, err = c.on.admitted(service.Operation{Name: c.operation.name}, c.lookup, func() (_ access.Caller, err error) {
+		caller, err = c.on.edge.knownCaller(ctx, c.lookup)
+		return caller, err
+	})
+	if err == nil {
+		err = c.on.edge.allows(c.operation, caller)
+	}
+	if err == nil && !c.on.Enabled() {
+		err = ErrNotUpgraded
+	}
+	return caller, err
+}
+
+// Explain implements service.HTTPCall.
+func (c *streamedCall) Explain(reason string) { c.reason = reason }
+
+// Header implements service.HTTPCall.
+func (c *streamedCall) Header(name string) string { return c.header(name) }
+
+// Headers implements service.HTTPCall.
+func (c *streamedCall) Headers() map[string][]string { return c.r.Header }
+
+// About implements service.HTTPCall.
+func (c *streamedCall) About(subject record.Subject) { c.about(subject) }
+
+// Shows implements service.HTTPCall.
+func (c *streamedCall) Shows(service string) { c.operation.service = service }
+
+// Upload implements service.HTTPCall.
+func (c *streamedCall) Upload(most int64, tooLong error) (io.Reader, func(), error) {
+	if c.r.ContentLength > most {
+		return nil, nil, tooLong
+	}
+	done, err := c.transfer(c.on.uploads)
+	return uploadedBody{http.MaxBytesReader(c.w, c.r.Body, most), tooLong}, done, err
+}
+
+// Download implements service.HTTPCall.
+func (c *streamedCall) Download() (done func(), err error) { return c.transfer(c.on.downloads) }
+
+func (c *streamedCall) transfer(of *shares) (done func(), err error) {
+	caller := ""
+	if c.caller != nil {
+		caller = c.caller.Application
+	}
+	if !of.take(caller, 1) {
+		return nil, ErrTooManyTransfers
+	}
+	return func() { of.leave(caller, 1) }, nil
+}
+
+// uploadedBody is a body as the service reads it.
+type uploadedBody struct {
+	io.Reader
+	tooLong error
+}
+
+// Read implements io.Reader.
+func (b uploadedBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	var over *http.MaxBytesError
+	switch {
+	case err == nil || errors.Is(err, io.EOF):
+		return n, err
+	case errors.As(err, &over):
+		return n, b.tooLong
+	}
+	return n, ErrBodyUnread
+}
+
+// Moving implements service.HTTPCall.
+func (c *streamedCall) Moving() {
+	until := time.Now().Add(stalledTransfer)
+	_ = c.control.SetReadDeadline(until) // what cannot be set is not a connection, as in a test
+	_ = c.control.SetWriteDeadline(until.Add(stalledTransfer))
+}
+
+// Set implements service.HTTPCall.
+func (c *streamedCall) Set(name, value string) { c.Exchange.answer(name, value) }
+
+// Answer implements service.HTTPCall.
+func (c *streamedCall) Answer(status int, contentType string, body []byte) {
+	c.status = status
+	if len(body) > 0 {
+		c.Set(headerContentType, contentType)
+	}
+	c.Set(headerCacheControl, "private, no-store")
+	c.w.WriteHeader(status)
+	if c.r.Method != http.MethodHead {
+		_, _ = c.w.Write(body) // a client that has gone needs no answer
+	}
+}
+
+// Begin implements service.HTTPCall.
+func (c *streamedCall) Begin(status int) io.Writer {
+	c.status, c.begun = status, true
+	c.Set(headerCacheControl, "private, no-store")
+	c.w.WriteHeader(status)
+	return onlyWriter{c.w}
+}
+
+// onlyWriter hides that a ResponseWriter can read: it would do so into buffers of its own.
+type onlyWriter struct{ io.Writer }

@@ -1,0 +1,93 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/server/audit"
+)
+
+// Edge is what the calls need of the edge.
+type Edge interface {
+	// Line is the line of a call in the access log.
+	Line(*http.Request) service.OperatorLine
+	// Refuse answers an error.
+	Refuse(http.ResponseWriter, error)
+}
+
+// usualBytes bounds a body where the call does not: one that registers an application with twenty keys.
+const usualBytes = 64 << 10
+
+// Add adds calls. wait bounds those whose answer is no stream, and the first part of one with a pause.
+func Add(to *http.ServeMux, e Edge, wait time.Duration, calls []service.OperatorCall) {
+	for _, call := range calls {
+		to.HandleFunc(call.Pattern, func(w http.ResponseWriter, r *http.Request) {
+			r = r.WithContext(service.WithLine(r.Context(), e.Line(r)))
+			ctx, cancel := context.WithTimeout(r.Context(), wait)
+			defer cancel()
+			value, err := call.Answer(ctx, r.URL.Query(), http.MaxBytesReader(w, r.Body, cmp.Or(call.Most, usualBytes)))
+			if s, endless := value.(service.Stream); endless && err == nil {
+				stream(e, s, w, r, wait)
+				return
+			}
+			if err != nil {
+				e.Refuse(w, err)
+				return
+			}
+			w.Header().Set("Cache-Control", "private, no-store")
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(value) // an operator who has gone needs no answer
+		})
+	}
+}
+
+// partWait bounds the client's taking of a part of a stream.
+const partWait = 30 * time.Second
+
+func stream(e Edge, s service.Stream, w http.ResponseWriter, r *http.Request, wait time.Duration) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	out := &parts{w: w, contentType: s.ContentType}
+	if s.Pause > 0 {
+		waited := time.AfterFunc(wait, cancel)
+		defer waited.Stop()
+		out.next = func() { waited.Reset(s.Pause) }
+	}
+	err := s.Write(ctx, out)
+	switch {
+	case err == nil, out.begun && errors.Is(err, audit.ErrUnwritable): // which the access log has answered
+	case out.begun:
+		panic(http.ErrAbortHandler)
+	default:
+		e.Refuse(w, err)
+	}
+}
+
+// parts writes a stream.
+type parts struct {
+	w           http.ResponseWriter
+	contentType string
+	begun       bool
+	// next, where it is not nil, is called for each part.
+	next func()
+}
+
+// Write implements io.Writer.
+func (p *parts) Write(b []byte) (int, error) {
+	if !p.begun {
+		p.begun = true
+		p.w.Header().Set("Content-Type", p.contentType)
+		p.w.Header().Set("Cache-Control", "private, no-store")
+		p.w.WriteHeader(http.StatusOK)
+	}
+	if p.next != nil {
+		p.next()
+	}
+	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(partWait)) // a test's writer has none
+	return p.w.Write(b)
+}

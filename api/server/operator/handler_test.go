@@ -1,0 +1,60 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"vertebra/api/framework/service"
+)
+
+// refusing answers errors with their text.
+type refusing struct{}
+
+func (refusing) Line(*http.Request) service.OperatorLine { return nil }
+
+func (refusing) Refuse(w http.ResponseWriter, err error) {
+	http.Error(w, err.Error(), http.StatusTeapot)
+}
+
+// TestStreams: an error is answered until the first part has gone out, and then cuts the answer off; a stream that has a pause ends
+// when it has stood still for so long.
+func TestStreams(t *testing.T) {
+	broken := errors.New("broken")
+	wait := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+	for name, c := range map[string]struct {
+		write func(context.Context, io.Writer) error
+		cut   bool
+		want  string
+		took  time.Duration
+	}{
+		"whole":              {func(_ context.Context, out io.Writer) error { _, err := io.WriteString(out, "all"); return err }, false, "all", 0},
+		"nothing yet":        {func(context.Context, io.Writer) error { return broken }, false, "broken\n", 0},
+		"a part":             {func(_ context.Context, out io.Writer) error { _, _ = io.WriteString(out, "a"); return broken }, true, "a", 0},
+		"no first part":      {func(ctx context.Context, _ io.Writer) error { return wait(ctx) }, false, "context canceled\n", 10 * time.Second},
+		"no part behind one": {func(ctx context.Context, out io.Writer) error { _, _ = io.WriteString(out, "a"); return wait(ctx) }, true, "a", time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mux := http.NewServeMux()
+				Add(mux, refusing{}, 10*time.Second, []service.OperatorCall{{Pattern: "POST /a", Answer: func(context.Context, url.Values, io.Reader) (any, error) {
+					return service.Stream{ContentType: "text/plain", Pause: time.Minute, Write: c.write}, nil
+				}}})
+				w, began := httptest.NewRecorder(), time.Now()
+				defer func() {
+					if cut := recover() == http.ErrAbortHandler; cut != c.cut || w.Body.String() != c.want || time.Since(began) != c.took {
+						t.Errorf("cut off: %v, after %s: %q", cut, time.Since(began), w.Body)
+					}
+				}()
+				mux.ServeHTTP(w, httptest.NewRequest("POST", "/a", strings.NewReader("")))
+			})
+		})
+	}
+}

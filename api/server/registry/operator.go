@@ -1,0 +1,143 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Operate implements service.Operated:
+//
+//	POST /admin/v1/applications {"apiKey": ..., "scopes": [...], "addKeys": [JWK], "removeKeys": [kid]}   registers or changes
+//	GET  /admin/v1/applications?apiKey=                                                      shows one
+//	DELETE /admin/v1/applications?apiKey=                                                    removes one, with its pointer permissions
+//	GET  /admin/v1/registrations                                                             lists all that is registered
+//	POST /admin/v1/issuers {"issuer", "provider", "keys" or "keysUrl", "audiences"}               an identity provider
+//	GET, DELETE /admin/v1/issuers?issuer=
+//	POST /admin/v1/organisations {"ods", "name", "asids"}                                     an organisation and its systems
+//	GET, DELETE /admin/v1/organisations?ods=
+func (r Registry) Operate() []service.OperatorCall {
+	issuers := kind[access.Issuer]{
+		path: "/admin/v1/issuers", parameter: "issuer", name: func(i access.Issuer) string { return i.Issuer }, key: IssuerKey,
+		put: func(ctx context.Context, i access.Issuer) error {
+			if err := i.Check(); err != nil {
+				return err
+			}
+			return r.put(ctx, IssuerKey(i.Issuer), i)
+		},
+		remove: func(ctx context.Context, name string) error { return r.drop(ctx, IssuerKey(name)) },
+	}
+	organisations := kind[access.Organisation]{
+		path: "/admin/v1/organisations", parameter: "ods", name: func(o access.Organisation) string { return o.ODS }, key: organisationKey,
+		put: func(ctx context.Context, o access.Organisation) error {
+			if err := o.Check(); err != nil {
+				return err
+			}
+			return r.changeOrganisation(ctx, o, false)
+		},
+		remove: func(ctx context.Context, ods string) error {
+			return r.changeOrganisation(ctx, access.Organisation{ODS: ods}, true)
+		},
+	}
+	calls := []service.OperatorCall{
+		{Pattern: "POST /admin/v1/applications", Answer: r.changeApplication},
+		{Pattern: "GET /admin/v1/applications", Answer: shows[access.Client](r, "apiKey", applicationKey)},
+		{Pattern: "DELETE /admin/v1/applications", Answer: r.removeApplication},
+		{Pattern: "GET /admin/v1/registrations", Answer: r.list},
+	}
+	return append(append(calls, issuers.calls(r)...), organisations.calls(r)...)
+}
+
+// kind is one kind of thing that is registered by a name.
+type kind[T any] struct {
+	path string
+	// parameter has the name where there is no body.
+	parameter string
+	name      func(T) string
+	key       func(name string) record.Key
+	put       func(context.Context, T) error
+	remove    func(ctx context.Context, name string) error
+}
+
+func (k kind[T]) calls(r Registry) []service.OperatorCall {
+	return []service.OperatorCall{
+		{Pattern: "POST " + k.path, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+			var thing T
+			if err := service.DecodeOperation(body, &thing); err != nil {
+				return nil, err
+			}
+			service.LineOf(ctx).Concerns(k.name(thing))
+			return thing, refused(k.put(ctx, thing))
+		}},
+		{Pattern: "GET " + k.path, Answer: shows[T](r, k.parameter, k.key)},
+		{Pattern: "DELETE " + k.path, Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+			name := query.Get(k.parameter)
+			service.LineOf(ctx).Concerns(name)
+			return struct{}{}, refused(k.remove(ctx, name))
+		}},
+	}
+}
+
+// shows answers with what is registered under the name that a parameter has.
+func shows[T any](r Registry, parameter string, key func(name string) record.Key) func(context.Context, url.Values, io.Reader) (any, error) {
+	return func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		thing, found, err := read[T](ctx, r.Cluster, key(query.Get(parameter)), cluster.Freshness{})
+		if err == nil && !found {
+			err = service.ErrNoneOfThatName
+		}
+		return thing, err
+	}
+}
+
+// refused tells an operator what cannot be registered.
+func refused(err error) error {
+	return service.RefusedBy(err, access.ErrBadClient, access.ErrBadIssuer, access.ErrBadOrganisation)
+}
+
+// changeApplication registers an application or changes its registration.
+func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+	var change access.ClientChange
+	if err := service.DecodeOperation(body, &change); err != nil {
+		return nil, err
+	}
+	// The access log says what the application may do from now on, so that auditors see it.
+	says := []string{change.APIKey}
+	if change.Scopes != nil {
+		says = append(says, "may", cmp.Or(strings.Join(*change.Scopes, " "), "nothing"))
+	}
+	if change.Privileged != nil {
+		says = append(says, "privileged", strconv.FormatBool(*change.Privileged))
+	}
+	service.LineOf(ctx).Concerns(says...)
+	if change.APIKey == "" || len(change.APIKey) > access.MaxAPIKeyBytes {
+		return nil, refused(access.ErrBadClient)
+	}
+	var client access.Client
+	key := applicationKey(change.APIKey)
+	err := r.change(ctx, key, func(old record.Record, found bool) (record.Write, error) {
+		client = access.Client{}
+		if found {
+			if err := json.Unmarshal(old.Body, &client); err != nil {
+				return record.Write{}, err
+			}
+		} else if len(change.RemoveKeys) > 0 {
+			return record.Write{}, service.ErrNoneOfThatName
+		}
+		var err error
+		if client, err = client.Changed(change); err != nil {
+			return record.Write{}, err
+		}
+		body, err := json.Marshal(client)
+		return record.Write{Key: key, Version: old.Version + 1, KeepHistory: true, Body: body}, err
+	})
+	return client, refused(err)
+}

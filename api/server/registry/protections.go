@@ -1,0 +1,55 @@
+package registry
+
+import (
+	"slices"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/backend"
+	"vertebra/storage/record"
+)
+
+// Protections take away again, after a restore, what was taken from those who are registered.
+func (s Systems) Protections() map[record.Table]service.Protection {
+	return map[record.Table]service.Protection{
+		record.Applications:  service.Narrowed(narrowApplication),
+		record.Issuers:       service.Narrowed(narrowIssuer),
+		record.Organisations: s.narrowOrganisation,
+	}
+}
+
+func narrowApplication(a, later access.Client) (access.Client, bool) {
+	a.Keys, a.Scopes, a.Attributes = service.InBoth(a.Keys, later.Keys), service.InBoth(a.Scopes, later.Scopes), service.InBoth(a.Attributes, later.Attributes)
+	a.Privileged, a.CertificateBound = a.Privileged && later.Privileged, a.CertificateBound || later.CertificateBound
+	if a.KeysURL != later.KeysURL {
+		a.KeysURL = ""
+	}
+	return a, a.Organisation == later.Organisation // it would act for one that it has left
+}
+
+// narrowIssuer removes a provider of which nothing is left: without keys or audiences it would be trusted with others.
+func narrowIssuer(was, later access.Issuer) (access.Issuer, bool) {
+	i := was
+	i.Keys, i.Audiences = service.InBoth(was.Keys, later.Keys), service.InBoth(was.Audiences, later.Audiences)
+	keys := len(i.Keys) > 0 || len(was.Keys)+len(later.Keys) == 0 && was.KeysURL == later.KeysURL
+	audiences := len(i.Audiences) > 0 || len(was.Audiences)+len(later.Audiences) == 0
+	return i, keys && audiences && was.Provider == later.Provider
+}
+
+func (s Systems) narrowOrganisation(restored record.Reader, later record.Record) (record.Mutation, error) {
+	was, _, _, err := backend.Read[access.Organisation](restored, later.Key)
+	if err != nil {
+		return record.Mutation{}, err
+	}
+	var stay []string
+	m, err := service.Narrowed(func(o, later access.Organisation) (access.Organisation, bool) {
+		o.ASIDs = service.InBoth(o.ASIDs, later.ASIDs)
+		stay = o.ASIDs
+		return o, true
+	})(restored, later)
+	if err != nil || m.IsZero() {
+		return m, err
+	}
+	err = s.take(restored, &m, was.ODS, slices.DeleteFunc(was.ASIDs, func(asid string) bool { return slices.Contains(stay, asid) }))
+	return m, err
+}

@@ -1,0 +1,122 @@
+package sandbox
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// maxPeople bounds the patients of a seed.
+const maxPeople = 100_000
+
+// seed empties the stores when asked to and fills them. Everything is checked
+// before anything is changed.
+func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
+	var request struct {
+		Reset bool                       `json:"reset"`
+		Seed  map[string]json.RawMessage `json:"seed"`
+	}
+	if err := read(r, &request); err != nil {
+		return nil, err
+	}
+	seed, madeUp, seedings, err := c.check(request.Seed)
+	if err != nil {
+		return nil, err
+	}
+	if request.Reset {
+		if err := c.Store.Reset(ctx); err != nil {
+			return nil, fmt.Errorf("reset: %w", err)
+		}
+	}
+	for _, store := range seedings {
+		if err := store(ctx, c.change); err != nil {
+			return nil, err
+		}
+	}
+	if c.Remember != nil && len(madeUp) > 0 {
+		if err := c.Remember(ctx, madeUp[:min(len(madeUp), maxPatients)]); err != nil {
+			return nil, err
+		}
+	}
+	var related map[string]json.RawMessage
+	if err := seed.Take("relatedPersons", &related); err != nil {
+		return nil, err
+	}
+	return map[string]int{"patients": len(seed.Patients), "relatedPersons": len(related)}, c.Store.Settled(ctx)
+}
+
+// check reads what all services share of a seed, makes people up for the patients that are bare NHS numbers, and has each
+// service check its part.
+func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, madeUp []fhir.Number, seedings []service.Seeding, err error) {
+	untaken := maps.Clone(members)
+	seed = service.Seed{Now: c.Clock.Now(), Take: func(member string, value any) error {
+		delete(untaken, member)
+		if members[member] == nil {
+			return nil
+		}
+		return decode("seed."+member, members[member], value)
+	}}
+	if err := seed.Take("patients", &seed.Patients); err != nil {
+		return seed, nil, nil, err
+	}
+	if len(seed.Patients) > maxPeople {
+		return seed, nil, nil, bad("seed.patients", fmt.Sprintf("more than %d", maxPeople))
+	}
+	for i, patient := range seed.Patients {
+		var text string
+		if patient[0] != '"' || json.Unmarshal(patient, &text) != nil || c.Adult == nil {
+			continue
+		}
+		if number, ok := fhir.ReadNumber(text); ok {
+			seed.Patients[i], madeUp = c.Adult(number), append(madeUp, number)
+		}
+	}
+	if err := seed.Take("organisations", &seed.Organisations); err != nil {
+		return seed, nil, nil, err
+	}
+	for i, o := range seed.Organisations {
+		if o.ODS == "" {
+			return seed, nil, nil, bad(fmt.Sprintf("seed.organisations[%d].ods", i), "is required")
+		}
+	}
+	for _, seeder := range c.Seeders {
+		store, err := seeder(seed)
+		if err != nil {
+			return seed, nil, nil, err
+		}
+		seedings = append(seedings, store)
+	}
+	if len(untaken) > 0 {
+		return seed, nil, nil, bad("", fmt.Sprintf("unknown field %q", slices.Min(slices.Collect(maps.Keys(untaken)))))
+	}
+	return seed, madeUp, seedings, nil
+}
+
+// change makes one change of a seed. It has a request id of its own, so that the cluster
+// finds out what became of it where a leader was lost, and the seed is not left half made.
+func (c Config) change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+	var request record.RequestID
+	if _, err := io.ReadFull(c.Random, request[:]); err != nil {
+		return fmt.Errorf("request id: %w", err)
+	}
+	remembered := func(v record.Reader) (record.Mutation, error) {
+		m, err := rule(v)
+		if len(m.Writes) > 0 {
+			m.Request, m.Outcome = request, record.Outcome{Status: http.StatusOK, Subject: subject}
+		}
+		return m, err
+	}
+	if c.Followed != nil {
+		remembered = c.Followed(remembered)
+	}
+	_, err := c.Cluster.Decide(ctx, subject, request, remembered)
+	return err
+}

@@ -1,0 +1,161 @@
+package tokens
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/url"
+	"sync/atomic"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// ends says whose sessions an operator ended: one record in the control group, which every node follows. Ends
+// are numbered, and each token and session has the newest number from when the user signed in, so that no clocks are
+// compared. An end is forgotten when every session from before it is over.
+type ends struct {
+	// Newest is the number of the last end of all.
+	Newest int64 `json:"newest"`
+	// Users are those whose sessions were ended, by their ids.
+	Users map[string]end `json:"users"`
+}
+
+type end struct {
+	Number int64     `json:"number"`
+	Until  time.Time `json:"until"`
+}
+
+const (
+	// endsAge is how old a node's knowledge of ends may be.
+	endsAge = time.Second
+	// maxEnds bounds the users of one record.
+	maxEnds = 2000
+)
+
+var endsKey = record.Key{Subject: record.ControlPrefix + "session-ends", Table: record.Sessions}
+
+// userOf is how the user of a token is named; "" for an application on its own.
+func userOf(c access.Caller) string { return cmp.Or(c.User, c.Patient) }
+
+// over reports whether the sessions of a token's user were ended after the user had signed in.
+func (e *ends) over(c access.Caller) bool {
+	return e != nil && len(e.Users) > 0 && e.Users[userOf(c)].Number > c.Ends
+}
+
+// readEnds reads the record, and says what a mutation has to give as read that goes by it.
+func readEnds(v record.Reader) (ends, record.Read, error) {
+	e, version, _, err := backend.Read[ends](v, endsKey)
+	return e, record.Read{Key: endsKey, Version: version}, err
+}
+
+// with is the record after one more end.
+func (e ends) with(user string, now time.Time) ends {
+	e.Newest = max(e.Newest+1, now.UnixMicro()) // higher than any of a record that was forgotten
+	users := maps.Clone(e.Users)
+	maps.DeleteFunc(users, func(_ string, e end) bool { return !e.Until.After(now) })
+	if users == nil {
+		users = map[string]end{}
+	}
+	users[user] = end{e.Newest, now.Add(access.SessionLife)}
+	e.Users = users
+	return e
+}
+
+// EndSessions are the operator's calls about sessions:
+//
+//	POST /admin/v1/sessions/end {"user"}   of one user, or patient
+//
+// The user is in the body, since a patient is named by the NHS number.
+func EndSessions(c backend.Cluster) []service.OperatorCall {
+	return []service.OperatorCall{{Pattern: "POST /admin/v1/sessions/end", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+		var request struct {
+			User string `json:"user"`
+		}
+		if err := service.DecodeOperation(body, &request); err != nil {
+			return nil, err
+		}
+		if request.User == "" || len(request.User) > maxUserBytes {
+			return nil, fhir.Refused(400, "value", "user is the id of a healthcare worker or the NHS number of a patient")
+		}
+		if number, patient := fhir.ParseNumber(request.User); patient {
+			request.User = string(number)
+			service.LineOf(ctx).About(record.Subject(number))
+		} else {
+			service.LineOf(ctx).Concerns(request.User)
+		}
+		return struct{}{}, endSessions(ctx, c, request.User)
+	}}}
+}
+
+// maxUserBytes is as long as identity providers may name a user.
+const maxUserBytes = 200
+
+// endSessions ends all sessions of a user. When it returns nil no refresh token of theirs is good, and no access token
+// after endsAge.
+func endSessions(ctx context.Context, c backend.Cluster, user string) error {
+	if backend.HasOlder(c, cluster.VersionSessionEnds) {
+		return fhir.Refused(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
+	}
+	now := c.Now()
+	_, err := c.Decide(ctx, endsKey.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		e, read, err := readEnds(v)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		if e = e.with(user, now); len(e.Users) > maxEnds {
+			return record.Mutation{}, fhir.Refused(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer")
+		}
+		body, err := json.Marshal(e)
+		return record.Mutation{
+			Subject: endsKey.Subject,
+			Reads:   []record.Read{read},
+			Writes:  []record.Write{{Key: endsKey, Version: read.Version + 1, Body: body, Postings: []record.Posting{record.Due(now.Add(access.SessionLife))}}},
+		}, err
+	})
+	return err
+}
+
+// endsRead is what a node knows of ends, and since when.
+type endsRead struct {
+	ends  ends
+	read  time.Time
+	again atomic.Bool
+}
+
+// ended reports whether an access token is good no more because its user's sessions were ended. The node's own copy of
+// the control group says so, read once a second by one of the calls: while it cannot be read, what was known holds.
+func (s Store) ended(ctx context.Context, c access.Caller, now time.Time) bool {
+	if userOf(c) == "" {
+		return false
+	}
+	if s.Cache == nil {
+		return s.readEnds(ctx, nil, now).ends.over(c)
+	}
+	held := s.Cache.ends.Load()
+	if held == nil || (now.Sub(held.read) > endsAge || now.Before(held.read)) && held.again.CompareAndSwap(false, true) {
+		held = s.readEnds(ctx, held, now)
+		s.Cache.ends.Store(held)
+	}
+	return held.ends.over(c)
+}
+
+func (s Store) readEnds(ctx context.Context, held *endsRead, now time.Time) *endsRead {
+	read := &endsRead{read: now}
+	asHere := cluster.Freshness{Level: cluster.Positioned}
+	err := backend.Look(ctx, s.Cluster, endsKey.Subject, asHere, func(v backend.View) (err error) {
+		read.ends, _, err = readEnds(v)
+		return err
+	})
+	if err != nil && held != nil {
+		read.ends = held.ends
+	}
+	return read
+}

@@ -1,0 +1,163 @@
+package batchtrace
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/csv"
+	"errors"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/textlines"
+)
+
+// The codes of a file.
+const (
+	fileAnswered     = "00"
+	fileNoCSV        = "01"
+	fileBadReference = "02"
+	fileBadWorkflow  = "03"
+	fileBadCount     = "04"
+	fileTooLong      = "06"
+	fileRepeats      = "08"
+	fileBadTime      = "09"
+)
+
+// The limits of a file.
+const (
+	maxRows      = 500_000
+	maxFileBytes = 512 << 20
+)
+
+const (
+	referencePrefix = "MPTREQ_"
+	timeLayout      = "20060102150405"
+)
+
+// survey is what is known about a file before its rows are matched.
+type survey struct {
+	Reference string `json:"reference"`
+	Code      string `json:"code"`
+	// Rows is the number of rows in the reply, and Offset is where the first row without a result begins.
+	Rows   int    `json:"rows"`
+	Offset int64  `json:"offset"`
+	Layout layout `json:"layout,omitempty"`
+	// SkipsEmptyRows is false in a survey by an older release, which counted rows that have only separators.
+	SkipsEmptyRows bool `json:"skipsEmptyRows,omitempty"`
+}
+
+// surveyFile reads a file until its end or its first fault. It returns an error only if reading it again may succeed.
+func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, err error) {
+	if workflow == currentWorkflow {
+		s.Reference = referencePrefix + received.UTC().Format(timeLayout)
+	}
+	code, err := s.read(textlines.NewRows(file, maxFileBytes), workflow)
+	switch {
+	case err == io.EOF, errors.Is(err, textlines.ErrNotCSV), service.CannotUnpack(err):
+		code = fileNoCSV
+	case errors.Is(err, textlines.ErrTooLarge):
+		code = fileTooLong
+	case err != nil:
+		return survey{}, err
+	}
+	if code != fileAnswered {
+		s = survey{Reference: s.Reference}
+	}
+	s.Code, s.SkipsEmptyRows = code, true
+	return s, nil
+}
+
+// read checks the header, counts the rows and returns the file's code. It returns io.EOF for an empty file.
+func (s *survey) read(in *textlines.Rows, workflow string) (code string, err error) {
+	header, err := in.Next()
+	if err != nil {
+		return "", err
+	}
+	s.Offset = in.Offset()
+	declared := -1
+	if workflow == originalWorkflow {
+		declared, code = s.readHeader(header)
+	} else {
+		code = s.readColumnNames(header)
+	}
+	if code != fileAnswered {
+		return code, nil
+	}
+	references := make([][16]byte, 0, max(declared, 0))
+	for {
+		row, err := in.Next()
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return "", err
+		}
+		if s.Rows++; s.Rows > maxRows {
+			return fileTooLong, nil
+		}
+		if reference := strings.TrimSpace(request{row, s.Layout}.field(inReference)); reference != "" {
+			sum := sha256.Sum256([]byte(reference))
+			references = append(references, [16]byte(sum[:]))
+		}
+	}
+	slices.SortFunc(references, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	switch {
+	case workflow == originalWorkflow && declared != s.Rows:
+		return fileBadCount, nil
+	case len(slices.Compact(references)) != len(references):
+		return fileRepeats, nil
+	}
+	return fileAnswered, nil
+}
+
+// readHeader checks the header of the original form. It returns the declared number of rows, or -1 if that is no number.
+func (s *survey) readHeader(header []string) (declared int, code string) {
+	if len(header) < 4 {
+		return -1, fileNoCSV
+	}
+	s.Reference = clip(strings.TrimSpace(header[0]))
+	digits, prefixed := strings.CutPrefix(s.Reference, referencePrefix)
+	count, err := strconv.ParseUint(strings.TrimSpace(header[3]), 10, 63)
+	switch {
+	case !prefixed || len(digits) != len(timeLayout) || !isDigits(digits):
+		return -1, fileBadReference
+	case strings.TrimSpace(header[1]) != originalWorkflow:
+		return -1, fileBadWorkflow
+	case !isTime(strings.TrimSpace(header[2]), timeLayout):
+		return -1, fileBadTime
+	case err != nil:
+		return -1, fileAnswered
+	case count > maxRows:
+		return -1, fileTooLong
+	}
+	return int(count), fileAnswered
+}
+
+// readColumnNames checks the first line of the current form.
+func (s *survey) readColumnNames(header []string) (code string) {
+	switch s.Layout = parseLayout(header); {
+	case s.Layout != nil:
+		return fileAnswered
+	case len(header) > 1 && strings.TrimSpace(header[1]) == originalWorkflow:
+		return fileBadWorkflow
+	}
+	return fileNoCSV
+}
+
+func isDigits(text string) bool { return strings.Trim(text, "0123456789") == "" }
+
+// isTime reports whether a text is a time in a layout of digits. time.Parse alone would take a fraction behind the seconds.
+func isTime(text, layout string) bool {
+	_, err := time.Parse(layout, text)
+	return err == nil && len(text) == len(layout) && isDigits(text)
+}
+
+// appendRow appends a row of the reply.
+func appendRow(to *bytes.Buffer, row ...string) {
+	w := csv.NewWriter(to)
+	_ = w.Write(row) // a bytes.Buffer does not fail
+	w.Flush()
+}

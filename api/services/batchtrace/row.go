@@ -1,0 +1,154 @@
+package batchtrace
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+)
+
+// The columns of a reply in the original form. The columns that are not named stay empty.
+const (
+	outReference, outNumber, outFamily, outGiven, outOtherGiven = 0, 1, 2, 3, 4
+	outGender, outBirth, outDeath, outLines                     = 5, 6, 7, 8
+	outPostcode, outPractice, outLocalID, outInternalID         = 13, 14, 17, 18
+	outLandline, outMobile, outEmail, outSensitive              = 19, 20, 21, 22
+	outCode, outMatched, outIndicator, outPercentages           = 24, 25, 26, 27
+	outColumns                                                  = 33
+)
+
+// The codes of a row.
+const (
+	rowAnswered       = "00"
+	rowNoReference    = "10"
+	rowLongField      = "11"
+	rowBadGender      = "12"
+	rowMalformed      = "13"
+	rowTooManyColumns = "17"
+	rowSuperseded     = "90"
+	rowInvalidated    = "91"
+	rowRestricted     = "92"
+	rowTooLittle      = "96"
+	rowSeveral        = "97"
+	rowNoMatch        = "98"
+)
+
+// The placeholders for the matched NHS number.
+const (
+	numberOfNone    = "0000000000"
+	numberOfSeveral = "9999999999"
+)
+
+const maxFieldCharacters = 100
+
+// clip bounds a field of the reply.
+func clip(field string) string {
+	if utf8.RuneCountInString(field) <= maxFieldCharacters {
+		return field
+	}
+	return string([]rune(field)[:maxFieldCharacters])
+}
+
+// parse returns the details in a row, or the code of the row's fault.
+func (r request) parse() (d matching.Details, fault string) {
+	field := func(i int) string { return strings.TrimSpace(r.field(i)) }
+	number, valid := fhir.ReadNumber(field(inNumber))
+	badDate := slices.ContainsFunc([]int{inBirth, inDeath, inAddressDate, inAsAt, inRegistrationDate}, func(i int) bool {
+		return field(i) != "" && !isTime(field(i), "20060102")
+	})
+	switch {
+	case r.hasExtraColumns():
+		return d, rowTooManyColumns
+	case field(inReference) == "":
+		return d, rowNoReference
+	case slices.ContainsFunc(r.row, func(f string) bool { return utf8.RuneCountInString(f) > maxFieldCharacters }):
+		return d, rowLongField
+	case !slices.Contains([]string{"", "0", "1", "2", "9"}, field(inGender)):
+		return d, rowBadGender
+	case badDate, !valid && field(inNumber) != "":
+		return d, rowMalformed
+	}
+	name := matching.Name{Family: field(inFamily), Given: field(inGiven), Further: field(inOtherGiven)}
+	d = matching.Details{Number: number, Names: []matching.Name{name}, Postcode: field(inPostcode)}
+	if birth := field(inBirth); birth != "" {
+		d.Birth = birth[:4] + "-" + birth[4:6] + "-" + birth[6:]
+	}
+	switch field(inGender) {
+	case "1":
+		d.Gender = "male"
+	case "2":
+		d.Gender = "female"
+	}
+	return d, ""
+}
+
+// reply returns the reply row for a fault, or else for the result of matching. found is the NHS number of the person
+// that the row reports on, if any.
+func (r request) reply(fault string, result matching.Result) (out []string, found fhir.Number) {
+	out = make([]string, outColumns, outColumns+1)
+	out[outReference], out[outNumber] = clip(r.field(inReference)), clip(r.field(inNumber))
+	out[outLocalID], out[outInternalID] = clip(r.field(inLocalID)), clip(r.field(inInternalID))
+	out[outSensitive], out[outCode], out[outIndicator] = "N", rowAnswered, strconv.Itoa(int(result.Step))
+	var fit matching.Fit
+	var registered string
+	switch person := result.Person; {
+	case fault != "":
+		out[outCode] = fault
+	case result.Number == people.Invalidated:
+		out[outCode], out[outMatched], out[outIndicator] = rowInvalidated, numberOfNone, "0"
+	case result.Outcome == matching.TooLittle:
+		out[outCode] = rowTooLittle
+	case result.Outcome == matching.Several:
+		out[outCode], out[outMatched] = rowSeveral, numberOfSeveral
+	case result.Outcome == matching.None:
+		out[outCode], out[outMatched] = rowNoMatch, numberOfNone
+	case person.Security != people.Unrestricted:
+		// Not how well it fits either: that would tell a hidden name letter by letter.
+		out[outCode], out[outSensitive], out[outIndicator], found = rowRestricted, "S", "0", person.Number
+	default:
+		if result.Number == people.Superseded {
+			out[outCode] = rowSuperseded
+		}
+		p := people.ParticularsOf(person.Patient)
+		out[outFamily], out[outGiven] = inert(p.Family), inert(p.FirstGiven())
+		out[outOtherGiven] = inert(strings.Join(p.Given[min(1, len(p.Given)):], " "))
+		out[outGender] = "0"
+		if code, known := map[string]string{"male": "1", "female": "2", "other": "9"}[p.Gender]; known {
+			out[outGender] = code
+		}
+		out[outBirth] = inert(strings.ReplaceAll(p.Birth, "-", ""))
+		out[outDeath] = inert(strings.ReplaceAll(people.DeathOf(person.Patient).Day(), "-", ""))
+		for i, line := range p.Lines[:min(len(p.Lines), outPostcode-outLines)] {
+			out[outLines+i] = inert(line)
+		}
+		out[outPostcode], out[outPractice] = inert(p.Postcode), inert(p.Practice)
+		out[outLandline], out[outMobile], out[outEmail] = inert(p.Landline), inert(p.Mobile), inert(p.Email)
+		out[outMatched], fit, found = string(person.Number), person.Fit, person.Number
+		if r.layout != nil {
+			registered, _, _ = strings.Cut(gjson.GetBytes(person.Patient, "generalPractitioner.0.identifier.period.start").Str, "T")
+		}
+	}
+	for i, part := range [...]float64{fit.Score, fit.Family, fit.Given, fit.Birth, fit.Gender, fit.Postcode} {
+		out[outPercentages+i] = strconv.FormatFloat(100*part, 'f', 2, 64)
+	}
+	if r.layout != nil {
+		out = slices.Insert(out, outPractice+1, inert(strings.ReplaceAll(registered, "-", "")))
+	}
+	return out, found
+}
+
+// inert is a stored value as a field of the reply. Other clients wrote it, and replies are opened in spreadsheets: what one would
+// take for a formula gets an apostrophe in front. A phone number such as +44 113 496 0000 stays as it is.
+func inert(value string) string {
+	value = strings.TrimSpace(value)
+	if value != "" && strings.Contains("=+-@", value[:1]) && (value[0] != '+' || strings.Trim(value[1:], "0123456789 ()-") != "") {
+		value = "'" + value
+	}
+	return clip(value)
+}

@@ -1,0 +1,212 @@
+package batchtrace
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/textlines"
+	"vertebra/storage/record"
+)
+
+// The service's mailbox, the workflows of the two forms of request, and the workflow of the reply.
+const (
+	mailbox          = "X26HC037"
+	originalWorkflow = "SPINE_MPTPHASE4_TRACE"
+	currentWorkflow  = "SPINE_PDS_MESH_V1"
+	replyWorkflow    = "SPINE_MPT_RESPONSE"
+)
+
+const (
+	// turnTime is after how long a turn begins no further part: it has half a minute in all.
+	turnTime = 10 * time.Second
+	// A part has partRows rows, or ends with the row that takes it beyond partBytes. chunkParts of them are a chunk of the reply,
+	// which may have 100 MiB and usually has 25.
+	partRows, partBytes, chunkParts = 500, 384 << 10, 250
+	// rowsAtOnce hides the round trips to shards that other nodes hold.
+	rowsAtOnce = 32
+	// All files of a node together begin a row every rowInterval at most, and wait searchInterval more for each step that
+	// searched. That is 5,000 rows a second cross-checked and 1,600 through all steps, and leaves most of the cores to clinicians.
+	rowInterval, searchInterval = 200 * time.Microsecond, 200 * time.Microsecond
+)
+
+// Service declares the batch trace. since is the cluster version that brought it.
+func Service(since int) service.Service {
+	return service.Service{
+		Name: "batchtrace", Since: since,
+		Timers: map[record.Table]service.Timer{record.Traces: expire},
+		Errors: []service.Row{service.Corrupt("batchtrace.ErrCorrupt", ErrCorrupt)},
+	}
+}
+
+// Serve returns what reads the service's mailbox.
+func Serve(e service.Edge, index matching.Index) service.Recipient {
+	return &server{
+		edge: e, matcher: matching.Matcher{Cluster: e, Index: index, Age: time.Second},
+		rows: prometheus.NewCounter(prometheus.CounterOpts{Name: "vertebra_batchtrace_rows_total", Help: "Rows of batch traces that this node has answered."}),
+	}
+}
+
+type server struct {
+	edge    service.Edge
+	matcher matching.Matcher
+	rows    prometheus.Counter
+
+	mu sync.Mutex
+	// free is when the next row may begin.
+	free time.Time
+}
+
+// Metrics implements service.Measured.
+func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.rows} }
+
+// Inbox implements service.Recipient. A message with another workflow, no subject or no local id gets no reply.
+func (s *server) Inbox() service.Inbox {
+	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
+		if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
+			return nil
+		}
+		err := s.turn(ctx, l)
+		if errors.Is(err, errOvertaken) {
+			l.Later(time.Second / 4)
+			return nil
+		}
+		return err
+	}}
+}
+
+// turn performs the next of the steps that the package comment lists.
+func (s *server) turn(ctx context.Context, l service.Letter) error {
+	var p progress
+	key := record.Key{Subject: record.Subject("trace/" + l.From.Application), Table: record.Traces}
+	if s.edge.Enabled() {
+		err := s.edge.Within(0)(ctx, key.Subject, func(r record.Reader) (err error) {
+			p, err = readProgress(r, key)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	switch {
+	case p.key != key, p.version != 0 && p.Message != l.ID && !p.Replied: // it waits for an upgrade, or for another file
+		l.Later(min(time.Second/4+s.edge.Now().Sub(l.Arrived).Abs()/8, 30*time.Second))
+		return nil
+	case p.Message != l.ID, !p.SkipsEmptyRows && p.Answered < p.Rows: // a new file, or one that an older release has begun
+		dropped := p.dropParts()
+		p = progress{Message: l.ID, key: key, version: p.version}
+		if err := s.save(ctx, &p, dropped...); err != nil {
+			return err
+		}
+	}
+	switch {
+	case p.Replied:
+		return nil
+	case p.Code == "":
+		var err error
+		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived); err != nil {
+			return err
+		}
+		l.Later(0)
+		return s.save(ctx, &p)
+	case p.Answered < p.Rows:
+		in := textlines.NewRows(l.Body, maxFileBytes)
+		err := in.Skip(p.Offset)
+		for began := time.Now(); err == nil && p.Answered < p.Rows && time.Since(began) < turnTime; {
+			if in.Offset() != p.Offset { // a part has ended early
+				break
+			}
+			err = s.answerPart(ctx, l, in, &p)
+		}
+		l.Later(0)
+		return err
+	}
+	chunks := max(1, (p.Parts+chunkParts-1)/chunkParts)
+	whole, err := l.ReplyInChunks(ctx, replyWorkflow, chunks, func(n int) io.Reader {
+		body := &parts{ctx: ctx, look: s.edge.Within(0), of: p, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
+		if n == 1 {
+			appendRow(&body.held, p.Reference, replyWorkflow, strconv.Itoa(p.Rows), p.Code)
+		}
+		return body
+	})
+	if err != nil || !whole {
+		l.Later(0)
+		return err
+	}
+	dropped := p.dropParts()
+	p.Replied, p.Parts = true, 0
+	return s.save(ctx, &p, dropped...)
+}
+
+// answerPart matches the next rows, and stores their results as one part.
+func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines.Rows, p *progress) error {
+	type line struct {
+		row   []string
+		end   int64
+		found fhir.Number
+	}
+	var lines []line
+	for len(lines) < min(partRows, p.Rows-p.Answered) && in.Offset()-p.Offset < partBytes {
+		row, err := in.Next()
+		if err != nil {
+			return err
+		}
+		lines = append(lines, line{row: row, end: in.Offset()})
+	}
+	err := s.edge.Each(ctx, len(lines), rowsAtOnce, func(ctx context.Context, i int) (err error) {
+		var result matching.Result
+		sent := request{lines[i].row, p.Layout}
+		details, fault := sent.parse()
+		if err := service.Pause(ctx, s.reserve(rowInterval)); err != nil {
+			return err
+		}
+		if fault == "" {
+			result, err = s.matcher.Match(ctx, details)
+			s.reserve(time.Duration(max(0, result.Step-matching.Alphanumeric+1)) * searchInterval)
+		}
+		lines[i].row, lines[i].found = sent.reply(fault, result)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	var part bytes.Buffer
+	var found []record.Subject
+	before := p.Answered
+	for i := 0; i < len(lines) && part.Len() < partBytes; i++ {
+		appendRow(&part, lines[i].row...)
+		if lines[i].found != "" {
+			found = append(found, record.Subject(lines[i].found))
+		}
+		p.Answered, p.Offset = p.Answered+1, lines[i].end
+	}
+	if err := s.edge.Account("TraceBatch", l.From, found); err != nil {
+		return err
+	}
+	p.Parts++
+	if err := s.save(ctx, p, record.Write{Key: p.partKey(p.Parts - 1), Version: 1, Body: part.Bytes()}); err != nil {
+		return err
+	}
+	s.rows.Add(float64(p.Answered - before))
+	return nil
+}
+
+// reserve takes an interval of the node's pace, and returns how long it is until that begins. Timers fire late, so up to two
+// milliseconds that were not used are made up for.
+func (s *server) reserve(interval time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	wait := max(s.free.Sub(now), -2*time.Millisecond)
+	s.free = now.Add(wait + interval)
+	return wait
+}

@@ -1,0 +1,222 @@
+package bulk
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// round is what a call invites to.
+type round struct {
+	System string `json:"system,omitempty"`
+	Code   string `json:"code"`
+	Name   string `json:"name"`
+	// Interval is years, months and days.
+	Interval [3]int `json:"interval"`
+}
+
+// invitedAtOnce is how many decisions of a call are under way at once.
+const invitedAtOnce = 128
+
+var intervalForm = regexp.MustCompile(`^P(?:(\d{1,3})Y)?(?:(\d{1,4})M)?(?:(\d{1,4})W)?(?:(\d{1,5})D)?$`)
+
+func parseRound(body *fhir.Value) (*round, error) {
+	var r round
+	var interval string
+	for _, p := range body.Get("parameter").List() {
+		switch name := p.Get("name").Str(); name {
+		case "category":
+			r.System, r.Code = strings.TrimSpace(p.Get("valueCoding").Get("system").Str()), strings.TrimSpace(p.Get("valueCoding").Get("code").Str())
+		case "round":
+			r.Name = strings.TrimSpace(p.Get("valueString").Str())
+		case "interval":
+			interval = strings.ToUpper(strings.TrimSpace(p.Get("valueString").Str()))
+		default:
+			return nil, unsupported("The parameter '%s' is not supported: a call takes category, round and interval", quoted(name))
+		}
+	}
+	parts := intervalForm.FindStringSubmatch(interval)
+	switch {
+	case r.Code == "" || r.Name == "" || max(len(r.System), len(r.Code), len(r.Name)) > maxNameBytes:
+		return nil, invalid("A call needs a category (valueCoding) and a round (valueString), of at most %d bytes", maxNameBytes)
+	case parts == nil || interval == "P":
+		return nil, invalid("The interval must be years, months, weeks or days in ISO 8601, such as P3Y")
+	}
+	var n [4]int
+	for i := range n {
+		n[i], _ = strconv.Atoi(parts[1+i]) // 0 where it is left out
+	}
+	r.Interval = [3]int{n[0], n[1], 7*n[2] + n[3]}
+	return &r, nil
+}
+
+// callGroup is the kick-off of a call.
+func (s *server) callGroup(ctx context.Context, c call) error {
+	body, raw, err := c.resource("Parameters")
+	if err != nil {
+		return err
+	}
+	o := order{Types: []string{"Communication"}}
+	if o.Round, err = parseRound(body); err != nil {
+		return err
+	}
+	g, err := s.groupOf(ctx, c)
+	if err != nil {
+		return err
+	}
+	o.Cohort = &g.cohort
+	return s.begin(ctx, c, raw, o, g.ID)
+}
+
+// invitations are the Communications that calls have written.
+func invitations() service.Exported {
+	return service.Exported{Table: record.Communications, Types: []string{"Communication"},
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
+			if len(rec.Body) == 0 {
+				return nil, nil
+			}
+			return []service.Resource{{Type: "Communication", ID: fhir.MemberText(rec.Body, "id"), Body: rec.Body}}, nil
+		}}
+}
+
+// rests returns what the keys of the category's invitations begin with, and the Rest of the round's. The attributes of an
+// invitation are the application that has made it.
+func (r *round) rests() (category, own string) {
+	of, name := sha256.Sum256([]byte(r.System+"|"+r.Code)), sha256.Sum256([]byte(r.Name))
+	return string(of[:12]), string(of[:12]) + string(name[:12])
+}
+
+// bars reports whether a record is an invitation that rules another out at a time: of the same round, or within the interval.
+func (r *round) bars(rec record.Record, now time.Time) bool {
+	category, own := r.rests()
+	if !strings.HasPrefix(rec.Key.Rest, category) || len(rec.Body) == 0 {
+		return false
+	}
+	sent, _ := time.Parse(time.RFC3339, fhir.MemberText(rec.Body, "sent")) // this package has written it
+	return rec.Key.Rest == own || sent.After(now.AddDate(-r.Interval[0], -r.Interval[1], -r.Interval[2]))
+}
+
+// visitToCall lists a person that the round has called before, whether still a member or not, and has any other member invited.
+func (x *extraction) visitToCall(ctx context.Context, p *person) error {
+	if !p.shown || !p.known {
+		return nil
+	}
+	_, own := x.Round.rests()
+	var called []byte
+	barred := false
+	err := p.scan(ctx, record.Communications, func(_ record.Reader, rec record.Record) error {
+		if barred = barred || x.Round.bars(rec, x.Moment.Time); rec.Key.Rest == own && string(rec.Attributes) == x.job.Application {
+			called = rec.Body
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+	case called != nil:
+		var line []byte
+		if line, err = x.letter(withSurvivingNumber(called, p.numbers), p.own); err == nil {
+			x.files.add(outputList, "Communication", line)
+		}
+	case p.member && !barred:
+		x.invitees = append(x.invitees, p.number)
+	}
+	return err
+}
+
+// invite decides on the people that wait, if they are enough or the last of a turn, and lists those that are called.
+func (x *extraction) invite(ctx context.Context, last bool) error {
+	if len(x.invitees) == 0 || !last && len(x.invitees) < invitedAtOnce {
+		return nil
+	}
+	lines, now := make([][]byte, len(x.invitees)), x.edge.Now()
+	err := x.edge.Each(ctx, len(lines), invitedAtOnce, func(ctx context.Context, i int) error {
+		return x.edge.Change(ctx, record.Subject(x.invitees[i]), func(r record.Reader) (m record.Mutation, err error) {
+			m, lines[i], err = x.invitation(r, x.invitees[i], now)
+			return m, err
+		})
+	})
+	var listed []record.Subject
+	for i, line := range lines {
+		if line != nil && err == nil {
+			x.files.add(outputList, "Communication", line)
+			listed = append(listed, record.Subject(x.invitees[i]))
+		}
+	}
+	x.invitees = nil
+	if err != nil {
+		return err
+	}
+	return x.edge.Account("CallGroup", x.job.caller(), listed)
+}
+
+// invitation decides with the person's record as it is now, and returns the line of a person called in this round.
+func (x *extraction) invitation(r record.Reader, n fhir.Number, now time.Time) (m record.Mutation, line []byte, err error) {
+	own, found, err := r.Get(people.Key(n))
+	if !found {
+		return m, nil, err
+	}
+	standing, err := people.StandingOf(own)
+	if err != nil || !x.mayShow(standing) {
+		return m, nil, err
+	}
+	category, rest := x.Round.rests()
+	counter, barred := record.Read{Key: record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: category}}, false
+	for rec, err := range r.ScanFrom(own.Key.Subject, record.Communications, category) {
+		switch {
+		case err != nil:
+			return m, nil, err
+		case rec.Key.Rest == category:
+			counter.Version = rec.Version
+		case rec.Key.Rest == rest && string(rec.Attributes) == x.job.Application: // by a turn that was cut off
+			line, err = x.letter(rec.Body, own)
+			return m, line, err
+		}
+		barred = barred || x.Round.bars(rec, now)
+	}
+	if barred || people.DeathOf(own.Body).Dead {
+		return m, nil, nil
+	}
+	coding := fhir.Object("code", x.Round.Code)
+	if x.Round.System != "" {
+		coding.SetFirst("system", fhir.NewString(x.Round.System))
+	}
+	body := fhir.Object("resourceType", "Communication", "id", fmt.Sprintf("%x", sha256.Sum256([]byte(x.job.ID+string(n)+instant(now))))[:32],
+		"identifier", fhir.Array(fhir.Object("system", "urn:vertebra:round", "value", x.Round.Name)), "status", "completed",
+		"category", fhir.Array(fhir.Object("coding", fhir.Array(coding))), "subject", fhir.Object("reference", "Patient/"+string(n)), "sent", instant(now)).JSON()
+	line, err = x.letter(body, own)
+	return record.Mutation{Subject: own.Key.Subject, Reads: []record.Read{{Key: own.Key, Version: own.Version}, counter}, Writes: []record.Write{
+		{Key: counter.Key, Version: counter.Version + 1},
+		{Key: record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: rest}, Version: 1, Attributes: []byte(x.job.Application), Body: body},
+	}}, line, err
+}
+
+// letter is an invitation with what it takes to reach the person, as far as the caller may see that.
+func (x *extraction) letter(invitation []byte, own record.Record) ([]byte, error) {
+	source := x.sources[slices.IndexFunc(x.sources, func(s service.Exported) bool { return s.Table == record.Demographics })]
+	shown, err := source.Resources(nil, own)
+	if err != nil {
+		return nil, err
+	}
+	patient := []byte(`{"resourceType":"Patient","id":"patient"`)
+	for _, part := range [...][2]string{
+		{"identifier", "identifier"}, {"name", `name.#(use=="usual")#`}, {"address", `address.#(use=="home")#`}, {"telecom", "telecom"},
+		{"extension", `extension.#(url%"*ContactPreference")#`},
+	} {
+		if v := gjson.GetBytes(shown[0].Body, part[1]); len(v.Array()) > 0 {
+			patient = fmt.Appendf(patient, ",%q:%s", part[0], v.Raw)
+		}
+	}
+	return fmt.Appendf(nil, `%s,"recipient":[{"reference":"#patient"}],"contained":[%s}]}`, invitation[:len(invitation)-1], patient), nil
+}

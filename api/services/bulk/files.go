@@ -1,0 +1,206 @@
+package bulk
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// The types of files.
+const ndjsonType, parquetType = "application/fhir+ndjson", "application/vnd.apache.parquet"
+
+// file is some segments of one list and type.
+type file struct {
+	list, resourceType string
+	count              int
+	bytes              int64
+	segments           []segment
+}
+
+// filesOf packs segments into files, always in the same way.
+func filesOf(segments []segment) (files []file) {
+	slices.SortStableFunc(segments, func(a, b segment) int { return cmp.Or(cmp.Compare(b.List, a.List), cmp.Compare(a.Type, b.Type)) })
+	for _, s := range segments {
+		last := len(files) - 1
+		if last < 0 || files[last].list != s.List || files[last].resourceType != s.Type || files[last].count+s.Count > fileResources {
+			files, last = append(files, file{list: s.List, resourceType: s.Type}), last+1
+		}
+		f := &files[last]
+		f.count, f.bytes, f.segments = f.count+s.Count, f.bytes+s.Bytes, append(f.segments, s)
+	}
+	return files
+}
+
+// result reads the job that a call's path names, and its order and files if it is done.
+func (s *server) result(ctx context.Context, c call) (j job, o order, files []file, err error) {
+	err = s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+		if j, err = s.ownJob(r, c); err != nil || j.Expires.IsZero() || j.Failure != "" {
+			return err
+		}
+		if _, err = read(r, j.orderKey(), &o); err != nil {
+			return err
+		}
+		segments, err := segmentsOf(r, j)
+		files = filesOf(segments)
+		return err
+	})
+	return j, o, files, err
+}
+
+func (s *server) readJob(ctx context.Context, c call) error {
+	j, o, files, err := s.result(ctx, c)
+	switch {
+	case err != nil:
+		return err
+	case j.Failure != "":
+		return words.Coded(500, "exception", "JOB_FAILED", "The job has failed", j.Failure)
+	case j.Expires.IsZero():
+		j.answerProgress(c, s.edge.Now())
+		return nil
+	}
+	type item struct {
+		Type     string `json:"type"`
+		URL      string `json:"url"`
+		Count    int    `json:"count"`
+		FileSize int64  `json:"fileSize,omitempty"`
+	}
+	lists := map[string][]item{outputList: {}, deletedList: {}, outcomeList: {}}
+	for n, f := range files {
+		if o.Parquet && f.list == outputList {
+			f.bytes = 0 // not known before it is written
+		}
+		lists[f.list] = append(lists[f.list], item{f.resourceType, fmt.Sprintf("%s%s/files/%s/%d", c.Origin(), prefix, j.ID, n), f.count, f.bytes})
+	}
+	c.Set("Expires", j.Expires.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT"))
+	c.Answer(200, "application/json", encoded(struct {
+		TransactionTime     string `json:"transactionTime"`
+		Request             string `json:"request"`
+		RequiresAccessToken bool   `json:"requiresAccessToken"`
+		Output              []item `json:"output"`
+		Deleted             []item `json:"deleted"`
+		Error               []item `json:"error"`
+		Outcome             []item `json:"outcome"`
+	}{instant(j.Began), o.Request, true, lists[outputList], lists[deletedList], lists[outcomeList], lists[outcomeList]}))
+	return nil
+}
+
+// pieceTime is how long a download waits for one piece, through a change of leader.
+const pieceTime = 20 * time.Second
+
+func (s *server) readFile(ctx context.Context, c call) error {
+	looking, cancel := context.WithTimeout(ctx, pieceTime)
+	defer cancel()
+	j, o, files, err := s.result(looking, c)
+	n, malformed := strconv.Atoi(c.Arguments()[1])
+	switch {
+	case err != nil:
+		return err
+	case malformed != nil || n < 0 || n >= len(files):
+		return notFound("file")
+	case !slices.Contains(c.caller.Scopes, o.scope()):
+		return words.Forbidden("This file takes the scope " + o.scope())
+	case !o.fileCovered(files[n], c.caller.SMART):
+		return words.Forbidden("The token's SMART scopes do not cover the resource types in this file")
+	}
+	done, err := c.Download()
+	if err != nil {
+		return err
+	}
+	defer done()
+	f := files[n]
+	c.Explain(fmt.Sprintf("file %d with %d %s of %s", n, f.count, f.resourceType, o.explained(j.ID)))
+	frames, err := zstd.NewReader(&pieceReader{ctx: ctx, look: s.patiently, segments: f.segments}, zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return err
+	}
+	defer frames.Close()
+	lines := bufio.NewReaderSize(frames, frameBytes)
+	if _, err := lines.Peek(1); err != nil { // while it can still be said
+		return err
+	}
+	out := &paced{ctx: ctx, call: c, moments: s.edge.Moments(), since: time.Now()}
+	if o.Parquet && f.list == outputList {
+		c.Set("Content-Type", parquetType)
+		out.to = c.Begin(200)
+		return writeParquet(out, lines, columnsOf(files, f.resourceType))
+	}
+	c.Set("Content-Type", ndjsonType)
+	c.Set("Vary", "Accept-Encoding")
+	if !acceptsGzip(c.Header("Accept-Encoding")) {
+		c.Set("Content-Length", strconv.FormatInt(f.bytes, 10))
+		out.to = c.Begin(200)
+		_, err = io.Copy(out, struct{ io.Reader }{lines})
+		return err
+	}
+	c.Set("Content-Encoding", "gzip")
+	out.to = c.Begin(200)
+	buffered := bufio.NewWriterSize(out, 32<<10)
+	packed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
+	if _, err = io.Copy(packed, struct{ io.Reader }{lines}); err != nil {
+		return err // without the end of the stream, so that the client does not take it for whole
+	}
+	return cmp.Or(packed.Close(), buffered.Flush())
+}
+
+// scope is that which the job was begun with.
+func (o *order) scope() string {
+	switch {
+	case o.Round != nil:
+		return callScope
+	case o.Domain != "":
+		return exportScope + ":" + o.Domain
+	}
+	return exportScope
+}
+
+// patiently looks at a shard, again and again while it has no leader: an answer that has begun cannot ask its client to wait.
+func (s *server) patiently(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
+	ctx, cancel := context.WithTimeout(ctx, pieceTime)
+	defer cancel()
+	for {
+		if err := s.edge.Within(0)(ctx, subject, look); !s.edge.Unchanged(err) || service.Pause(ctx, 200*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+func acceptsGzip(header string) bool {
+	for coding := range strings.SplitSeq(strings.ToLower(strings.ReplaceAll(header, " ", "")), ",") {
+		if name, quality, weighted := strings.Cut(coding, ";q="); name == "gzip" {
+			return !weighted || strings.Trim(quality, "0.") != ""
+		}
+	}
+	return false
+}
+
+// paced writes an answer. The time between two writes is work, which counts against the node's share.
+type paced struct {
+	ctx     context.Context
+	call    call
+	moments service.Moments
+	to      io.Writer
+	since   time.Time
+}
+
+// Write implements io.Writer.
+func (p *paced) Write(b []byte) (int, error) {
+	if err := p.moments.Rest(p.ctx, time.Since(p.since)); err != nil {
+		return 0, err
+	}
+	p.call.Moving()
+	n, err := p.to.Write(b)
+	p.since = time.Now()
+	return n, err
+}

@@ -1,0 +1,298 @@
+package bulk
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+)
+
+// test says whether a resource fits at a time.
+type test func(r service.Resource, now time.Time) bool
+
+// parameter makes the test of one value; nil where the value is none of the parameter's.
+type parameter func(value string) test
+
+// parameters are the filters of each type. Every type has _content too.
+var parameters = map[string]map[string]parameter{
+	"Patient": {
+		"gender": oneOf("gender", "male", "female", "other", "unknown"), "birthdate": date("birthDate"), "age": age, "address-postalcode": postcode,
+		"general-practitioner": organisation("generalPractitioner"), "deceased": deceased,
+	},
+	"DocumentReference":  {"type": token("type"), "custodian": organisation("custodian")},
+	"Immunization":       {"target-disease": token("protocolApplied.#.targetDisease"), "date": date("occurrenceDateTime"), "vaccine-type": kind, "vaccine-code": token("vaccineCode")},
+	"MedicationRequest":  {"status": oneOf("status"), "authoredon": date("authoredOn"), "code": token("medicationCodeableConcept")},
+	"MedicationDispense": {"whenhandedover": date("whenHandedOver"), "code": token("medicationCodeableConcept")},
+	"ServiceRequest":     {"status": oneOf("status"), "authored": date("authoredOn")},
+	"Appointment":        {"status": oneOf("status"), "date": date("start")},
+	"Communication":      {"category": token("category"), "sent": date("sent")},
+	"Encounter": {
+		"code": token("type"), "class": token("class"), "reason-code": token("reasonCode"), "date": date("period"),
+		"status": oneOf("status", statusCodes.encounter...),
+	},
+	"Condition": {
+		"code": token("code"), "date": date("onsetDateTime", "onsetPeriod", "recordedDate"),
+		"verification-status": oneOf("verificationStatus", statusCodes.verification...),
+		"clinical-status":     oneOf("clinicalStatus", statusCodes.clinical...),
+	},
+	"Procedure": {
+		"code": token("code"), "date": date("performedDateTime", "performedPeriod"),
+		"status": oneOf("status", statusCodes.procedure...),
+	},
+	"Observation": {
+		"code": token("code"), "date": date("effectiveDateTime", "effectivePeriod", "effectiveInstant", "issued"),
+		"status": oneOf("status", statusCodes.observation...),
+	},
+}
+
+// The bounds of a filter.
+const maxFilterBytes, maxFilterValues = 4096, 100
+
+// filter is a query such as Patient?gender=female&age=ge68.
+type filter struct {
+	resourceType string
+	// all has to hold, each by any of its tests.
+	all [][]test
+	// fine names a parameter that asks for more than a release without names tells; "" for none.
+	fine string
+	// statuses are the codes that status and verification-status name.
+	statuses []string
+	// byAge and byContent are set if the filter has the parameter age or _content.
+	byAge, byContent bool
+	// byPractice is set if the filter has the parameter general-practitioner.
+	byPractice bool
+	// If set, view reduces a resource to what the filter may see.
+	view func(service.Resource) service.Resource
+}
+
+// tooFine returns the name of a parameter that a pseudonymised export for the purpose must reject, or "".
+func (f filter) tooFine(purpose string) string {
+	if f.byPractice && purpose != "planning" {
+		return "general-practitioner"
+	}
+	return f.fine
+}
+
+// fits reports whether a resource matches the filter at a time.
+func (f filter) fits(r service.Resource, now time.Time) bool {
+	if f.view != nil && r.Type == f.resourceType {
+		r = f.view(r)
+	}
+	return r.Type == f.resourceType && !slices.ContainsFunc(f.all, func(any []test) bool {
+		return !slices.ContainsFunc(any, func(t test) bool { return t(r, now) })
+	})
+}
+
+// typeNamed returns a type as FHIR spells it, or the refusal.
+func typeNamed(name string) (string, error) {
+	for known := range parameters {
+		if strings.EqualFold(known, strings.TrimSpace(name)) {
+			return known, nil
+		}
+	}
+	return "", unsupported("The type '%s' is not supported: there are %s", quoted(name), strings.Join(slices.Sorted(maps.Keys(parameters)), ", "))
+}
+
+// quoted is a name that a client sent, as a refusal may repeat it: without digits, which may be a person's.
+func quoted(name string) string {
+	return strings.Map(func(c rune) rune {
+		if c >= '0' && c <= '9' {
+			return '#'
+		}
+		return c
+	}, fhir.Shortened(name))
+}
+
+func parseFilter(text string) (f filter, err error) {
+	if len(text) > maxFilterBytes {
+		return f, invalid("A filter has at most %d bytes", maxFilterBytes)
+	}
+	name, query, _ := strings.Cut(text, "?")
+	if f.resourceType, err = typeNamed(name); err != nil {
+		return f, err
+	}
+	count := 0
+	for pair := range strings.SplitSeq(query, "&") {
+		name, values, _ := strings.Cut(pair, "=")
+		if unescaped, err := url.PathUnescape(values); err == nil {
+			values = unescaped
+		}
+		name = strings.ToLower(strings.TrimSpace(name))
+		made := parameters[f.resourceType][name]
+		switch {
+		case name == "" && values == "":
+			continue
+		case name == "_content":
+			made, f.fine, f.byContent = content, name, true
+		case slices.Contains([]string{"_sort", "_count", "_include", "_revinclude", "_summary", "_elements", "_total", "_contained"}, name):
+			return f, invalid("A filter takes no result parameter such as %s", name)
+		case made == nil:
+			return f, unsupported("%s has no filter '%s': it has %s and _content", f.resourceType, quoted(name),
+				strings.Join(slices.Sorted(maps.Keys(parameters[f.resourceType])), ", "))
+		}
+		var any []test
+		for value := range strings.SplitSeq(values, ",") {
+			value = strings.TrimSpace(value)
+			if count++; count > maxFilterValues {
+				return f, invalid("A filter has at most %d values", maxFilterValues)
+			}
+			t := made(value)
+			if value == "" || t == nil {
+				return f, invalid("A value of the filter %s of %s is empty or malformed", name, f.resourceType)
+			}
+			switch {
+			case name == "address-postalcode" && isFinerThanDistrict(value), asksForDropped(name, value):
+				f.fine = name
+			case name == "general-practitioner":
+				f.byPractice = true
+			case name == "status" || name == "verification-status":
+				f.statuses = append(f.statuses, codeOf(value))
+			case name == "age":
+				f.byAge = true
+			}
+			any = append(any, t)
+		}
+		f.all = append(f.all, any)
+	}
+	return f, nil
+}
+
+// anyItem reports whether a value fits, or any in lists of them.
+func anyItem(v gjson.Result, fits func(gjson.Result) bool) bool {
+	if v.IsArray() {
+		return slices.ContainsFunc(v.Array(), func(item gjson.Result) bool { return anyItem(item, fits) })
+	}
+	return v.Exists() && fits(v)
+}
+
+// token compares codings with code, system|code, |code or system|.
+func token(paths ...string) parameter {
+	return func(value string) test {
+		system, code, both := strings.Cut(value, "|")
+		if !both {
+			code = value
+		}
+		system, code = strings.TrimSpace(system), strings.TrimSpace(code)
+		fits := func(coding gjson.Result) bool {
+			// String also reads a code that an earlier release stored as a JSON number.
+			return (!both || strings.TrimSpace(coding.Get("system").Str) == system) &&
+				(code == "" || strings.TrimSpace(coding.Get("code").String()) == code)
+		}
+		return func(r service.Resource, _ time.Time) bool {
+			return slices.ContainsFunc(paths, func(path string) bool {
+				return anyItem(gjson.GetBytes(r.Body, path), func(c gjson.Result) bool { return fits(c) || anyItem(c.Get("coding"), fits) })
+			})
+		}
+	}
+}
+
+// organisation compares references with an ODS code, which may stand behind its system or Organization/.
+func organisation(path string) parameter {
+	return func(value string) test {
+		code := value[strings.LastIndexAny(value, "|/")+1:]
+		return func(r service.Resource, _ time.Time) bool {
+			return anyItem(gjson.GetBytes(r.Body, path), func(v gjson.Result) bool { return code != "" && strings.EqualFold(v.Get("identifier.value").Str, code) })
+		}
+	}
+}
+
+// comparison cuts eq, ge or le from a value, and says which sides it bounds.
+func comparison(value string) (rest string, low, high bool) {
+	switch strings.ToLower(value[:min(2, len(value))]) {
+	case "ge":
+		return value[2:], true, false
+	case "le":
+		return value[2:], false, true
+	case "eq":
+		return value[2:], true, true
+	}
+	return value, true, true
+}
+
+// date compares the first of the fields that is present: a date, a time or a period. It matches if the field and the
+// value overlap. Two times are compared as instants; otherwise a time stands for its British day.
+func date(paths ...string) parameter {
+	return func(value string) test {
+		value, low, high := comparison(strings.ReplaceAll(value, " ", "+"))
+		asked, ok := fhir.ParseDateTime(value)
+		if !ok {
+			return nil
+		}
+		askedDay := britishDay(value, asked)
+		compare := func(text string) int {
+			has, _ := fhir.ParseDateTime(text)
+			if has.Precision > fhir.ToDay && asked.Precision > fhir.ToDay {
+				if has.Offset == "" || asked.Offset == "" {
+					return has.British().Compare(asked.British())
+				}
+				return has.Time.Compare(asked.Time)
+			}
+			day := britishDay(text, has)
+			n := min(len(day), len(askedDay))
+			return strings.Compare(day[:n], askedDay[:n])
+		}
+		return func(r service.Resource, _ time.Time) bool {
+			for _, path := range paths {
+				v := gjson.GetBytes(r.Body, path)
+				if start, end := cmp.Or(v.Str, v.Get("start").Str), cmp.Or(v.Str, v.Get("end").Str); start != "" || end != "" {
+					return (!low || end == "" || compare(end) >= 0) && (!high || start == "" || compare(start) <= 0)
+				}
+			}
+			return false
+		}
+	}
+}
+
+// britishDay returns the British day of a time, and the text of a date or a partial date.
+func britishDay(text string, parsed fhir.Date) string {
+	if parsed.Precision > fhir.ToDay {
+		return parsed.British().Format(time.DateOnly)
+	}
+	return text
+}
+
+// age compares whole years on the British day of the extract. A birth without a day counts from the first of its month or year.
+func age(value string) test {
+	value, low, high := comparison(value)
+	asked, err := strconv.Atoi(value)
+	if err != nil || asked < 0 {
+		return nil
+	}
+	return func(r service.Resource, now time.Time) bool {
+		born, ok := fhir.ParseDate(fhir.MemberText(r.Body, "birthDate"))
+		year, month, day := fhir.BritishTime(now).Date()
+		years := year - born.Time.Year()
+		if cmp.Or(cmp.Compare(month, born.Time.Month()), cmp.Compare(day, born.Time.Day())) < 0 {
+			years--
+		}
+		return ok && (!low || years >= asked) && (!high || years <= asked)
+	}
+}
+
+func deceased(value string) test {
+	if value = strings.ToLower(value); value != "true" && value != "false" {
+		return nil
+	}
+	return func(r service.Resource, _ time.Time) bool { return people.DeathOf(r.Body).Dead == (value == "true") }
+}
+
+func kind(value string) test {
+	return func(r service.Resource, _ time.Time) bool { return strings.EqualFold(r.Kind, value) }
+}
+
+func content(value string) test {
+	text := fhir.ParseContent(strings.ReplaceAll(value, "+", " "))
+	if len(text) == 0 {
+		return nil
+	}
+	return func(r service.Resource, _ time.Time) bool { return text.In(r.Body) }
+}

@@ -1,0 +1,336 @@
+package bulk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+const (
+	// maxOwnJobs and maxJobs bound the jobs under way: of an application, and of the cluster.
+	maxOwnJobs, maxJobs = 3, 8
+	// runTime is how long a job may hold up the collection of old versions, and keepTime how long its files stay.
+	runTime, keepTime = 6 * time.Hour, 24 * time.Hour
+)
+
+// job is how far a job has come. Its record is due when there is something to do.
+type job struct {
+	ID           string `json:"id"`
+	Application  string `json:"application"`
+	Organisation string `json:"organisation,omitempty"`
+	// Began is the time of its moment, and Shards how many that has.
+	Began  time.Time     `json:"began"`
+	Shards int           `json:"shards"`
+	Cursor record.Cursor `json:"cursor"`
+	// Turns is how many count, and Faults how many have failed in a row for a reason that does not pass.
+	Turns  int `json:"turns"`
+	Faults int `json:"faults,omitempty"`
+	// Expires is zero while it runs. From then on it is not there, and is being removed.
+	Expires time.Time `json:"expires,omitzero"`
+	// Failure says why it has no files.
+	Failure string `json:"failure,omitempty"`
+
+	version uint64
+}
+
+func jobKey(id string) record.Key {
+	return record.Key{Subject: record.Subject(record.ControlPrefix + "bulk/" + id), Table: record.BulkJobs}
+}
+
+// orderKey names the job's order, turnKey the segments of one turn, and momentKey the record that keeps its moment.
+func (j job) orderKey() record.Key {
+	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes}
+}
+
+func (j job) turnKey(n int) record.Key {
+	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes, Rest: fmt.Sprintf("%08d", n)}
+}
+
+func (j job) momentKey() record.Key {
+	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.KeptMoments}
+}
+
+// register lists the jobs under way. Last is the time of the newest moment: no two have the same, so that _since names one.
+type register struct {
+	Applications map[string]string `json:"applications"` // by job
+	Last         time.Time         `json:"last"`
+}
+
+var registerKey = jobKey("running")
+
+func loadJob(r record.Reader, id string) (j job, err error) {
+	j.version, err = read(r, jobKey(id), &j)
+	return j, err
+}
+
+// ownJob returns the job that a call's path names, if it is the caller's and still there.
+func (s *server) ownJob(r record.Reader, c call) (j job, err error) {
+	if isID(c.Arguments()[0]) {
+		j, err = loadJob(r, c.Arguments()[0])
+	}
+	if err == nil && (j.version == 0 || j.Application != c.caller.Application || !j.Expires.IsZero() && !s.edge.Now().Before(j.Expires)) {
+		err = notFound("job")
+	}
+	return j, err
+}
+
+// saved is the mutation that stores the job, due at a time.
+func (j job) saved(due time.Time, with ...record.Write) record.Mutation {
+	key := jobKey(j.ID)
+	return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: j.version}},
+		Writes: append(with, record.Write{Key: key, Version: j.version + 1, Body: encoded(j), Postings: []record.Posting{record.Due(due)}})}
+}
+
+// ended is the mutation that ends the job's run, and lets go of its moment.
+func (j job) ended(r record.Reader, expires time.Time, with ...record.Write) (record.Mutation, error) {
+	var running register
+	version, err := read(r, registerKey, &running)
+	delete(running.Applications, j.ID)
+	j.Expires = expires
+	m := j.saved(expires, append(with, record.Write{Key: j.momentKey()}, record.Write{Key: registerKey, Version: version + 1, Body: encoded(running)})...)
+	m.Reads = append(m.Reads, record.Read{Key: registerKey, Version: version})
+	return m, err
+}
+
+// export is the kick-off of an extract.
+func (s *server) export(ctx context.Context, c call) (err error) {
+	var body *fhir.Value
+	var raw []byte
+	if c.Method() == "POST" {
+		if body, raw, err = c.resource("Parameters"); err != nil {
+			return err
+		}
+	}
+	prefer := strings.ToLower(strings.ReplaceAll(strings.Join(c.Headers()["Prefer"], ","), " ", ""))
+	o, err := parseExport(c.Query(), body, strings.Contains(prefer, "handling=lenient"))
+	if err != nil {
+		return err
+	}
+	if o.People != nil && strings.TrimRight(c.Path(), "/") == prefix+"/$export" {
+		return unsupported("The parameter 'patient' is for /Patient/$export and /Group/{id}/$export")
+	}
+	var g group
+	if len(c.Arguments()) > 0 {
+		if g, err = s.groupOf(ctx, c); err != nil {
+			return err
+		}
+		o.Cohort = &g.cohort
+	}
+	if err := o.restrictTypes(c.caller.SMART); err != nil {
+		return err
+	}
+	if err := o.permit(c.caller); err != nil {
+		return err
+	}
+	if o.Domain != "" { // before the moment, which then has the keys of a domain that is made at its first use
+		if _, err := s.others.Domain(ctx, s.edge, o.Domain, nil); err != nil {
+			return err
+		}
+	}
+	return s.begin(ctx, c, raw, o, g.ID)
+}
+
+// begin makes the moment of an order, and its job.
+func (s *server) begin(ctx context.Context, c call, body []byte, o order, group string) (err error) {
+	j := job{Application: c.caller.Application, Organisation: c.caller.Organisation}
+	if j.ID, err = s.newID(c, body); err != nil {
+		return err
+	}
+	// First without a moment, which holds all writes up for a round trip: a refused client may ask again and again.
+	again := false
+	err = s.edge.Within(0)(ctx, registerKey.Subject, func(r record.Reader) (err error) {
+		_, _, again, err = j.room(r)
+		return err
+	})
+	if err == nil && !again {
+		if o.Request = c.Origin() + c.Path(); c.RawQuery() != "" {
+			o.Request += "?" + c.RawQuery()
+		}
+		if o.Moment, err = s.edge.Moments().Moment(ctx); err == nil {
+			err = s.resolve(ctx, &o, j.Application, group)
+		}
+	}
+	if err == nil && !again {
+		err = s.edge.Change(ctx, registerKey.Subject, func(r record.Reader) (record.Mutation, error) { return j.begun(r, o, s.edge.Now()) })
+		c.Explain(o.explained(j.ID))
+	}
+	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == 429 {
+		c.Set("Retry-After", "10")
+	}
+	if err == nil {
+		c.Set("Content-Location", c.Origin()+prefix+"/jobs/"+j.ID)
+		c.Answer(202, "", nil)
+	}
+	return err
+}
+
+// room reads the register, and refuses one more job. again says that the job is there already.
+func (j job) room(r record.Reader) (running register, version uint64, again bool, err error) {
+	if _, again, err = r.Get(jobKey(j.ID)); again || err != nil {
+		return running, 0, again, err
+	}
+	running.Applications = map[string]string{}
+	version, err = read(r, registerKey, &running)
+	own := len(slices.DeleteFunc(slices.Collect(maps.Values(running.Applications)), func(a string) bool { return a != j.Application }))
+	if own >= maxOwnJobs || len(running.Applications) >= maxJobs {
+		err = words.Coded(429, "throttled", "TOO_MANY_REQUESTS", "Too many requests",
+			fmt.Sprintf("An application has at most %d jobs under way, and the cluster %d", maxOwnJobs, maxJobs))
+	}
+	return running, version, false, err
+}
+
+// begun is the mutation that makes the job.
+func (j job) begun(r record.Reader, o order, now time.Time) (record.Mutation, error) {
+	running, version, again, err := j.room(r)
+	if again || err != nil {
+		return record.Mutation{}, err
+	}
+	if !o.Moment.Time.After(running.Last) {
+		o.Moment.Time = running.Last.Add(time.Millisecond)
+	}
+	running.Applications[j.ID], running.Last = j.Application, o.Moment.Time
+	j.Began, j.Shards = o.Moment.Time, len(o.Moment.Spans)-1
+	m := j.saved(now,
+		record.Write{Key: j.orderKey(), Version: 1, Body: encoded(o)},
+		record.Write{Key: j.momentKey(), Version: 1, Body: encoded(o.Moment)},
+		record.Write{Key: registerKey, Version: version + 1, Body: encoded(running)})
+	m.Subject, m.Reads = registerKey.Subject, append(m.Reads, record.Read{Key: registerKey, Version: version})
+	return m, nil
+}
+
+// resolve finds the people that an order names as they are at its moment, and the extract that it follows.
+func (s *server) resolve(ctx context.Context, o *order, application, group string) (err error) {
+	asked := o.People
+	o.Audience = o.audience(group)
+	if o.Cohort != nil && o.Cohort.People != nil {
+		if o.People, err = s.retained(ctx, o.Moment, o.Cohort.People); err != nil {
+			return err
+		}
+		// The numbers that were merged stay in the list, so that an extract with _since deletes them.
+		o.People = inOrder(slices.Concat(o.People, o.Cohort.People))
+		o.Cohort = &cohort{Include: o.Cohort.Include, Exclude: o.Cohort.Exclude}
+	}
+	if asked != nil {
+		listed := o.People
+		if o.Cohort == nil || slices.Equal(listed, asked) {
+			listed = nil
+		}
+		found, err := s.retained(ctx, o.Moment, asked)
+		if err != nil {
+			return err
+		}
+		o.People = listed
+		x, err := s.newExtraction(ctx, job{}, *o)
+		if err != nil {
+			return err
+		}
+		members := make([]bool, len(found))
+		err = s.edge.Each(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
+			return x.at(ctx, record.Subject(found[i]), func(r record.Reader) error {
+				p, err := x.judge(ctx, r, found[i])
+				members[i] = p.member && p.known
+				return err
+			})
+		})
+		if at := slices.Index(members, false); err == nil && at >= 0 {
+			err = invalid("Value %d of the parameter patient is a person that is unknown, or not of the group", at+1)
+		}
+		if err != nil {
+			return err
+		}
+		o.People = inOrder(slices.Concat(found, asked))
+	}
+	if o.Since.IsZero() {
+		return nil
+	}
+	if o.Last, err = s.extractAt(ctx, application, o.Since); o.Last == nil || o.Last.Audience != o.Audience {
+		o.Warnings = append(o.Warnings, "_since is not the transactionTime of an extract of the same people by this application. "+
+			"People who have joined or left since are only known where their own record says so")
+	}
+	return err
+}
+
+// lookedAtOnce hides the round trips to shards that other nodes hold.
+const lookedAtOnce = 32
+
+// retained returns the numbers that count at a moment, in the order of the given ones.
+func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.Number) ([]fhir.Number, error) {
+	found := slices.Clone(numbers)
+	return found, s.edge.Each(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
+		holder, err := s.at(m).Retained(ctx, numbers[i])
+		if err == nil {
+			found[i] = holder.Number
+		} else if !errors.Is(err, people.ErrCircle) {
+			return err
+		}
+		return nil
+	})
+}
+
+// at reads as of a moment.
+func (s *server) at(m record.Moment) people.Shards {
+	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
+		return s.edge.Moments().LookAt(ctx, m, subject, look)
+	}
+}
+
+func compareCursors(a, b record.Cursor) int {
+	return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.After, b.After))
+}
+
+func behind(n fhir.Number) record.Cursor { return record.CursorBehind(record.Subject(n)) }
+
+// inOrder sorts numbers as a walk meets them, and drops repeats.
+func inOrder(numbers []fhir.Number) []fhir.Number {
+	slices.SortFunc(numbers, func(a, b fhir.Number) int { return compareCursors(behind(a), behind(b)) })
+	return slices.Compact(numbers)
+}
+
+// answerProgress answers for a job that runs.
+func (j job) answerProgress(c call, now time.Time) {
+	done, left := float64(j.Cursor.Slot)/record.Slots, time.Duration(0)
+	progress := fmt.Sprintf("%d%% of %d shards", int(100*done), j.Shards)
+	if done > 0 {
+		left = time.Duration(float64(now.Sub(j.Began)) * (1 - done) / done).Round(time.Second)
+		progress += ", about " + left.String() + " left"
+	}
+	c.Set("X-Progress", progress)
+	c.Set("Retry-After", strconv.Itoa(min(max(int(left.Seconds()/4), 1), 60)))
+	c.Answer(202, "", nil)
+}
+
+func (s *server) deleteJob(ctx context.Context, c call) error {
+	err := s.edge.Change(ctx, jobKey(c.Arguments()[0][:min(len(c.Arguments()[0]), 32)]).Subject, func(r record.Reader) (record.Mutation, error) {
+		j, err := s.ownJob(r, c)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		return j.ended(r, time.UnixMicro(1)) // and not now: the next node's clock may be behind
+	})
+	if err == nil {
+		c.Explain("job " + c.Arguments()[0])
+		c.Answer(202, "", nil)
+	}
+	return err
+}
+
+// forget is the timer of a record that is only kept for a while.
+func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+}
+
+// caller is the job's application, as the audit log has it.
+func (j job) caller() access.Caller {
+	return access.Caller{Mode: access.Application, Application: j.Application, Organisation: j.Organisation}
+}

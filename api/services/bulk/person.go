@@ -1,0 +1,350 @@
+package bulk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// extraction is an order while one turn works on it. It is for one goroutine, but for judge.
+type extraction struct {
+	order
+	*server
+	job job
+	at  people.Shards
+	// tables are those that make a subject worth a visit.
+	tables                    []record.Table
+	filters, include, exclude []filter
+	pseudonyms                Pseudonyms // nil: with names
+
+	files   *writer
+	members memberWriter
+	// before are the members of the last extract; nil where that is unknown, or of other people.
+	before *memberReader
+	// invitees wait for their decisions.
+	invitees []fhir.Number
+}
+
+func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extraction, err error) {
+	x = &extraction{order: o, server: s, job: j, at: s.at(o.Moment), tables: []record.Table{record.Demographics}}
+	parse := func(texts []string) (all []filter) {
+		for _, text := range texts {
+			f, failed := parseFilter(text)
+			if o.Domain != "" {
+				f.view = x.filterView
+				if name := f.tooFine(o.Purpose); name != "" { // a node of an earlier release has accepted the request
+					failed = fmt.Errorf("bulk: a pseudonymised export cannot use this %s filter", name)
+				}
+			}
+			all, err = append(all, f), errors.Join(err, failed)
+		}
+		return all
+	}
+	if x.filters = parse(o.Filters); o.Cohort != nil {
+		x.include, x.exclude = parse(o.Cohort.Include), parse(o.Cohort.Exclude)
+	}
+	for _, source := range s.sources {
+		if source.Table != record.Demographics && slices.ContainsFunc(source.Types, x.wants) {
+			x.tables = append(x.tables, source.Table)
+		}
+	}
+	x.tables = append(x.tables, people.NotesTable)
+	if !o.Since.IsZero() {
+		x.tables = append(x.tables, record.Removals)
+	}
+	if o.Round == nil {
+		x.members = memberWriter{of: extractOf(j, o)}
+	}
+	if o.Last != nil && o.Last.Audience == o.Audience {
+		x.before = &memberReader{of: *o.Last, look: s.edge.Within(0)}
+	}
+	if o.Domain != "" && err == nil {
+		x.tables = append(x.tables, record.Preferences)
+		x.pseudonyms, err = s.others.Domain(ctx, s.edge, o.Domain, x.at)
+	}
+	return x, err
+}
+
+// wants reports whether the client asked for a resource type and the job's path discloses it.
+func (x *extraction) wants(resourceType string) bool {
+	return slices.Contains(x.Types, resourceType) && x.others.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
+}
+
+// person is one NHS number at the moment.
+type person struct {
+	number fhir.Number
+	// look has a reader of the number's own shard at hand.
+	look people.Shards
+	own  record.Record
+	// known: there is a Patient. Services may hold something of people without one.
+	known    bool
+	standing people.Standing
+	// numbers are the person's own and those that were merged into it, and merged is the note of these.
+	numbers   []fhir.Number
+	merged    record.Record
+	concealed *people.Concealment
+	// shown: the caller may have the person. member: and the person is of the group.
+	shown, member bool
+}
+
+// judge says whether a number is in the extract. r is of its shard.
+func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) (p person, err error) {
+	p = person{number: n, look: x.at.Having(r, n), numbers: []fhir.Number{n}, standing: people.Standing{Security: people.Unrestricted}}
+	if p.own, p.known, err = r.Get(people.Key(n)); p.known {
+		p.standing, err = people.StandingOf(p.own)
+	}
+	if err != nil || p.standing.Status.State != people.Live {
+		return p, err
+	}
+	var merged bool
+	if p.merged, merged, err = r.Get(record.Key{Subject: record.Subject(n), Table: people.NotesTable}); merged {
+		if p.numbers, err = p.look.Numbers(ctx, n); errors.Is(err, people.ErrCircle) {
+			return p, nil // whose data it is cannot be known
+		}
+	}
+	if err != nil || !x.mayShow(p.standing) {
+		return p, err
+	}
+	if p.standing.Security != people.Unrestricted {
+		holder, err := people.HolderOf(r, n)
+		if p.concealed = holder.Concealed; err != nil {
+			return p, err
+		}
+	}
+	for _, number := range p.numbers {
+		out := false
+		if x.Domain != "" {
+			err = p.look(ctx, record.Subject(number), func(r record.Reader) (err error) {
+				out, err = x.others.OptedOut(r, number)
+				return err
+			})
+		}
+		if out || err != nil {
+			return p, err
+		}
+	}
+	p.shown = true
+	p.member, err = x.inCohort(ctx, &p)
+	return p, err
+}
+
+// inCohort holds the group's filters against what the caller would be given of the person, and nothing else.
+func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
+	if _, listed := slices.BinarySearchFunc(x.People, behind(p.number), func(n fhir.Number, c record.Cursor) int { return compareCursors(behind(n), c) }); x.People != nil && !listed {
+		return false, nil
+	}
+	for i, f := range slices.Concat(x.include, x.exclude) {
+		fits := false
+		err := x.each(ctx, p, func(t string) bool { return t == f.resourceType }, nil, func(one service.Resource, _ record.Record) {
+			fits = fits || one.Body != nil && f.countsInGroup(one, x.Moment.Time)
+		})
+		if err != nil || fits != (i < len(x.include)) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// each visits a patient's visible resources of the wanted types under all NHS numbers, including deleted resources. If
+// only is set, it selects the records.
+func (x *extraction) each(ctx context.Context, p *person, wanted func(string) bool, only func(record.Record) bool, visit func(service.Resource, record.Record)) error {
+	take := func(source service.Exported, r record.Reader, rec record.Record) error {
+		if only != nil && !only(rec) {
+			return nil
+		}
+		all, err := x.visible(source, r, rec, p, wanted)
+		for _, one := range all {
+			visit(one, rec)
+		}
+		return err
+	}
+	for _, source := range x.sources {
+		var err error
+		switch {
+		case !slices.ContainsFunc(source.Types, wanted):
+		case source.Table != record.Demographics:
+			err = p.scan(ctx, source.Table, func(r record.Reader, rec record.Record) error { return take(source, r, rec) })
+		case p.known:
+			err = take(source, nil, p.own)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scan visits a table under all of the person's numbers.
+func (p *person) scan(ctx context.Context, table record.Table, visit func(record.Reader, record.Record) error) error {
+	for _, n := range p.numbers {
+		err := p.look(ctx, record.Subject(n), func(r record.Reader) error {
+			for rec, err := range r.Scan(record.Subject(n), table) {
+				if err == nil {
+					err = visit(r, rec)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isNew reports whether a version was written after _since: by the log where that is the time of an extract, else by the clock.
+func (x *extraction) isNew(rec record.Record) bool {
+	if x.Last != nil {
+		return rec.Index > x.Last.Moment.Of(rec.Key.Slot()).Index
+	}
+	return rec.Version != 0 && time.UnixMicro(rec.Time).After(x.Since)
+}
+
+// isDue reports whether a version was written before _until.
+func (x *extraction) isDue(rec record.Record) bool {
+	return x.Until.IsZero() || time.UnixMicro(rec.Time).Before(x.Until)
+}
+
+// visit writes one number's resources and deletions to the files.
+func (x *extraction) visit(ctx context.Context, r record.Reader, n fhir.Number) error {
+	p, err := x.judge(ctx, r, n)
+	if err != nil {
+		return err
+	}
+	if x.Round != nil {
+		return x.visitToCall(ctx, &p)
+	}
+	was, err := x.wasMember(ctx, r, &p)
+	if err == nil && !p.member && !was {
+		was, err = x.wasMergedIntoMember(ctx, r, &p)
+	}
+	switch {
+	case err != nil:
+		return err
+	case p.member:
+		return x.exportMember(ctx, r, &p, was)
+	case was:
+		return x.leave(ctx, &p)
+	}
+	return nil
+}
+
+// isAsked reports whether a resource matches a _typeFilter of its type at a time, or its type has no filter.
+func (x *extraction) isAsked(one service.Resource, at time.Time) bool {
+	return !slices.ContainsFunc(x.filters, func(f filter) bool { return f.resourceType == one.Type }) ||
+		slices.ContainsFunc(x.filters, func(f filter) bool { return f.fits(one, at) })
+}
+
+// wasMember reports whether the caller had the person at _since. Without the members of that time it goes by what the person's
+// own records say: a member was one, unless the Patient or an opt-out has changed since and says otherwise.
+func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) (bool, error) {
+	switch {
+	case x.Since.IsZero():
+		return false, nil
+	case x.before != nil:
+		was, _, err := x.before.has(ctx, p.number)
+		return was, err
+	}
+	then := p.own
+	if x.isNew(then) {
+		for rec, err := range r.History(then.Key) {
+			if then = rec; err != nil {
+				return false, err
+			} else if !x.isNew(rec) {
+				break
+			}
+		}
+	}
+	standing, err := people.StandingOf(then)
+	if p.known && (x.isNew(then) || err != nil) { // the version of that time is not kept, or there was none
+		return p.member, nil
+	} else if p.known && !x.mayShow(standing) {
+		return false, nil
+	}
+	changed := false
+	if x.Domain != "" {
+		err := p.scan(ctx, record.Preferences, func(_ record.Reader, rec record.Record) error { changed = changed || x.isNew(rec); return nil })
+		if err != nil {
+			return false, err
+		}
+	}
+	if changed {
+		return !p.member, nil
+	}
+	return p.member || x.Cohort == nil && !x.mayShow(p.standing), nil
+}
+
+// leave deletes a person that was in the last extract. What was under a merged number stays, if the retained one is a member.
+func (x *extraction) leave(ctx context.Context, p *person) error {
+	wanted := x.wants
+	if p.standing.Status.State == people.Superseded {
+		holder, err := p.look.Retained(ctx, p.number)
+		var retained person
+		if err == nil {
+			err = x.at(ctx, record.Subject(holder.Number), func(r record.Reader) (err error) {
+				retained, err = x.judge(ctx, r, holder.Number)
+				return err
+			})
+		}
+		if err != nil && !errors.Is(err, people.ErrCircle) {
+			return err
+		}
+		if retained.member {
+			wanted = func(t string) bool { return t == "Patient" && x.wants(t) }
+		}
+	}
+	if p.standing.Status.State != people.Live {
+		var err error
+		if p.numbers, err = p.numbersUnder(ctx); err != nil {
+			return err
+		}
+	}
+	gone := map[[2]string]bool{}
+	err := x.each(ctx, p, wanted, nil, func(one service.Resource, rec record.Record) {
+		made := x.isNew(rec) && rec.Version == 1 && one.Type != "Patient"
+		if !made && (one.Body != nil || x.isNew(rec)) {
+			gone[[2]string{one.Type, one.ID}] = true
+			x.delete(one)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return x.deleteRemoved(ctx, p, gone)
+}
+
+// deleteRemoved deletes what has been removed of a person since, but for resources that are dealt with.
+func (x *extraction) deleteRemoved(ctx context.Context, p *person, but map[[2]string]bool) error {
+	return p.scan(ctx, record.Removals, func(_ record.Reader, rec record.Record) error {
+		if one := removedBy(rec); x.isNew(rec) && x.isDue(rec) && x.wants(one.Type) && !but[[2]string{one.Type, one.ID}] {
+			x.delete(one)
+		}
+		return nil
+	})
+}
+
+func (x *extraction) delete(one service.Resource) {
+	if x.pseudonyms != nil {
+		one.ID = x.pseudonyms.ID(one.Type, one.ID)
+	}
+	entry := fhir.Object("request", fhir.Object("method", "DELETE", "url", one.Type+"/"+one.ID))
+	x.files.add(deletedList, "Bundle", fhir.Object("resourceType", "Bundle", "type", "transaction", "entry", fhir.Array(entry)).JSON())
+}
+
+// shaped is a resource of a person as the file has it.
+func (x *extraction) shaped(one service.Resource, n fhir.Number) []byte {
+	if x.pseudonyms != nil {
+		one.Body = x.pseudonymised(one, n)
+	}
+	return subset(one, x.Elements)
+}

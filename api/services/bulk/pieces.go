@@ -1,0 +1,164 @@
+package bulk
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+const (
+	// fileResources bounds a file, and so a segment.
+	fileResources = 100_000
+	// frameBytes of lines are compressed at a time, and pieceBytes of that are one record.
+	frameBytes, pieceBytes = 128 << 10, 256 << 10
+)
+
+// The lists of a manifest. The names are on disk.
+const outputList, deletedList, outcomeList = "output", "deleted", "outcome"
+
+// segment is the lines of one type that one turn has made. Its pieces together are zstd frames.
+type segment struct {
+	List    string `json:"list"`
+	Type    string `json:"type"`
+	Subject string `json:"subject"`
+	Pieces  int    `json:"pieces"`
+	Count   int    `json:"count"`
+	Bytes   int64  `json:"bytes"`
+	// Columns are those of its lines, where the files are Parquet.
+	Columns columns `json:"columns,omitempty"`
+	// TooManyColumns and PathTooLong are set if the lines have values that Columns omits for that reason.
+	TooManyColumns bool `json:"tooManyColumns,omitempty"`
+	PathTooLong    bool `json:"pathTooLong,omitempty"`
+}
+
+func (s segment) pieceKey(n int) record.Key {
+	return record.Key{Subject: record.Subject(s.Subject), Table: record.BulkPieces, Rest: fmt.Sprintf("%06d", n)}
+}
+
+func (s segment) remove(ctx context.Context, c service.Cluster) error {
+	m := record.Mutation{Subject: record.Subject(s.Subject)}
+	for n := range s.Pieces {
+		m.Writes = append(m.Writes, record.Write{Key: s.pieceKey(n)})
+	}
+	return c.Change(ctx, m.Subject, func(record.Reader) (record.Mutation, error) { return m, nil })
+}
+
+var encoder = sync.OnceValue(func() *zstd.Encoder {
+	e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20)) // the options are valid
+	return e
+})
+
+// writer makes the segments of one turn. No other turn has its subjects, so that two nodes at the same turn cannot mix their pieces.
+type writer struct {
+	cluster  service.Cluster
+	name     string
+	parquet  bool
+	expires  time.Time
+	segments []*openSegment
+	bytes    int64
+}
+
+// openSegment is a segment with its lines that are not compressed yet, and its frames that are not stored yet.
+type openSegment struct {
+	segment
+	lines, frames []byte
+}
+
+func newWriter(c service.Cluster, j job, o order) (*writer, error) {
+	name, err := service.NewUUID(c.Random())
+	return &writer{cluster: c, name: "bulk/" + name, parquet: o.Parquet, expires: j.Began.Add(runTime + keepTime + time.Hour)}, err
+}
+
+// add adds a line.
+func (w *writer) add(list, resourceType string, line []byte) {
+	var to *openSegment
+	for _, s := range w.segments {
+		if s.List == list && s.Type == resourceType && s.Count < fileResources {
+			to = s
+		}
+	}
+	if to == nil {
+		to = &openSegment{segment: segment{List: list, Type: resourceType, Subject: fmt.Sprint(w.name, "/", len(w.segments))}}
+		w.segments = append(w.segments, to)
+	}
+	if bytes.IndexByte(line, '\n') >= 0 { // JSON has it between its tokens only
+		line = bytes.ReplaceAll(line, []byte("\n"), []byte(" "))
+	}
+	if w.parquet && list == outputList {
+		to.addColumns(line)
+	}
+	to.lines = append(append(to.lines, line...), '\n')
+	to.Count, to.Bytes, w.bytes = to.Count+1, to.Bytes+int64(len(line))+1, w.bytes+int64(len(line))+1
+	if len(to.lines) >= frameBytes {
+		to.compress()
+	}
+}
+
+func (s *openSegment) compress() {
+	s.frames, s.lines = encoder().EncodeAll(s.lines, s.frames), s.lines[:0]
+}
+
+// store stores the pieces that are full, and all at the end of the turn.
+func (w *writer) store(ctx context.Context, all bool) error {
+	for _, s := range w.segments {
+		if all && len(s.lines) > 0 {
+			s.compress()
+		}
+		for len(s.frames) >= pieceBytes || all && len(s.frames) > 0 {
+			n := min(len(s.frames), pieceBytes)
+			write := record.Write{Key: s.pieceKey(s.Pieces), Version: 1, Body: s.frames[:n:n], Postings: []record.Posting{record.Due(w.expires)}}
+			err := w.cluster.Change(ctx, write.Key.Subject, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Subject: write.Key.Subject, Writes: []record.Write{write}}, nil
+			})
+			if err != nil {
+				return err
+			}
+			s.Pieces, s.frames = s.Pieces+1, s.frames[n:]
+		}
+	}
+	return nil
+}
+
+// pieceReader reads the pieces of some segments, one at a time.
+type pieceReader struct {
+	ctx      context.Context
+	look     people.Shards
+	segments []segment
+	next     int
+	held     []byte
+}
+
+// Read implements io.Reader.
+func (p *pieceReader) Read(b []byte) (int, error) {
+	for len(p.held) == 0 {
+		if len(p.segments) == 0 {
+			return 0, io.EOF
+		}
+		key := p.segments[0].pieceKey(p.next)
+		err := p.look(p.ctx, key.Subject, func(r record.Reader) error {
+			rec, found, err := r.Get(key)
+			if p.held = bytes.Clone(rec.Body); err == nil && !found {
+				return notFound("file any more")
+			}
+			return err
+		})
+		if err != nil {
+			return 0, err
+		}
+		if p.next++; p.next == p.segments[0].Pieces {
+			p.segments, p.next = p.segments[1:], 0
+		}
+	}
+	n := copy(b, p.held)
+	p.held = p.held[n:]
+	return n, nil
+}

@@ -1,0 +1,240 @@
+package bulk
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	"vertebra/storage/record"
+)
+
+const (
+	prefix   = "/bulk-data/FHIR/R4"
+	fhirJSON = "application/fhir+json"
+	// maxBodyBytes bounds a request's body.
+	maxBodyBytes = 1 << 20
+)
+
+// The scopes. exportScope and a colon stand in front of the domain of a release without names.
+const (
+	exportScope = "bulk:export"
+	groupScope  = "bulk:group"
+	callScope   = "bulk:call"
+)
+
+// ErrCorrupt is returned for a stored record that this package did not write.
+var ErrCorrupt = errors.New("bulk: corrupt record")
+
+var words = fhir.SpineWords
+
+// Pseudonyms are those of one domain.
+type Pseudonyms interface {
+	Name() string
+	// OfNumber is the pseudonym of an NHS number, and ID that of a resource's id.
+	OfNumber(n fhir.Number) string
+	ID(resourceType, id string) string
+}
+
+// Others is what extracts need of other services.
+type Others struct {
+	Exported []service.Exported
+	// Policy decides what exports and their filters see of each resource type.
+	Policy visibility.Policy
+	// OptedOut reads whether a number has a national data opt-out, which is in the table record.Preferences.
+	OptedOut func(record.Reader, fhir.Number) (bool, error)
+	// Domain returns a domain with the keys that it has in some views, or now where they are nil. It refuses one that there is not.
+	Domain func(ctx context.Context, c service.Cluster, name string, at people.Shards) (Pseudonyms, error)
+}
+
+// sources are all tables that extracts read, those of this package too.
+func (o Others) sources() []service.Exported {
+	return append(slices.Clip(o.Exported), invitations(), activities())
+}
+
+// Service declares the service. since is the cluster version that brought it.
+func (o Others) Service(since int) service.Service {
+	line := func(operation string, needs ...string) access.Line {
+		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs}
+	}
+	jobs := []string{exportScope, exportScope + ":*", callScope}
+	table := access.Table{
+		line("Export", jobs[:2]...), line("ExportGroup", jobs[:2]...), line("CallGroup", callScope),
+		line("ReadJob", jobs...), line("DeleteJob", jobs...), line("ReadFile", jobs...),
+		line("CreateGroup", groupScope), line("ReadGroup", groupScope), line("SearchGroups", groupScope), line("DeleteGroup", groupScope),
+	}
+	return service.Service{
+		Name: "bulk", Since: since, Prefix: prefix, Words: words, Types: []string{fhirJSON, "application/json"}, Access: table,
+		Capability: capabilities(), PlainStatus: true, SMARTTypes: slices.Sorted(maps.Keys(parameters)),
+		Allow: func(operation string, caller access.Caller) error {
+			if l := table.Line(operation); !l.Admits(caller) {
+				return words.Forbidden("This takes an application with the scope " + l.Needs[0])
+			}
+			return allowSMART(operation, caller.SMART)
+		},
+		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
+			if allowed == nil {
+				return notFound("path")
+			}
+			return words.MethodNotAllowed()
+		},
+		Timers: map[record.Table]service.Timer{record.BulkPieces: forget, record.BulkMembers: forget, record.BulkNotes: forget, record.Removals: forget},
+		Follow: noteRemovals(o.sources()),
+		Errors: []service.Row{
+			service.Corrupt("bulk.ErrCorrupt", ErrCorrupt),
+			service.Contended("record.ErrMomentGone", service.Equals(record.ErrMomentGone), words.Coded(503, "transient", "SERVICE_UNAVAILABLE", "Service unavailable", "Try again")),
+		},
+	}
+}
+
+// Serve returns the service's routes and its work.
+func (o Others) Serve(e service.Edge) service.HTTPServer {
+	return &server{edge: e, others: o, sources: o.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has put into the files of extracts and calls."})}
+}
+
+type server struct {
+	edge    service.Edge
+	others  Others
+	sources []service.Exported
+	written prometheus.Counter
+}
+
+// Metrics implements service.Measured.
+func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.written} }
+
+// Tasks implements service.Worker.
+func (s *server) Tasks() map[record.Table]service.Task {
+	return map[record.Table]service.Task{record.BulkJobs: s.due}
+}
+
+// call is one call of an admitted application.
+type call struct {
+	service.HTTPCall
+	caller access.Caller
+}
+
+// Routes implements service.HTTPServer.
+func (s *server) Routes() []service.Route {
+	route := func(name, path string, writes bool, answer func(context.Context, call) error, methods ...string) service.Route {
+		return service.Route{Name: name, Path: path, Writes: writes, Methods: methods, Streams: name == "ReadFile",
+			Admit: func(ctx context.Context, c service.HTTPCall) (access.Caller, func(context.Context) error, error) {
+				caller, err := c.Admitted(ctx)
+				return caller, func(ctx context.Context) error { return answer(ctx, call{c, caller}) }, err
+			}}
+	}
+	const get, post, del = "GET", "POST", "DELETE"
+	return []service.Route{
+		route("Export", "$export", true, s.export, get, post),
+		route("Export", "Patient/$export", true, s.export, get, post),
+		route("ExportGroup", "Group/*/$export", true, s.export, get, post),
+		route("CallGroup", "Group/*/$call", true, s.callGroup, post),
+		route("ReadJob", "jobs/*", false, s.readJob, get),
+		route("DeleteJob", "jobs/*", true, s.deleteJob, del),
+		route("ReadFile", "files/*/*", false, s.readFile, get),
+		route("CreateGroup", "Group", true, s.createGroup, post),
+		route("SearchGroups", "Group", false, s.searchGroups, get),
+		route("ReadGroup", "Group/*", false, s.readGroup, get),
+		route("DeleteGroup", "Group/*", true, s.deleteGroup, del),
+	}
+}
+
+// Refusal implements service.HTTPServer.
+func (s *server) Refusal(_ service.Sent, err error, status int, text, _ string) ([]byte, string) {
+	var issue *fhir.Issue
+	if !errors.As(err, &issue) {
+		kinds := map[int]string{401: "login", 403: "forbidden", 413: "too-long", 429: "throttled", 500: "exception", 503: "transient", 504: "timeout"}
+		issue = &fhir.Issue{Severity: "error", Type: cmp.Or(kinds[status], "invalid"), Diagnostics: text}
+	}
+	return fhir.OutcomeJSON(issue), fhirJSON
+}
+
+// The refusals. None repeats a value that may be about a person.
+func invalid(format string, a ...any) error {
+	return words.Coded(400, "invalid", "INVALID_VALUE", "Provided value is invalid", fmt.Sprintf(format, a...))
+}
+
+func unsupported(format string, a ...any) *fhir.Issue {
+	return words.Coded(400, "not-supported", "UNSUPPORTED_VALUE", "Unsupported value", fmt.Sprintf(format, a...))
+}
+
+func notFound(what string) error { return words.NotFound("There is no such " + what) }
+
+// resource reads the call's body, which is a resource of a type.
+func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
+	body, done, err := c.Upload(maxBodyBytes, words.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid", "The body is larger than 1 MiB"))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer done()
+	raw, err := io.ReadAll(body)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(raw) == 0 && resourceType == "Parameters" {
+		return fhir.Object(), nil, nil
+	}
+	if sent := fhir.MediaType(c.Header("Content-Type")); sent != fhirJSON && sent != "application/json" {
+		return nil, nil, words.UnsupportedType(fhirJSON)
+	}
+	v, err := fhir.ParseJSON(raw)
+	if err != nil {
+		return nil, nil, invalid("The body is not JSON: %v", err)
+	}
+	if v.Get("resourceType").Str() != resourceType {
+		return nil, nil, invalid("The body must be a resource of the type %s", resourceType)
+	}
+	return v, raw, nil
+}
+
+// newID returns the id of what a call makes. A request that is sent again gets the same.
+func (s *server) newID(c call, body []byte) (string, error) {
+	var id [16]byte
+	if request := c.Header("X-Request-ID"); request != "" {
+		sum := service.NewRequestID(c.caller.Application, c.Method(), c.Path()+"?"+c.Query().Encode(), request, body)
+		return fmt.Sprintf("%x", sum[:len(id)]), nil
+	}
+	_, err := io.ReadFull(s.edge.Random(), id[:])
+	return fmt.Sprintf("%x", id), err
+}
+
+// read decodes a record that is JSON, and returns its version: 0 if there is none.
+func read(r record.Reader, key record.Key, into any) (uint64, error) {
+	rec, found, err := r.Get(key)
+	if found && json.Unmarshal(rec.Body, into) != nil {
+		err = ErrCorrupt
+	}
+	return rec.Version, err
+}
+
+// encoded is a value of this package in JSON, which none of them fails to be.
+func encoded(value any) []byte {
+	body, _ := json.Marshal(value)
+	return body
+}
+
+// capabilities returns the parts of the CapabilityStatement that the routes do not determine.
+func capabilities() capability.Details {
+	const standard = "http://hl7.org/fhir/uv/bulkdata/"
+	return capability.Details{
+		Name: "BulkData", Description: "Vertebra bulk data", Instantiates: standard + "CapabilityStatement/bulk-data",
+		Parameters: map[string][]string{"Group": {"name"}},
+		Definitions: map[string]string{
+			"$export":         standard + "OperationDefinition/export",
+			"Patient/$export": standard + "OperationDefinition/patient-export",
+			"Group/*/$export": standard + "OperationDefinition/group-export",
+		},
+	}
+}

@@ -1,0 +1,56 @@
+package bulk
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// activities returns the source of submitted activity. A record's attributes start with the resource type.
+func activities() service.Exported {
+	return service.Exported{Table: record.Activities, Types: []string{"Encounter", "Condition", "Procedure", "Observation"},
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
+			resourceType, _, _ := bytes.Cut(rec.Attributes, []byte{0})
+			return []service.Resource{{Type: string(resourceType), ID: rec.Key.Rest, Body: rec.Body}}, nil
+		}}
+}
+
+// noteRemovals returns what follows from a mutation that deletes a person's record: a note of each resource in it. A deletion
+// itself is collected within minutes, and the next extract with _since may be a year away.
+func noteRemovals(sources []service.Exported) func(record.Reader, *record.Mutation, time.Time) error {
+	return func(r record.Reader, m *record.Mutation, now time.Time) error {
+		for _, w := range m.Writes {
+			at := slices.IndexFunc(sources, func(s service.Exported) bool { return w.Version == 0 && s.Table == w.Key.Table })
+			if at < 0 {
+				continue
+			}
+			rec, found, err := r.Get(w.Key)
+			var all []service.Resource
+			if found {
+				all, err = sources[at].Resources(r, rec)
+			}
+			if err != nil {
+				return err
+			}
+			for _, one := range all {
+				sum := sha256.Sum256([]byte(one.Type + "/" + one.ID))
+				m.Writes = append(m.Writes, record.Write{
+					Key: record.Key{Subject: w.Key.Subject, Table: record.Removals, Rest: string(sum[:16])}, Version: 1,
+					Body: []byte(one.Type + "/" + one.ID), Postings: []record.Posting{record.Due(now.Add(rememberTime))},
+				})
+			}
+		}
+		return nil
+	}
+}
+
+// removedBy is the resource that such a note is of.
+func removedBy(rec record.Record) service.Resource {
+	resourceType, id, _ := strings.Cut(string(rec.Body), "/")
+	return service.Resource{Type: resourceType, ID: id}
+}

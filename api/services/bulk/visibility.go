@@ -1,0 +1,127 @@
+package bulk
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	"vertebra/storage/record"
+)
+
+// Visibility returns the visibility rules of invitations.
+func Visibility() []visibility.Rule {
+	return []visibility.Rule{{
+		Type:         "Communication",
+		Unrestricted: visibility.Export | visibility.PseudonymisedExport,
+		Restricted:   visibility.Export,
+		Subject:      "subject",
+		Pseudonymised: visibility.Projection{Mandatory: []string{"_status"}, Elements: visibility.Elements{
+			"status": visibility.OneOf("completed"), "category": visibility.Concept, "sent": visibility.DateTime,
+		}},
+		// The category names a screening programme, usually in a local code system. It is the same for a whole round.
+		Filterable: []string{"category"},
+	}}
+}
+
+// path returns the disclosure path of the job.
+func (o *order) path() visibility.Path {
+	if o.Domain != "" {
+		return visibility.PseudonymisedExport
+	}
+	return visibility.Export
+}
+
+// mayShow reports whether the job may include a patient.
+func (x *extraction) mayShow(s people.Standing) bool {
+	return s.Status.State == people.Live && x.others.Policy.Rule("Patient").Allows(x.path(), s.Security)
+}
+
+// visible returns the resources in a patient's record that have a wanted type, as their visibility rules show them. Files
+// and filters get resources only from here.
+func (x *extraction) visible(source service.Exported, r record.Reader, rec record.Record, p *person, wanted func(string) bool) ([]service.Resource, error) {
+	stored, err := source.Resources(r, rec)
+	if err != nil {
+		return nil, err
+	}
+	shown := stored[:0]
+	for _, one := range stored {
+		rule := x.others.Policy.Rule(one.Type)
+		if !wanted(one.Type) || !rule.Allows(x.path(), p.concealed.Security()) {
+			continue
+		}
+		if one.Body, err = rule.Show(x.path(), p.concealed, one.Body); err != nil {
+			return nil, err
+		}
+		shown = append(shown, one)
+	}
+	return shown, nil
+}
+
+// pseudonymised returns a resource of the patient with NHS number n as a pseudonymised export has it.
+func (x *extraction) pseudonymised(one service.Resource, n fhir.Number) []byte {
+	rule := x.others.Policy.Rule(one.Type)
+	out := fhir.Object("resourceType", one.Type, "id", x.pseudonyms.ID(one.Type, one.ID))
+	if one.Type == "Patient" {
+		system := "urn:vertebra:pseudonym:" + x.pseudonyms.Name()
+		out.Set("identifier", fhir.Array(fhir.Object("system", system, "value", x.pseudonyms.OfNumber(n))))
+	}
+	out.Properties = append(out.Properties, x.project(rule, one.Body).Properties...)
+	if rule.Subject != "" {
+		subject := fhir.Object("reference", "Patient/"+x.pseudonyms.ID("Patient", string(n)))
+		if rule.Subject == "participant" {
+			subject = fhir.Array(fhir.Object("actor", subject, "status", "accepted"))
+		}
+		out.Set(rule.Subject, subject)
+	}
+	return out.JSON()
+}
+
+// project returns the elements of a resource that a pseudonymised export keeps. It keeps the practice only for planning.
+func (x *extraction) project(rule visibility.Rule, body []byte) *fhir.Value {
+	kept := rule.Pseudonymised.Of(body)
+	if x.Purpose != "planning" {
+		kept.Delete("generalPractitioner")
+	}
+	return kept
+}
+
+// filterView returns a resource as the filters of a pseudonymised export see it.
+func (x *extraction) filterView(one service.Resource) service.Resource {
+	rule := x.others.Policy.Rule(one.Type)
+	view := x.project(rule, one.Body)
+	for _, name := range rule.Filterable {
+		if whole := gjson.GetBytes(one.Body, name); whole.Exists() {
+			if v, err := fhir.ParseJSON([]byte("[" + whole.Raw + "]")); err == nil {
+				view.Set(name, v.At(0))
+			}
+		}
+	}
+	one.Body = view.JSON()
+	return one
+}
+
+// asksForDropped reports whether a filter value asks for an exact birth date, or for a code that pseudonymised exports
+// drop. Such an export rejects the filter instead of silently matching nothing.
+func asksForDropped(parameter, value string) bool {
+	switch parameter {
+	case "birthdate":
+		date, low, high := comparison(value)
+		switch date[min(len(date), len("2006")):] {
+		case "":
+			return false
+		case "-01", "-01-01":
+			return high
+		case "-12", "-12-31":
+			return low
+		}
+		return true
+	case "code", "type", "class", "reason-code", "target-disease", "vaccine-code":
+		system, _, hasSystem := strings.Cut(value, "|")
+		return hasSystem && !visibility.IsPublicSystem(system)
+	}
+	return false
+}

@@ -1,0 +1,224 @@
+package deaths
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/service"
+)
+
+// The keys of the two events, and what a registration's number stands behind.
+const (
+	keyRegistered = "https://vocab.account.gov.uk/v1/deathRegistered"
+	keyUpdated    = "https://vocab.account.gov.uk/v1/deathRegistrationUpdated"
+	numberPrefix  = "urn:fdc:gro.gov.uk:2023:death:"
+)
+
+// The reasons of an update that are no corrections.
+const (
+	updateCancelled = "cancelled"
+	updateRestored  = "cancellation_removed"
+)
+
+const (
+	maxBodyBytes = 64 << 10
+	// clockSlack is how far a registrar's clock may be ahead.
+	clockSlack = 5 * time.Minute
+)
+
+// event is a valid event of a registrar.
+type event struct {
+	id, number string
+	at         time.Time
+	// update is the reason of an update; empty for deathRegistered.
+	update string
+	// deathDate is a FHIR date, or empty.
+	deathDate string
+	// subject is as it was sent, and details are what is matched of it.
+	subject []byte
+	details matching.Details
+}
+
+// parseObject reads a body that has to be a JSON object.
+func parseObject(body []byte) (*fhir.Value, error) {
+	if len(body) > maxBodyBytes {
+		return nil, words.Coded(413, "too-long", "INVALID_VALUE", "Invalid value", "The body must have at most 64 KiB")
+	}
+	v, err := fhir.ParseJSON(bytes.TrimPrefix(body, []byte("\ufeff")))
+	if err != nil {
+		return nil, words.Malformed(err)
+	}
+	if v.Kind != fhir.KindObject {
+		return nil, words.BadValue("The body must be a JSON object")
+	}
+	return v, nil
+}
+
+// parseEvent reads an event, and names the first member that is wrong in the order of contract 2.1.
+func parseEvent(body []byte, now time.Time) (e event, err error) {
+	v, err := parseObject(body)
+	if err != nil {
+		return e, err
+	}
+	registered, updated := v.Get("events").Get(keyRegistered), v.Get("events").Get(keyUpdated)
+	in, timeName := registered, "deathRegistrationTime"
+	if updated != nil {
+		in, timeName = updated, "recordUpdateTime"
+	}
+	if (registered == nil) == (updated == nil) || in.Kind != fhir.KindObject {
+		return e, service.BadField("events", "must have one object, under "+keyRegistered+" or "+keyUpdated)
+	}
+	if e.id = v.Get("jti").Str(); e.id == "" || utf8.RuneCountInString(e.id) > 100 {
+		return e, service.BadField("jti", "must be a string of 1 to 100 characters")
+	}
+	var prefixed bool
+	if e.number, prefixed = strings.CutPrefix(in.Get("deathRegistration").Str(), numberPrefix); !prefixed || !isNumber(e.number) {
+		return e, service.BadField("events.deathRegistration", "must be "+numberPrefix+" and 1 to 18 digits")
+	}
+	at, ok := fhir.ParseDateTime(in.Get(timeName).Str())
+	if e.at = at.Time; !ok || at.Offset == "" || e.at.Year() < 1 || e.at.After(now.Add(clockSlack)) {
+		return e, service.BadField("events."+timeName, "must be an instant with its zone, at most 5 minutes ahead")
+	}
+	if updated != nil {
+		reasons := []string{"formal_correction", "quality_assurance", "typographical", updateCancelled, updateRestored}
+		if e.update = in.Get("deathRegistrationUpdateReason").Str(); !slices.Contains(reasons, e.update) {
+			return e, service.BadField("events.deathRegistrationUpdateReason", "must be one of "+strings.Join(reasons, ", "))
+		}
+	}
+	const deathField = "events.deathDate.value"
+	if e.deathDate, err = parseDate(in.Get("deathDate"), deathField, now); err != nil {
+		return e, err
+	}
+	subject := in.Get("subject")
+	if birth, err := parseDate(subject.Get("birthDate").At(0), "", now); err == nil && isBefore(e.deathDate, birth) {
+		return e, service.BadField(deathField, "must not be before the birth date")
+	}
+	if e.details, err = parseSubject(subject, now); err != nil {
+		return e, err
+	}
+	e.subject = subject.JSON()
+	return e, nil
+}
+
+// isNumber reports whether a text is the number of a registration.
+func isNumber(text string) bool {
+	return text != "" && len(text) <= 18 && strings.Trim(text, "0123456789") == ""
+}
+
+// isBefore reports whether one FHIR date has ended before another begins. An empty one is before nothing.
+func isBefore(date, other string) bool {
+	a, known := fhir.ParseDate(date)
+	b, otherKnown := fhir.ParseDate(other)
+	return known && otherKnown && a.EndsBefore(b)
+}
+
+// isGiven reports whether a member is there and not null.
+func isGiven(v *fhir.Value) bool { return v != nil && v.Kind != fhir.KindNull }
+
+// parseDate reads the value of an object that holds a date. It is empty where there is none.
+func parseDate(holder *fhir.Value, field string, now time.Time) (string, error) {
+	value := holder.Get("value")
+	if !isGiven(holder) || holder.Kind == fhir.KindObject && !isGiven(value) {
+		return "", nil
+	}
+	date, ok := fhir.ParseDate(value.Str())
+	if !ok || date.Time.Year() < 1 {
+		return "", service.BadField(field, "must be yyyy-mm-dd, yyyy-mm, yyyy or null")
+	}
+	if date.IsFuture(now) {
+		return "", service.BadField(field, "must not be in the future")
+	}
+	return value.Str(), nil
+}
+
+// parseSubject reads the details of the person who has died.
+func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err error) {
+	for _, name := range subject.Get("name").List() {
+		var n matching.Name
+		for _, part := range name.Get("nameParts").List() {
+			text := strings.TrimSpace(part.Get("value").Str())
+			switch kind := part.Get("type").Str(); {
+			case kind == "GivenName" && n.Given == "":
+				n.Given = text
+			case kind == "GivenName":
+				n.Further = strings.TrimSpace(n.Further + " " + text)
+			case kind == "FamilyName": // a name of several words may come in several parts
+				n.Family = strings.TrimSpace(n.Family + " " + text)
+			}
+		}
+		d.Names = append(d.Names, n)
+	}
+	if len(d.Names) == 0 || len(d.Names) > matching.MaxNames || d.Names[0] == (matching.Name{}) {
+		return d, service.BadField("events.subject.name", "must be 1 to 10 names, the first with a FamilyName or a GivenName")
+	}
+	// first is the first item of a list. What is no list is returned as a value that every rule refuses.
+	first := func(member string) *fhir.Value {
+		if list := subject.Get(member); isGiven(list) && list.Kind != fhir.KindArray {
+			return fhir.NewArray()
+		}
+		return subject.Get(member).At(0)
+	}
+	if d.Birth, err = parseDate(first("birthDate"), "events.subject.birthDate[0].value", now); err != nil {
+		return d, err
+	}
+	switch sex := first("sex"); {
+	case sex.Str() == "Male", sex.Str() == "Female":
+		d.Gender = strings.ToLower(sex.Str())
+	case isGiven(sex) && sex.Str() != "Indeterminate":
+		return d, service.BadField("events.subject.sex[0]", "must be Male, Female or Indeterminate")
+	}
+	address := first("address")
+	postcode := address.Get("postalCode")
+	if isGiven(address) && address.Kind != fhir.KindObject || isGiven(postcode) && postcode.Kind != fhir.KindString {
+		return d, service.BadField("events.subject.address[0].postalCode", "must be a string")
+	}
+	d.Postcode = postcode.Str()
+	if number := subject.Get("nhsNumber"); isGiven(number) {
+		var valid bool
+		if d.Number, valid = fhir.ReadNumber(number.Str()); !valid {
+			return d, service.BadField("events.subject.nhsNumber", notANumber)
+		}
+	}
+	return d, nil
+}
+
+const notANumber = "must be a string of ten digits with the right check digit"
+
+// verdict is what the back office has decided about a registration.
+type verdict struct {
+	// Person is empty where the registration was dismissed.
+	Person       fhir.Number `json:"nhsNumber,omitempty"`
+	Note         string      `json:"note,omitempty"`
+	User         string      `json:"user"`
+	Organisation string      `json:"organisation"`
+	At           time.Time   `json:"at"`
+}
+
+// parseVerdict reads the body of a resolution.
+func parseVerdict(body []byte) (v verdict, err error) {
+	sent, err := parseObject(body)
+	if err != nil {
+		return v, err
+	}
+	number, dismiss, note := sent.Get("nhsNumber"), sent.Get("dismiss"), sent.Get("note")
+	if isGiven(dismiss) && dismiss.Kind != fhir.KindBool {
+		return v, service.BadField("dismiss", "must be true or false")
+	}
+	dismissed := isGiven(dismiss) && dismiss.Text == "true"
+	if dismissed == isGiven(number) {
+		return v, service.BadField("nhsNumber", `must be given, or else "dismiss":true, and not both`)
+	}
+	var valid bool
+	if v.Person, valid = fhir.ReadNumber(number.Str()); !valid && !dismissed {
+		return v, service.BadField("nhsNumber", notANumber)
+	}
+	if v.Note = note.Str(); isGiven(note) && note.Kind != fhir.KindString || utf8.RuneCountInString(v.Note) > 1000 {
+		return v, service.BadField("note", "must be a string of at most 1,000 characters")
+	}
+	return v, nil
+}

@@ -1,0 +1,170 @@
+package deaths
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/index"
+)
+
+// The fields of a registration's search document. The numbers are on disk.
+const (
+	// fieldPlace is the registration's place in lists: when it was received, as stamp has it, a hyphen, and its number.
+	fieldPlace index.Field = 1
+	// fieldStatus is absent while the registration has a plan.
+	fieldStatus index.Field = 2
+	fieldReason index.Field = 3
+	// fieldTally is what the registration counts as in the figures: its way or its status, a blank, and for a matched one the days
+	// from the death to its recording.
+	fieldTally index.Field = 4
+)
+
+func profile() *index.Profile {
+	return &index.Profile{Number: 100, Name: "deaths", Composites: []index.Composite{
+		{Number: 10000, Parts: []index.Part{{Field: fieldStatus}, {Field: fieldPlace}}, Covers: true}, // the work list
+		{Number: 10001, Parts: []index.Part{{Field: fieldPlace}}, Covers: true},                       // the figures
+	}}
+}
+
+// lastStamp is the highest time of a place, in the year 5138.
+const lastStamp = 1e17 - 1
+
+// stamp writes microseconds since 1970 so that the order of texts is that of times.
+func stamp(micros int64) string { return fmt.Sprintf("%017d", micros) }
+
+func (g registration) document() index.Document {
+	d := index.Document(nil).With(fieldPlace, stamp(g.Received.UnixMicro())+"-"+g.Number)
+	if len(g.Plan) > 0 {
+		return d.With(fieldTally, unresolved)
+	}
+	tally := g.Status
+	if g.Status == matched || g.Status == dismissed {
+		tally = g.Way
+	}
+	if died, dated := fhir.ParseDay(g.DeathDate); dated && g.Status == matched {
+		tally += " " + strconv.FormatInt(max(0, fhir.BritishTime(g.Recorded).Unix()-died.Unix())/int64(day.Seconds()), 10)
+	}
+	return d.With(fieldStatus, g.Status).With(fieldReason, g.Reason).With(fieldTally, tally)
+}
+
+const (
+	queryName = "deaths/1"
+	// foundAtOnce bounds one search, maxTotal what a list counts, and maxFigured what the figures do.
+	foundAtOnce = 10_000
+	maxTotal    = 100_000
+	maxFigured  = 2_000_000
+)
+
+// selection is the registrations of a status and a reason. Either may be empty for any.
+type selection struct{ status, reason string }
+
+// query asks for those that were received from low to high. A match is the place, a blank and the tally.
+func (s selection) query(low, high int64) *index.Query {
+	all := []index.Criterion{{Fields: []index.Field{fieldPlace}, Op: index.Range, Values: []string{stamp(low), stamp(high) + "."}}}
+	if s.status != "" {
+		all = append(all, index.Criterion{Fields: []index.Field{fieldStatus}, Op: index.Equal, Values: []string{s.status}})
+	}
+	return &index.Query{
+		Profile: profile(), Limit: foundAtOnce, Any: [][]index.Criterion{all},
+		Name: queryName, Args: fmt.Appendf(nil, "%s|%s|%d|%d", s.status, s.reason, low, high),
+		Check: func(d index.Document) (index.Match, bool) {
+			return index.Match{Of: d.First(fieldPlace) + " " + d.First(fieldTally), Score: 1}, s.reason == "" || d.First(fieldReason) == s.reason
+		},
+	}
+}
+
+// makeQuery is the index.QueryMaker of queryName.
+func makeQuery(args []byte) (*index.Query, error) {
+	if parts := strings.Split(string(args), "|"); len(parts) == 4 {
+		low, _ := strconv.ParseInt(parts[2], 10, 64)
+		high, _ := strconv.ParseInt(parts[3], 10, 64)
+		if q := (selection{parts[0], parts[1]}).query(low, high); string(q.Args) == string(args) {
+			return q, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: the arguments of a query", ErrCorrupt)
+}
+
+// count returns how many are selected, and stops at maxTotal.
+func (s selection) count(ctx context.Context, c service.Cluster, age time.Duration) (total int, err error) {
+	err = service.Sweep(ctx, c, age, 0, lastStamp, s.query, func(found []index.Match, _ int64) bool {
+		total += len(found)
+		return total < maxTotal
+	})
+	return min(total, maxTotal), err
+}
+
+// places returns the first places of the selected registrations behind one, which may be empty.
+func (s selection) places(ctx context.Context, c service.Cluster, after string, most int) (places []string, err error) {
+	var from int64
+	if after != "" {
+		received, number, _ := strings.Cut(after, "-")
+		if from, err = strconv.ParseInt(received, 10, 64); err != nil || stamp(from) != received || !isNumber(number) {
+			return nil, service.BadField("after", "must be what an earlier answer had as next")
+		}
+	}
+	err = service.Sweep(ctx, c, 0, from, lastStamp, s.query, func(found []index.Match, _ int64) bool {
+		for _, match := range found {
+			if place, _, _ := strings.Cut(match.Of, " "); place > after {
+				places = append(places, place)
+			}
+		}
+		return len(places) < most
+	})
+	slices.Sort(places)
+	return places[:min(len(places), most)], err
+}
+
+// figures are those of contract 2.5. A cancelled registration counts as received alone.
+type figures struct {
+	Received      int `json:"received"`
+	MatchedAtOnce int `json:"matchedAtOnce"`
+	MatchedLater  int `json:"matchedLater"`
+	ByHand        int `json:"byHand"`
+	Unresolved    int `json:"unresolved"`
+	// MedianDays is nil where none was matched.
+	MedianDays *float64 `json:"medianDaysToRecord"`
+}
+
+// figuresOf counts the registrations that were received from the first day to the last, as days are in Britain.
+func figuresOf(ctx context.Context, c service.Cluster, first, last time.Time) (f figures, err error) {
+	begins := func(date time.Time) int64 { // clocks change at one in the morning, never at midnight
+		return max(0, date.Add(date.Sub(fhir.BritishTime(date))).UnixMicro())
+	}
+	counts, byDays, dated := map[string]int{}, map[int]int{}, 0
+	err = service.Sweep(ctx, c, 0, begins(first), min(begins(last.Add(day))-1, lastStamp), selection{}.query, func(found []index.Match, _ int64) bool {
+		for _, match := range found {
+			_, tally, _ := strings.Cut(match.Of, " ")
+			way, text, _ := strings.Cut(tally, " ")
+			counts[way]++
+			if days, err := strconv.Atoi(text); err == nil {
+				byDays[days]++
+				dated++
+			}
+		}
+		f.Received += len(found)
+		return f.Received <= maxFigured
+	})
+	if f.Received > maxFigured {
+		return f, cmp.Or(err, error(service.BadField("to", "must be nearer to from: these days have more than 2,000,000 registrations")))
+	}
+	f.MatchedAtOnce, f.MatchedLater, f.ByHand, f.Unresolved = counts[atOnce], counts[later], counts[byHand], counts[unresolved]
+	median, passed := 0.0, 0
+	for _, days := range slices.Sorted(maps.Keys(byDays)) {
+		for _, middle := range [...]int{(dated - 1) / 2, dated / 2} {
+			if passed <= middle && middle < passed+byDays[days] {
+				median += float64(days) / 2
+			}
+		}
+		passed, f.MedianDays = passed+byDays[days], &median
+	}
+	return f, err
+}

@@ -1,0 +1,151 @@
+package deaths
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+)
+
+// Service declares the registration of deaths. since is the cluster version that brought it.
+func Service(since int) service.Service {
+	return service.Service{
+		Name: "deaths", Prefix: "/civil-registration/v1", Since: since, Words: words, Form: service.ErrorList, Types: []string{service.PlainJSON},
+		Access: table, Allow: allow, PerSecond: 100,
+		Stored: service.Stored{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
+		Errors: []service.Row{
+			service.Corrupt("deaths.ErrCorrupt", ErrCorrupt),
+			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
+		},
+	}
+}
+
+// registrarScope is what a registrar's token holds.
+const registrarScope = "deaths:register"
+
+// table is who may do what. Users need the back office's role too.
+var table = access.Table{
+	{Operation: "RegisterDeath", Application: access.Open, Privileged: access.Open, Needs: []string{registrarScope}},
+	{Operation: "ListDeaths", Worker: access.Open, APIs: apis},
+	{Operation: "ReadDeath", Worker: access.Open, APIs: apis},
+	{Operation: "ResolveDeath", Worker: access.Open, APIs: apis},
+	{Operation: "ReadDeathFigures", Worker: access.Open, APIs: apis},
+}
+
+var (
+	apis  = []string{"civil-registration"}
+	words = fhir.SpineWords
+)
+
+func allow(operation string, caller access.Caller) error {
+	switch admitted := table.Line(operation).Admits(caller); {
+	case operation == "RegisterDeath" && !admitted:
+		return words.Forbidden("Only an application with the scope " + registrarScope + " may register deaths")
+	case operation != "RegisterDeath" && !(admitted && slices.Contains(caller.Roles, access.BackOfficeRole)):
+		return words.Forbidden("Only a user with the role " + access.BackOfficeRole + " may use the work list")
+	}
+	return nil
+}
+
+func noRegistration() error { return words.NotFound("There is no registration with this number") }
+
+func conflict(why string) error { return words.Coded(409, "conflict", "CONFLICT", "Conflict", why) }
+
+// Serve returns the service's operations.
+func Serve(e service.Edge, p People) vertebrav1.DeathsServer {
+	s := &server{edge: e, people: p, matcher: matching.Matcher{Cluster: e, Index: p.Index}}
+	s.events = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "vertebra_deaths_registrations_total",
+		Help: "Registrars' events, by the status that the registration had afterwards; ignored for those that changed nothing.",
+	}, []string{"outcome"})
+	for _, outcome := range [...]string{matched, unresolved, cancelled, dismissed, ignored} {
+		s.events.WithLabelValues(outcome)
+	}
+	return s
+}
+
+// ignored is the outcome of an event that was repeated or overtaken.
+const ignored = "ignored"
+
+type server struct {
+	vertebrav1.UnsafeDeathsServer
+	edge    service.Edge
+	people  People
+	matcher matching.Matcher
+	events  *prometheus.CounterVec
+	// waiting is the length of the work list when it was last counted, and counting is set while a scrape counts it.
+	waiting  atomic.Int64
+	counting atomic.Bool
+}
+
+// Metrics implements service.Measured. One scrape at a time counts the work list. The others get the last count, and so does one
+// that meets a shard without a leader.
+func (s *server) Metrics() []prometheus.Collector {
+	waiting := prometheus.GaugeOpts{Name: "vertebra_deaths_unresolved", Help: "Registrations in the work list, in the whole cluster."}
+	return []prometheus.Collector{s.events, prometheus.NewGaugeFunc(waiting, func() float64 {
+		if !s.edge.Enabled() || s.counting.Swap(true) {
+			return float64(s.waiting.Load())
+		}
+		defer s.counting.Store(false)
+		ctx, cancel := context.WithTimeout(context.Background(), 250*time.Millisecond)
+		defer cancel()
+		if n, err := (selection{status: unresolved}).count(ctx, s.edge, 10*time.Second); err == nil {
+			s.waiting.Store(int64(n))
+		}
+		return float64(s.waiting.Load())
+	})}
+}
+
+// RegisterDeath implements vertebrav1.DeathsServer.
+func (s *server) RegisterDeath(ctx context.Context, r *vertebrav1.RegisterDeathRequest) (*httpbody.HttpBody, error) {
+	register := service.Operation{Name: "RegisterDeath", Writes: true, Body: service.Body(r.GetBody())}
+	return s.edge.Serve(ctx, register, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		now := s.edge.Now().UTC()
+		e, err := parseEvent(r.GetBody().GetData(), now)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		p := procedure{s, c.Steps(), registrationKey(e.number)}
+		status, applied := 200, false
+		g, first, err := p.change(ctx, c.Request(r.GetBody().GetData()), func(g registration) (*registration, error) {
+			if status, applied = 200, !g.hasApplied(e); !applied {
+				return nil, nil
+			}
+			if g.version == 0 {
+				status = 201
+			}
+			return p.apply(ctx, g, e, now)
+		})
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		outcome := ignored
+		if applied {
+			outcome = g.Status
+		}
+		s.events.WithLabelValues(outcome).Inc()
+		return g.receipt(cmp.Or(first, status), applied || first != 0)
+	})
+}
+
+// receipt answers an event or a verdict. It never says whose death it was.
+func (g registration) receipt(status int, applied bool) (fhir.Answer, error) {
+	return service.AnswerJSON(status, struct {
+		Registration string `json:"registration"`
+		Status       string `json:"status"`
+		Reason       string `json:"reason,omitempty"`
+		Applied      bool   `json:"applied"`
+	}{g.Number, g.Status, g.Reason, applied})
+}

@@ -1,0 +1,242 @@
+package deaths
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+const (
+	shownCandidates = 5
+	// entriesAtOnce bounds the entries of a page that are put together at a time.
+	entriesAtOnce = 8
+)
+
+// entry is a registration as the back office sees it.
+type entry struct {
+	Registration string `json:"registration"`
+	Status       string `json:"status"`
+	Reason       string `json:"reason,omitempty"`
+	// Doubts says why a doubtful registration was not recorded for the candidate whose number is in Doubted.
+	Doubts    []explanation   `json:"doubts,omitempty"`
+	Doubted   fhir.Number     `json:"doubtedNhsNumber,omitempty"`
+	Received  time.Time       `json:"received"`
+	DeathDate *string         `json:"deathDate"`
+	Subject   json.RawMessage `json:"subject"`
+	// Person is the retained number of the person whose record has the death.
+	Person      fhir.Number `json:"nhsNumber,omitempty"`
+	Candidates  []candidate `json:"candidates"`
+	Resolutions []verdict   `json:"resolutions,omitempty"`
+}
+
+type candidate struct {
+	Number    fhir.Number `json:"nhsNumber"`
+	Score     float64     `json:"score"`
+	Name      string      `json:"name,omitempty"`
+	BirthDate string      `json:"birthDate,omitempty"`
+	Postcode  string      `json:"postcode,omitempty"`
+	Deceased  *bool       `json:"deceased,omitempty"`
+}
+
+// entryOf returns a registration as the back office may see it. It redacts the address of a restricted person, and all
+// but the NHS number of a very restricted one. The subject is redacted too, once it is known to describe such a person.
+func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (entry, error) {
+	e := entry{Registration: g.Number, Status: g.Status, Reason: g.Reason, Received: g.Received.UTC(), Subject: g.Subject,
+		Candidates: []candidate{}, Resolutions: g.Verdicts}
+	if g.DeathDate != "" {
+		e.DeathDate = &g.DeathDate
+	}
+	details, err := g.details()
+	if err != nil {
+		return e, err
+	}
+	found, err := s.matcher.Candidates(ctx, details, shownCandidates)
+	if err != nil {
+		return e, err
+	}
+	if g.Reason == doubtful {
+		doubted, err := s.matcher.Score(ctx, g.Meant, details)
+		if err != nil {
+			return e, err
+		}
+		e.Doubts, e.Doubted = explain(g.Doubts, doubted.Security), doubted.Number
+		// A search does not find a person who was matched by NHS number despite a different birth date or name.
+		if doubted.Number != "" && !slices.ContainsFunc(found, func(c matching.Candidate) bool { return c.Number == doubted.Number }) {
+			found = append(found[:min(len(found), shownCandidates-1)], doubted)
+		}
+	}
+	for _, one := range found {
+		c.About(record.Subject(one.Number))
+		shown := candidate{Number: one.Number, Score: one.Score}
+		if of, dead := people.ParticularsOf(one.Patient), people.DeathOf(one.Patient).Dead; one.Security != people.VeryRestricted {
+			shown.Name, shown.BirthDate, shown.Deceased = strings.TrimSpace(strings.Join(append(of.Given, of.Family), " ")), of.Birth, &dead
+			if one.Security == people.Unrestricted {
+				shown.Postcode = of.Postcode
+			}
+		}
+		e.Candidates = append(e.Candidates, shown)
+	}
+	var strictest people.Security
+	for _, n := range slices.Compact([]fhir.Number{g.Person, g.Meant, details.Number}) {
+		if n == "" {
+			continue
+		}
+		person, err := s.edge.Within(0).Retained(ctx, n)
+		if err != nil && !errors.Is(err, people.ErrCircle) {
+			return e, err
+		}
+		if strictest = strictest.Stricter(person.Security); n == g.Person {
+			e.Person = person.Number
+		}
+	}
+	switch {
+	case strictest == people.VeryRestricted:
+		e.Subject, e.DeathDate = nil, nil
+	case strictest == people.Restricted && g.Subject != nil:
+		subject, err := fhir.ParseJSON(g.Subject)
+		if err != nil {
+			return e, ErrCorrupt
+		}
+		subject.Properties = slices.DeleteFunc(subject.Properties, func(p fhir.Property) bool {
+			return !slices.Contains([]string{"name", "sex", "birthDate", "nhsNumber"}, p.Name)
+		})
+		e.Subject = subject.JSON()
+	}
+	return e, nil
+}
+
+// ListDeaths implements vertebrav1.DeathsServer.
+func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ListDeaths"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		query, err := service.Query(service.Parameters(r), "status", "reason", "limit", "after")
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		asked := selection{cmp.Or(strings.ToLower(query["status"]), unresolved), strings.ToLower(query["reason"])}
+		if all := []string{unresolved, matched, cancelled, dismissed}; !slices.Contains(all, asked.status) {
+			return fhir.Answer{}, service.BadField("status", "must be one of "+strings.Join(all, ", "))
+		}
+		reasons := []string{string(matching.None), string(matching.Several), string(matching.TooLittle), doubtful, partialDate, alreadyRegistered, noLongerFits}
+		if asked.reason != "" && !slices.Contains(reasons, asked.reason) {
+			return fhir.Answer{}, service.BadField("reason", "must be one of "+strings.Join(reasons, ", "))
+		}
+		limit, err := service.PageLimit(query["limit"], 50, 200)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		places, err := asked.places(ctx, s.edge, query["after"], limit+1)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		var page struct {
+			Total         int     `json:"total"`
+			TotalCapped   bool    `json:"totalCapped,omitempty"`
+			Registrations []entry `json:"registrations"`
+			Next          string  `json:"next,omitempty"`
+		}
+		if len(places) > limit {
+			places, page.Next = places[:limit], places[limit-1]
+		}
+		if page.Total, err = asked.count(ctx, s.edge, 0); err != nil {
+			return fhir.Answer{}, err
+		}
+		page.TotalCapped, page.Registrations = page.Total == maxTotal, make([]entry, len(places))
+		steps := c.Steps()
+		err = s.edge.Each(ctx, len(places), entriesAtOnce, func(ctx context.Context, i int) error {
+			_, number, _ := strings.Cut(places[i], "-")
+			g, err := procedure{s, steps, registrationKey(number)}.settle(ctx)
+			if err == nil && g.Status == asked.status { // it may have changed since it was found
+				page.Registrations[i], err = s.entryOf(ctx, c, g)
+			}
+			return err
+		})
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		page.Registrations = slices.DeleteFunc(page.Registrations, func(e entry) bool { return e.Registration == "" })
+		return service.AnswerJSON(200, page)
+	})
+}
+
+// ReadDeath implements vertebrav1.DeathsServer.
+func (s *server) ReadDeath(ctx context.Context, r *vertebrav1.ReadDeathRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ReadDeath"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		if !isNumber(r.GetRegistration()) {
+			return fhir.Answer{}, noRegistration()
+		}
+		g, err := procedure{s, c.Steps(), registrationKey(r.GetRegistration())}.settle(ctx)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if g.version == 0 {
+			return fhir.Answer{}, noRegistration()
+		}
+		e, err := s.entryOf(ctx, c, g)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return service.AnswerJSON(200, e)
+	})
+}
+
+// ResolveDeath implements vertebrav1.DeathsServer.
+func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathRequest) (*httpbody.HttpBody, error) {
+	resolve := service.Operation{Name: "ResolveDeath", Writes: true, Body: service.Body(r.GetBody())}
+	return s.edge.Serve(ctx, resolve, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		if !isNumber(r.GetRegistration()) {
+			return fhir.Answer{}, noRegistration()
+		}
+		v, err := parseVerdict(r.GetBody().GetData())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		v.User, v.Organisation, v.At = c.Caller().User, c.Caller().Organisation, s.edge.Now().UTC()
+		p := procedure{s, c.Steps(), registrationKey(r.GetRegistration())}
+		g, _, err := p.change(ctx, c.RequestOn(r.GetRegistration(), r.GetBody().GetData()), func(g registration) (*registration, error) {
+			return p.resolve(ctx, g, v)
+		})
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if g.Reason == alreadyRegistered { // another came between the check and the step
+			return fhir.Answer{}, conflict("The person has another registration")
+		}
+		return g.receipt(200, true)
+	})
+}
+
+// ReadDeathFigures implements vertebrav1.DeathsServer.
+func (s *server) ReadDeathFigures(ctx context.Context, r *vertebrav1.ReadDeathFiguresRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ReadDeathFigures"}, func(ctx context.Context, _ service.Call) (fhir.Answer, error) {
+		query, err := service.Query(service.Parameters(r), "from", "to")
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		first, ok := fhir.ParseDay(query["from"])
+		if !ok {
+			return fhir.Answer{}, service.BadField("from", "must be a day, yyyy-mm-dd")
+		}
+		last, ok := fhir.ParseDay(query["to"])
+		if !ok || last.Before(first) {
+			return fhir.Answer{}, service.BadField("to", "must be a day, yyyy-mm-dd, and not before from")
+		}
+		f, err := figuresOf(ctx, s.edge, first, last)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return service.AnswerJSON(200, f)
+	})
+}

@@ -1,0 +1,101 @@
+package deidentify
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// keysAge is how long after a rotation a node may go by the older key, which opens pseudonyms still. Every node follows the
+// control group.
+const keysAge = time.Second
+
+// domains holds the domains whose keys were read, since a cipher's key schedule costs more than a pseudonym. It is safe for
+// concurrent use.
+type domains struct {
+	cluster service.Cluster
+	// named are made at first use; all others by an operator.
+	named []string
+	mu    sync.Mutex
+	read  map[string]versioned // as many as there are domains, which an operator makes
+}
+
+type versioned struct {
+	version uint64
+	domain  *Domain
+}
+
+// domain returns a domain with the keys that it has now.
+func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
+	domain, err := d.readWithin(ctx, name, keysAge)
+	if err == nil && domain == nil && slices.Contains(d.named, name) {
+		if err = makeKey(ctx, d.cluster, name, false); err == nil {
+			domain, err = d.readWithin(ctx, name, 0)
+		}
+	}
+	if err == nil && domain == nil {
+		return nil, UnknownDomain()
+	}
+	return domain, err
+}
+
+// DomainAt returns a domain with the keys that it has in some views, or now where they are nil. One of the named domains is made
+// at its first use.
+func DomainAt(ctx context.Context, c service.Cluster, named []string, name string, at people.Shards) (domain *Domain, err error) {
+	if at == nil {
+		return (&domains{cluster: c, named: named}).domain(ctx, name)
+	}
+	err = at(ctx, KeysKey(name).Subject, func(r record.Reader) error {
+		rec, _, err := r.Get(KeysKey(name))
+		if err == nil {
+			domain, err = NewDomain(name, rec.Body)
+		}
+		return err
+	})
+	return domain, err
+}
+
+// readWithin returns the domain as it was at most so long ago; nil if there was none.
+func (d *domains) readWithin(ctx context.Context, name string, age time.Duration) (domain *Domain, err error) {
+	key := KeysKey(name)
+	err = d.cluster.Within(age)(ctx, key.Subject, func(r record.Reader) error {
+		rec, found, err := r.Get(key)
+		if err != nil || !found {
+			return err
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if held, ok := d.read[name]; ok && held.version == rec.Version {
+			domain = held.domain
+			return nil
+		}
+		if domain, err = NewDomain(name, rec.Body); err != nil {
+			return err
+		}
+		if d.read == nil {
+			d.read = map[string]versioned{}
+		}
+		d.read[name] = versioned{rec.Version, domain}
+		return nil
+	})
+	return domain, err
+}
+
+// makeKey gives a domain of pseudonyms a key: its first, or with rotate one more, which new pseudonyms are made with. The
+// key is drawn here and goes to the control group and nowhere else. Errors: those of this package and of the cluster.
+func makeKey(ctx context.Context, c service.Cluster, name string, rotate bool) error {
+	var key [KeyBytes]byte
+	if _, err := io.ReadFull(c.Random(), key[:]); err != nil {
+		return fmt.Errorf("deidentify: draw a key: %w", err)
+	}
+	return c.Change(ctx, KeysKey(name).Subject, func(r record.Reader) (record.Mutation, error) {
+		return AddKey(r, name, key[:], c.Now(), rotate)
+	})
+}

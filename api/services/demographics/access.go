@@ -1,0 +1,140 @@
+package demographics
+
+import (
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+)
+
+// Operation is one of the service's operations, for the rules of who may do what.
+type Operation uint8
+
+// The operations (contract 1.1).
+const (
+	OpSearch Operation = iota + 1
+	OpRetrieve
+	OpUpdate
+	OpCreate
+	OpCreateAtBirth
+	OpRelatedPersons
+	OpReadCoverage
+	OpReplaceCoverage
+)
+
+// name is the operation's in the table.
+func (op Operation) name() string {
+	switch op {
+	case OpSearch:
+		return "SearchPatients"
+	case OpRetrieve:
+		return "ReadPatient"
+	case OpUpdate:
+		return "PatchPatient"
+	case OpCreate:
+		return "CreatePatient"
+	case OpCreateAtBirth:
+		return "ProcessBirthDetails"
+	case OpRelatedPersons:
+		return "ReadRelatedPersons"
+	case OpReadCoverage:
+		return "ReadCoverage"
+	case OpReplaceCoverage:
+		return "ReplaceCoverage"
+	}
+	return ""
+}
+
+// amends is the activity of whoever may change what is known of a person.
+const amends = "B0825"
+
+// apis are the names under which scopes are for the service.
+var apis = []string{"personal-demographics-service", "personal-demographics"}
+
+// table is who may do what (contract 1.1 and 1.4; section 6 of the services' contract for
+// the activity).
+var table = access.Table{
+	{Operation: "SearchPatients", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
+	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
+	{Operation: "ReadRelatedPersons", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
+	{Operation: "PatchPatient", Worker: access.Open, Patient: access.Own, APIs: apis, Activities: []string{amends}},
+	{Operation: "CreatePatient", Worker: access.Open, APIs: apis},
+	{Operation: "ProcessBirthDetails", Worker: access.Open, APIs: apis},
+	{Operation: "ReadCoverage", Patient: access.Own, APIs: apis},
+	{Operation: "ReplaceCoverage", Patient: access.Own, APIs: apis},
+}
+
+// Rules is the table of who may do what.
+func Rules() access.Table { return table }
+
+// Allow reports, as an error, that the caller may not use the operation at all.
+// Whose record a patient asks for is looked at by Asked, once the number is known.
+func Allow(op Operation, caller access.Caller) error {
+	line := table.Line(op.name())
+	switch line.Verdict(caller.Mode) {
+	case access.Open:
+		if !line.Admits(caller) {
+			return methodRefused(op, caller.Mode)
+		}
+		return nil
+	case access.Own:
+		if !caller.Proved() {
+			return issuePatientDenied()
+		}
+		return nil
+	}
+	mode := caller.Mode
+	switch op {
+	case OpReadCoverage, OpReplaceCoverage:
+		if mode.Known() {
+			method := "GET"
+			if op == OpReplaceCoverage {
+				method = "POST"
+			}
+			return refused("Cannot "+method+" resource with "+string(mode)+" access token",
+				"Your app has insufficient permissions to use this operation. Please contact support.")
+		}
+	case OpUpdate, OpCreate, OpCreateAtBirth:
+		if mode.Known() {
+			return methodRefused(op, mode)
+		}
+	}
+	return issuePatientDenied()
+}
+
+// Asked reads the NHS number of a request and reports, as an error, that it is none
+// or that the caller may not ask about it.
+func Asked(op Operation, caller access.Caller, number string) (fhir.Number, error) {
+	if err := Allow(op, caller); err != nil {
+		return "", err
+	}
+	n, ok := fhir.ParseNumber(number)
+	if !ok {
+		return "", issues.InvalidResourceID()
+	}
+	if table.Line(op.name()).Verdict(caller.Mode) == access.Own && caller.Patient != number {
+		return "", issuePatientDenied()
+	}
+	return n, nil
+}
+
+func refused(display, diagnostics string) *fhir.Issue {
+	i := issues.NewIssue(issues.CodeUnauthorised, diagnostics)
+	i.Status, i.Coding.Display = 403, display
+	return i
+}
+
+func issuePatientDenied() *fhir.Issue {
+	return refused("Patient cannot perform this action",
+		"Your access token has insufficient permissions. See documentation regarding Patient access restrictions "+
+			"https://digital.nhs.uk/developer/api-catalogue/personal-demographics-service-fhir")
+}
+
+func methodRefused(op Operation, mode access.Mode) *fhir.Issue {
+	verb := "create"
+	if op == OpUpdate {
+		verb = "update"
+	}
+	i := issues.NewIssue(issues.CodeInvalidMethod, "Your app has insufficient permissions to use this method. Please contact support.")
+	i.Coding.Display = "Cannot " + verb + " resource with " + string(mode) + " access token"
+	return i
+}

@@ -1,0 +1,242 @@
+package demographics
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// CoverageNumber reads the parameters of GET /Coverage: exactly one, the number.
+func CoverageNumber(parameters map[string][]string) (string, error) {
+	const name = "subscriber:identifier"
+	if values := parameters[name]; len(parameters) == 1 && len(values) == 1 {
+		return values[0], nil
+	}
+	return "", issues.InvalidSearchData("Coverage search request must follow the format /Coverage?subscriber:identifier=NHS_NUMBER")
+}
+
+// ReadCoverage answers GET /Coverage (contract 1.11): the EHIC data of a person.
+//
+// Data that nobody has written yet has the person's version, as the public service
+// answers; once written it has its own counter from there on.
+//
+// Errors as Read's; upon *SupersededError the caller calls RetainedCoverage.
+func ReadCoverage(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Answer, error) {
+	n, err := Asked(OpReadCoverage, caller, number)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return RetainedCoverage(r, n, links, now)
+}
+
+// RetainedCoverage is to ReadCoverage what ReadRetained is to Read.
+func RetainedCoverage(r record.Reader, n fhir.Number, links string, now time.Time) (fhir.Answer, error) {
+	c, err := coverage(r, n)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return c.answer(200, links, now), nil
+}
+
+// covered is a person's EHIC data, as it is or is going to be.
+type covered struct {
+	number  fhir.Number
+	version uint64
+	// reads are the conditions under which it is so.
+	reads []record.Read
+	// body is nil when nobody has written any.
+	body []byte
+}
+
+func coverageKey(n fhir.Number) record.Key {
+	return record.Key{Subject: record.Subject(n), Table: record.Coverages}
+}
+
+func coverage(r record.Reader, n fhir.Number) (covered, error) {
+	owner, _, err := person(r.Get(people.Key(n)))
+	if err != nil {
+		return covered{}, err
+	}
+	rec, found, err := r.Get(coverageKey(n))
+	c := covered{number: n, version: owner.Version, reads: []record.Read{
+		{Key: owner.Key, Version: owner.Version}, {Key: coverageKey(n), Version: rec.Version},
+	}}
+	if found {
+		c.version, c.body = rec.Version, rec.Body
+	}
+	return c, err
+}
+
+// WrittenCoverage is the answer to the request that wrote a version of somebody's EHIC data. Who sent
+// that has the data, so nothing is asked about the person any more.
+func WrittenCoverage(rec record.Record, status int, links string, now time.Time) fhir.Answer {
+	c := covered{number: fhir.Number(rec.Key.Subject), version: rec.Version, body: rec.Body}
+	return c.answer(status, links, now)
+}
+
+func (c *covered) answer(status int, links string, now time.Time) fhir.Answer {
+	set := fhir.Searchset{Timestamp: now, VersionID: c.version}
+	if c.body != nil {
+		set.Entries = []fhir.Entry{{
+			FullURL:  links + basePath + "/Coverage?subscriber:identifier=" + string(c.number),
+			Resource: c.body,
+		}}
+	}
+	return fhir.Answer{Status: status, Version: c.version, Body: set.JSON()}
+}
+
+// CoverageRequest is a POST /Coverage.
+type CoverageRequest struct {
+	Caller access.Caller
+	// Retained is the number to which the subscriber's led; empty when it is that.
+	Retained  fhir.Number
+	IfMatch   string
+	Body      []byte
+	Links     string
+	Now       time.Time
+	RequestID record.RequestID
+}
+
+// CoverageSubscriber reads whom a POST /Coverage is about, so that it can be sent
+// where that person is, with the issues of a body that does not say.
+func CoverageSubscriber(body []byte) (string, error) {
+	resource, err := parseCoverage(body)
+	if err != nil {
+		return "", err
+	}
+	return resource.Get("subscriber").Get("identifier").Get("value").Str(), nil
+}
+
+// ReplaceCoverage decides a POST /Coverage (contract 1.11). Upon *SupersededError the
+// caller asks again with Retained.
+func ReplaceCoverage(r record.Reader, req CoverageRequest) (fhir.Decision, error) {
+	if err := Allow(OpReplaceCoverage, req.Caller); err != nil {
+		return fhir.Decision{}, err
+	}
+	if err := checkIfMatch(req.IfMatch); err != nil {
+		return fhir.Decision{}, err
+	}
+	resource, err := parseCoverage(req.Body)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	subscriber := resource.Get("subscriber").Get("identifier").Get("value")
+	n, err := Asked(OpReplaceCoverage, req.Caller, subscriber.Str())
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	if req.Retained != "" {
+		n = req.Retained
+		subscriber.Text = string(n)
+	}
+	c, err := coverage(r, n)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	if err := checkVersion(req.IfMatch, c.version); err != nil {
+		return fhir.Decision{}, err
+	}
+	c.version++
+	c.body = asKept(resource).JSON()
+	subject := record.Subject(c.number)
+	return fhir.Decision{
+		Mutation: record.Mutation{
+			Subject: subject,
+			Request: req.RequestID,
+			Outcome: record.Outcome{Status: 201, Version: c.version, Subject: subject},
+			Reads:   c.reads,
+			Writes: []record.Write{{
+				Key: coverageKey(c.number), Version: c.version, KeepHistory: true, Body: c.body,
+			}},
+		},
+		Answer: c.answer(201, req.Links, req.Now),
+	}, nil
+}
+
+const (
+	maxCoverageBytes      = 16 << 10
+	maxCoverageCharacters = 25
+	maxPayorCharacters    = 30
+)
+
+// parseCoverage reads a Coverage and reports the first thing that is wrong with it.
+func parseCoverage(body []byte) (*fhir.Value, error) {
+	if len(body) > maxCoverageBytes {
+		return nil, issues.InvalidValue("<too large>", "Coverage")
+	}
+	resource, err := fhir.ParseJSON(body)
+	if limit := fhir.ExceededLimit(err); limit != 0 {
+		return nil, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - the body has "+limit.String())
+	}
+	if err != nil {
+		var syntax *fhir.SyntaxError
+		errors.As(err, &syntax)
+		return nil, issues.InvalidValue("<not JSON>", cmp.Or(fhir.Shortened(syntax.Path), "Coverage"))
+	}
+	resource = cleanValue(resource)
+	if kind := resource.Get("resourceType"); kind.Str() != "Coverage" {
+		return nil, invalidOrMissing(kind, "resourceType")
+	}
+	if status := resource.Get("status"); status.Str() != "active" {
+		return nil, invalidOrMissing(status, "status")
+	}
+	for _, f := range [...]struct {
+		value *fhir.Value
+		path  string
+		most  int
+	}{
+		{resource.Get("identifier").At(0).Get("value"), "identifier/0/value", maxCoverageCharacters},
+		{resource.Get("subscriber").Get("identifier").Get("value"), "subscriber/identifier/value", maxCoverageCharacters},
+		{resource.Get("beneficiary").Get("identifier").Get("value"), "beneficiary/identifier/value", maxCoverageCharacters},
+		{resource.Get("payor").At(0).Get("identifier").Get("value"), "payor/0/identifier/value", maxPayorCharacters},
+	} {
+		if !isCoverageText(f.value.Str(), f.most) {
+			return nil, invalidOrMissing(f.value, f.path)
+		}
+	}
+	end := resource.Get("period").Get("end")
+	if _, ok := fhir.ParseDay(end.Str()); !ok {
+		return nil, invalidOrMissing(end, "period/end")
+	}
+	return resource, checkCoverageMembers(resource)
+}
+
+// checkCoverageMembers refuses members that the service does not keep, and what is not FHIR
+// within the others: what it would store is sent to other countries.
+func checkCoverageMembers(resource *fhir.Value) error {
+	for _, p := range resource.Properties {
+		right := true
+		switch p.Name {
+		case "resourceType", "status":
+		case "subscriber", "beneficiary", "period", "type":
+			right = wellFormed(p.Value)
+		case "identifier", "payor":
+			right = all(p.Value, wellFormed)
+		default:
+			return issues.AdditionalProperties(fhir.Shortened(p.Name))
+		}
+		if !right {
+			return issues.InvalidValue(pythonValue(p.Value), p.Name)
+		}
+	}
+	return nil
+}
+
+// isCoverageText: the characters of contract 1.11.
+func isCoverageText(s string, most int) bool {
+	for i := range len(s) {
+		switch c := s[i]; {
+		case c >= '0' && c <= '9', c >= 'A' && c <= 'Z', c >= 'a' && c <= 'z':
+		case c == '-', c == ',', c == '/', c == ':', c == '\'', c == '.', c == ' ':
+		default:
+			return false
+		}
+	}
+	return s != "" && len(s) <= most
+}

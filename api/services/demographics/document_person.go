@@ -1,0 +1,316 @@
+package demographics
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+	"unsafe"
+
+	"github.com/tidwall/gjson"
+	"golang.org/x/text/unicode/norm"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// maxValueBytes bounds one value of a search document, and so the key of a posting.
+const maxValueBytes = 128
+
+// maxGivenBytes bounds the given names of one name together, which no posting has: five of 35 letters
+// with diacritics fit.
+const maxGivenBytes = 4 * maxValueBytes
+
+// PersonDocument returns the compact search record of p, about 200 bytes: what
+// the search compares and scores by, so that no candidate's JSON is read. It is
+// empty for an invalidated person, who is never found. Hidden values never go in.
+func PersonDocument(p Person) index.Document {
+	if p.Status.State == people.Invalidated {
+		return nil
+	}
+	p = p.searched()
+	d := documentBuilder{document: make(index.Document, 0, 256)}
+	of := p.Number
+	if p.Status.State == people.Superseded {
+		of = p.Status.MergedInto
+	}
+	d.add(fieldOf, string(of))
+	body := unsafe.String(unsafe.SliceData(p.Body), len(p.Body)) // the document copies what it takes
+	gjson.Parse(body).ForEach(func(member, value gjson.Result) bool {
+		d.member(member.Str, value)
+		return true
+	})
+	h := p.Register.History
+	for _, raw := range h.Name {
+		d.names(gjson.ParseBytes(raw), fieldPastFamily, fieldPastGiven)
+	}
+	for _, raw := range h.Address {
+		d.add(fieldPastPostcode, plainPostcode(gjson.GetBytes(raw, "postalCode").String()))
+	}
+	for _, raw := range h.Telecom {
+		d.telecom(gjson.ParseBytes(raw), fieldPastPhone, fieldPastEmail)
+	}
+	for _, gender := range h.Gender {
+		d.gender(fieldPastGender, gender)
+	}
+	return d.document
+}
+
+// foundAsBefore reports whether p is found by the same as the version that it replaces, so that
+// its search record need not be made. stored has the attributes of p, and register its register.
+//
+// Most changes to a person are of this kind, and making the search record again, to find that it
+// is the one before, was a tenth of what a streamed write cost. So a build that makes it otherwise
+// has to make all of them again: a change to the person does not do it.
+func (p Person) foundAsBefore(stored, register []byte) bool {
+	if p.Before.SameDocument == 0 || !bytes.Equal(register, p.RegisterBefore.Body) || p.isOutdated() {
+		return false
+	}
+	was, err := attributesOf(p.Before)
+	is, err2 := attributesOf(record.Record{Attributes: stored})
+	return err == nil && err2 == nil && was.Standing == is.Standing &&
+		fhir.SameBut(p.Before.Body, was.Outline, p.Body, is.Outline, searchedAlike)
+}
+
+// searchedAlike reports whether two values of a top-level member are found by the same.
+func searchedAlike(name, before, after []byte) bool {
+	var was, is documentBuilder
+	was.member(string(name), gjson.ParseBytes(before))
+	is.member(string(name), gjson.ParseBytes(after))
+	return bytes.Equal(was.document, is.document)
+}
+
+// post gives the write of a Patient the postings of its search record and of its standing.
+func post(w *record.Write) error {
+	made := Profile().Postings(w.Document)
+	w.Postings = slices.Grow(w.Postings, len(made))
+	for _, p := range made {
+		w.Postings = append(w.Postings, record.Posting(p))
+	}
+	standing, err := people.StandingOf(record.Record{Attributes: w.Attributes})
+	if standing.IsUnusual() {
+		w.Postings = append(w.Postings, people.UnusualPosting(w.Key.Subject))
+	}
+	return err
+}
+
+type documentBuilder struct{ document index.Document }
+
+// add adds a value once.
+func (d *documentBuilder) add(f index.Field, value string) {
+	for have := range d.document.Values(f) {
+		if have == value {
+			return
+		}
+	}
+	d.document = d.document.With(f, value)
+}
+
+// member adds what is searched of one top-level member of a Patient.
+func (d *documentBuilder) member(name string, value gjson.Result) {
+	switch name {
+	case "birthDate":
+		d.add(fieldBirth, compactDate(value.String()))
+	case "gender":
+		d.gender(fieldGender, value.String())
+	case "deceasedDateTime":
+		d.add(fieldDeath, compactDate(value.String()))
+	case "name":
+		each(value, d.name)
+	case "address":
+		each(value, func(a gjson.Result) { d.add(fieldPostcode, plainPostcode(a.Get("postalCode").String())) })
+	case "telecom":
+		each(value, func(t gjson.Result) { d.telecom(t, fieldPhone, fieldEmail) })
+	case "generalPractitioner":
+		d.add(fieldPractice, plain(value.Get("0.identifier.value").String()))
+	case "managingOrganization":
+		d.add(fieldOrganisation, plain(value.Get("identifier.value").String()))
+	case "meta":
+		if code := value.Get("security.0.code").String(); code != "U" {
+			d.add(fieldSecurity, plain(code))
+		}
+	case "extension":
+		each(value, d.extension)
+	}
+}
+
+func (d *documentBuilder) gender(f index.Field, code string) {
+	letter := genderLetter(code)
+	d.add(f, letter)
+	if isRareGender(letter) {
+		d.add(fieldRareGender, letter)
+	}
+}
+
+func isRareGender(letter string) bool { return letter != "" && letter != "m" && letter != "f" }
+
+func (d *documentBuilder) extension(e gjson.Result) {
+	if strings.HasSuffix(e.Get("url").String(), "/Extension-UKCore-NominatedPharmacy") {
+		d.add(fieldPharmacy, plain(e.Get("valueReference.identifier.value").String()))
+	}
+}
+
+// name adds one of the Patient's names: old and maiden ones count as history.
+func (d *documentBuilder) name(n gjson.Result) {
+	switch n.Get("use").String() {
+	case "old", "maiden":
+		d.names(n, fieldPastFamily, fieldPastGiven)
+	default:
+		d.names(n, fieldFamily, fieldGiven)
+	}
+}
+
+func (d *documentBuilder) names(n gjson.Result, familyField, givenField index.Field) {
+	family := plain(n.Get("family").String())
+	d.add(familyField, family)
+	d.add(familyField, index.Spell(family))
+	d.sounds(fieldFamilySound, family)
+	d.words(fieldFamilyWord, family)
+	var names []string
+	each(n.Get("given"), func(g gjson.Result) {
+		if name := plain(g.String()); name != "" {
+			names = append(names, name)
+		}
+	})
+	given := clipTo(maxGivenBytes, strings.Join(names, givenSeparator))
+	if given == "" {
+		return
+	}
+	d.add(givenField, given)
+	d.add(givenField, clipTo(maxGivenBytes, strings.Join(spelled(names), givenSeparator)))
+	first, _, _ := strings.Cut(given, givenSeparator)
+	called := first
+	if i := strings.IndexAny(first, " -"); i > 0 {
+		called = first[:i]
+	}
+	d.sounds(fieldGivenSound, called)
+	if called != first {
+		d.sounds(fieldMoreGivenSound, first)
+	}
+	for name := range strings.SplitSeq(given, givenSeparator) {
+		d.words(fieldGivenWord, name)
+		for word := range strings.FieldsFuncSeq(name, betweenWords) {
+			if word != called { // whose sounds are there
+				d.sounds(fieldMoreGivenSound, word)
+			}
+		}
+	}
+}
+
+// sounds adds the phonetic codes of a name, of given names those alone that fieldGivenSound has not.
+func (d *documentBuilder) sounds(f index.Field, name string) {
+	for _, code := range index.Sound(name) {
+		if f != fieldMoreGivenSound || !hasValue(d.document, fieldGivenSound, code) {
+			d.add(f, code)
+		}
+	}
+}
+
+// words adds what a fuzzy search compares of a name, as a whole and word by word, where it is written
+// otherwise.
+func (d *documentBuilder) words(f index.Field, name string) {
+	if word := together(index.Fold(name)); word != name {
+		d.add(f, word)
+	}
+	for word := range strings.FieldsFuncSeq(name, betweenWords) {
+		if folded := together(index.Fold(word)); folded != word {
+			d.add(f, folded)
+		}
+	}
+}
+
+func (d *documentBuilder) telecom(t gjson.Result, phone, email index.Field) {
+	switch t.Get("system").String() {
+	case "phone":
+		number := plain(t.Get("value").String())
+		d.add(phone, number)
+		d.add(phone, dialled(number))
+	case "email":
+		d.add(email, plain(t.Get("value").String()))
+	}
+}
+
+// spelled returns names as a keyboard has them.
+func spelled(names []string) []string {
+	all := make([]string, 0, len(names))
+	for _, name := range names {
+		if name = index.Spell(name); name != "" {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+// each calls f for every element of a JSON array; for any other value never.
+func each(list gjson.Result, f func(gjson.Result)) {
+	if !list.IsArray() {
+		return
+	}
+	list.ForEach(func(_, item gjson.Result) bool {
+		f(item)
+		return true
+	})
+}
+
+// plain is the form in which values are compared: lower case, composed, without
+// control characters and outer space. Diacritics stay, since only a fuzzy search
+// may look past them (1.6.3); that one folds what it compares.
+//
+// It composes before it lowers, too: as one character İ loses its dot, and as two it would keep it.
+func plain(s string) string {
+	if ascii(s) {
+		return clip(strings.ToLower(strings.TrimSpace(s)))
+	}
+	s = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, norm.NFC.String(s))
+	return clip(strings.TrimSpace(norm.NFC.String(s)))
+}
+
+// ascii reports whether s is printable ASCII throughout.
+func ascii(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+// clip shortens s to maxValueBytes at a character boundary.
+func clip(s string) string { return clipTo(maxValueBytes, s) }
+
+func clipTo(most int, s string) string {
+	if len(s) <= most {
+		return s
+	}
+	end := most
+	for end > 0 && !utf8.RuneStart(s[end]) {
+		end--
+	}
+	return s[:end]
+}
+
+// plainPostcode is plain without any space (1.6.1).
+func plainPostcode(s string) string {
+	return strings.Join(strings.Fields(plain(s)), "")
+}
+
+// compactDate turns the date part of a FHIR date or dateTime into YYYYMMDD, or less of
+// it for a partial date.
+func compactDate(s string) string {
+	date, _, _ := strings.Cut(s, "T")
+	return clip(strings.ReplaceAll(plain(date), "-", ""))
+}
+
+// genderLetter is the first letter of a gender code: m, f, o or u.
+func genderLetter(code string) string {
+	code = plain(code)
+	return code[:min(1, len(code))]
+}

@@ -1,0 +1,133 @@
+package demographics
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/fact"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// facts are what a change of a stored Patient tells others (contract services.md, 3):
+// that it changed at all, and of what many want to know that it did. What is told is
+// read from the versions when it is sent, so a change says no more than its kind. The
+// status of what was stored before and is now says whether the number stands for
+// another person since.
+func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, is people.Status) []record.Event {
+	of := record.Subject(number)
+	var events []record.Event
+	tell := func(kind string, changed bool) {
+		if changed {
+			events = append(events, fact.Fact{Kind: kind, Of: of, Version: version}.Event())
+		}
+	}
+	left, home := homeOf(before), homeOf(after)
+	tell(fact.AddressChange, plainPostcode(left.Get("postalCode").Str()) != plainPostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
+	tell(fact.GPChange, practiceOf(before) != practiceOf(after))
+	tell(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
+		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
+	tell(fact.FlagsChange, securityOf(before) != securityOf(after))
+	if is.State != people.Live && was != is {
+		events = append(events, fact.Fact{Kind: fact.NumberChange, Of: of, Version: version, Related: string(is.MergedInto)}.Event())
+	}
+	return append(events, fact.Fact{Kind: fact.RecordChange, Of: of, Version: version}.Event())
+}
+
+// homeOf is the address of use home, else the first; nil when there is none.
+func homeOf(patient *fhir.Value) *fhir.Value {
+	addresses := patient.Get("address")
+	for _, a := range addresses.List() {
+		if a.Get("use").Str() == "home" {
+			return a
+		}
+	}
+	return addresses.At(0)
+}
+
+func practiceOf(patient *fhir.Value) string {
+	return strings.ToUpper(patient.Get("generalPractitioner").At(0).Get("identifier").Get("value").Str())
+}
+
+// securityOf is the code of a person's confidentiality; none means unrestricted.
+func securityOf(patient *fhir.Value) string {
+	if code := patient.Get("meta").Get("security").At(0).Get("code").Str(); code != "" {
+		return code
+	}
+	return string(byte(people.Unrestricted))
+}
+
+// facts of a person who is loaded over another version.
+func (p Person) facts() ([]record.Event, error) {
+	was, err := attributesOf(p.Before)
+	if err != nil {
+		return nil, err
+	}
+	before, err := fhir.ParseJSON(p.Before.Body)
+	if err != nil {
+		return nil, fmt.Errorf("demographics: stored Patient: %w", err)
+	}
+	after, err := fhir.ParseJSON(p.Body)
+	if err != nil {
+		return nil, fmt.Errorf("demographics: loaded Patient: %w", err)
+	}
+	return facts(p.Number, p.Version, before, after, was.Status, p.Status), nil
+}
+
+// facts of a creation: a birth is told, with its notification. Anybody else's first
+// record changes nothing that somebody could have asked for.
+func (n Newcomer) facts(number fhir.Number) ([]record.Event, error) {
+	if !n.newborn {
+		return nil, nil
+	}
+	detail, err := json.Marshal(n.notification)
+	if err != nil {
+		return nil, fmt.Errorf("demographics: birth notification: %w", err)
+	}
+	birth := fact.Fact{Kind: fact.Birth, Of: record.Subject(number), Version: 1, Related: string(n.mother), Detail: detail}
+	return []record.Event{birth.Event()}, nil
+}
+
+// told is what others learn of the notification beside the newborn's Patient.
+func (b *birth) told() fact.Notification {
+	resource := func(place int) *fhir.Value { return b.entries[place].resource }
+	number := func(place int) string { return short(resource(place).Get("valueQuantity").Get("value")) }
+	code := func(place int) string {
+		return short(resource(place).Get("valueCodeableConcept").Get("coding").At(0).Get("code"))
+	}
+	baby, practitioner := resource(entryBaby), resource(entryPractitioner).Get("name").At(0)
+	organisation := resource(entryOrganization)
+	n := fact.Notification{
+		WeightGrams: number(entryWeight), Gestation: number(entryGestation), Births: short(resource(entryFoetuses).Get("valueInteger")),
+		Stillbirth: code(entryStillbirth), Abnormality: code(entryAbnormality),
+		Place:     short(organisation.Get("identifier").At(0).Get("value")),
+		PlaceName: short(organisation.Get("name")), NotifierName: short(practitioner.Get("family")),
+		BirthTime: short(baby.Get("_birthDate").Get("extension").At(0).Get("valueDateTime")),
+	}
+	for _, e := range baby.Get("extension").List() {
+		switch url := e.Get("url").Str(); {
+		case strings.HasSuffix(url, "Extension-UKCore-EthnicCategory"):
+			n.Ethnicity = short(e.Get("valueCodeableConcept").Get("coding").At(0).Get("code"))
+		case strings.HasSuffix(url, "Extension-UKCore-RegisteringAuthority"):
+			n.Authority = short(itemWithKey(e.Get("extension"), "url", "organisationIdentifier").Get("valueString"))
+		}
+	}
+	return n
+}
+
+// short is a text or a number as it was sent, bounded.
+func short(v *fhir.Value) string {
+	const longest = 200
+	if v == nil || v.Kind != fhir.KindString && v.Kind != fhir.KindNumber {
+		return ""
+	}
+	text := v.Text
+	for len(text) > longest {
+		_, size := utf8.DecodeLastRuneInString(text)
+		text = text[:len(text)-size]
+	}
+	return text
+}

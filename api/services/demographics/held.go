@@ -1,0 +1,81 @@
+package demographics
+
+import (
+	"context"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// Held implements service.Holder.
+func (s *server) Held() []service.Held {
+	asked := func(op Operation) func(access.Caller, string) error {
+		return func(caller access.Caller, number string) error {
+			_, err := Asked(op, caller, number)
+			return err
+		}
+	}
+	return []service.Held{
+		{
+			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Answer: ReadRetained, Type: "Patient", Load: s.load,
+			Person: &service.Person{Asked: asked(OpRetrieve), Concealed: Concealed, Patch: s.patch},
+		},
+		{
+			Kind: vertebrav1.Kind_KIND_RELATED_PERSONS, Operation: "ReadRelatedPersons", Person: &service.Person{Asked: asked(OpRelatedPersons)},
+			Answer: func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+				return RetainedRelatedPersons(r, caller, n, s.edge.Links(), s.edge.Now())
+			},
+		},
+		{
+			Kind: vertebrav1.Kind_KIND_COVERAGE, Operation: "ReadCoverage", Person: &service.Person{Asked: asked(OpReadCoverage)},
+			Answer: func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+				return RetainedCoverage(r, n, s.edge.Links(), s.edge.Now())
+			},
+		},
+	}
+}
+
+// load loads a person. The last of several numbers that are merged is not loaded together with others.
+func (s *server) load(resource []byte) (service.Loading, error) {
+	seed, err := ParseSeedAt(resource, s.edge.Now())
+	if err != nil {
+		return service.Loading{}, err
+	}
+	_, merges := seed.Merges()
+	return service.Loading{
+		Subject: seed.Subject(), Alone: merges,
+		Rule: func(r record.Reader) (fhir.Decision, error) {
+			decision, err := Merge(r, seed)
+			decision.Answer.Body = nil // the client that loads has it
+			return decision, err
+		},
+		Around: func(ctx context.Context, once func() error) error {
+			return seed.LoadMerged(once, func(at record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+				return s.edge.Change(ctx, at, rule)
+			})
+		},
+	}, nil
+}
+
+// patch is PatchPatient in a batch. Its request is that of a PATCH over HTTP: a retry may come either way.
+func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.PatchPerson) (fhir.Answer, error) {
+	number, caller := patch.GetNhsNumber(), c.Caller()
+	if !fhir.IsUUID(patch.GetRequestId()) {
+		return fhir.Answer{}, issues.InvalidHeader(patch.GetRequestId(), "X-Request-ID")
+	}
+	if s.edge.Strict() && !table.Line("PatchPatient").Within(caller) {
+		return fhir.Answer{}, service.ErrNoAccess
+	}
+	r, asked, err := PatchRequest{
+		Caller: caller, Number: number, IfMatch: fhir.ETag(patch.GetVersion()), ContentType: "application/json-patch+json", Body: patch.GetJson(),
+		RequestID: service.NewRequestID(caller.Application, "PATCH", basePath+"/Patient/"+number, patch.GetRequestId(), patch.GetJson()),
+	}.Begin(s.edge)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return c.DecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(caller))
+}

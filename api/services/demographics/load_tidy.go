@@ -1,0 +1,376 @@
+package demographics
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/people"
+	"vertebra/index"
+)
+
+// seedForm is a Patient of a load. Other servers write people in other ways than we store them: its methods
+// turn them into ours, and name the first member that means nothing here. A Patient in our form stays as it is.
+type seedForm struct {
+	*Seed
+	patient *fhir.Value
+	// at begins the path of every diagnostics: "" or "resource/".
+	at string
+	// now tells what has ended; without it nothing has.
+	now time.Time
+}
+
+// isNHSNumberSystem reports whether an identifier of that system is an NHS number: other systems have older
+// names for it.
+func isNHSNumberSystem(system string) bool {
+	switch system {
+	case "https://fhir.nhs.uk/Id/nhs-number", "https://fhir.nhs.uk/id/nhs-number", "http://fhir.nhs.net/Id/nhs-number",
+		"urn:oid:2.16.840.1.113883.2.1.4.1":
+		return true
+	}
+	return false
+}
+
+// readNumber finds the person's NHS number: the id, or, since that is a server's own, the identifier whose
+// system says so. Where both have one they must agree.
+func (f seedForm) readNumber() error {
+	id, identifiers := f.patient.Get("id"), f.patient.Get("identifier")
+	number, isNumber := fhir.ReadNumber(id.Str())
+	place := slices.IndexFunc(identifiers.List(), func(i *fhir.Value) bool {
+		return isNHSNumberSystem(i.Get("system").Str()) && i.Get("use").Str() != "old"
+	})
+	named := place >= 0
+	if !named && absent(identifiers.At(0).Get("system")) {
+		place = 0
+	}
+	identifier := identifiers.At(place)
+	if value := identifier.Get("value"); value != nil {
+		same, ok := fhir.ReadNumber(value.Str())
+		switch {
+		case !isNumber && !named:
+			return seedFault(id, f.at+"id")
+		case !ok || isNumber && same != number:
+			return seedFault(value, f.at+indexed("identifier", place)+"/value")
+		}
+		number, isNumber = same, true
+		value.Text = string(number)
+	}
+	if !isNumber {
+		return seedFault(id, f.at+"id")
+	}
+	f.number = number
+	for _, i := range identifiers.List() {
+		if i.Get("system").Str() == ownIDSystem {
+			f.ownID = i.Get("value").Str()
+		}
+	}
+	if id.Str() != string(number) {
+		f.patient.Set("id", fhir.NewString(string(number)))
+	}
+	if place > 0 { // it is read in the first place
+		identifiers.Items = slices.Insert(slices.Delete(identifiers.Items, place, place+1), 0, identifier)
+	}
+	return nil
+}
+
+// readLinks reads a merge as FHIR has it: the link to the record by which this one was replaced.
+func (f seedForm) readLinks() error {
+	for i, link := range f.patient.Get("link").List() {
+		if link.Get("type").Str() != "replaced-by" || f.status.State == people.Superseded {
+			continue
+		}
+		other := link.Get("other")
+		reference, _, _ := strings.Cut(other.Get("reference").Str(), "/_history/")
+		by, ok := fhir.ReadNumber(reference[strings.LastIndexByte(reference, '/')+1:])
+		if !ok {
+			by, ok = fhir.ReadNumber(other.Get("identifier").Get("value").Str())
+		}
+		if !ok || by == f.number {
+			return seedFault(other, f.at+indexed("link", i)+"/other")
+		}
+		f.status = people.Status{State: people.Superseded, MergedInto: by}
+	}
+	return nil
+}
+
+// tidy turns the members into the form in which they are stored.
+func (f seedForm) tidy() error {
+	for _, step := range tidySteps {
+		if err := step(f); err != nil {
+			return err
+		}
+	}
+	f.nameUses()
+	dropNulls(f.patient)
+	return nil
+}
+
+var tidySteps = [...]func(seedForm) error{
+	seedForm.readOrder, seedForm.readDeath, seedForm.readNames, seedForm.readAddresses, seedForm.readTelecom,
+}
+
+// itemPath is the path of an item of a list. It is put together for a fault alone, since most people have none.
+type itemPath struct {
+	at, list string
+	index    int
+}
+
+func (p itemPath) member(name string) string { return p.at + indexed(p.list, p.index) + "/" + name }
+
+func (f seedForm) readOrder() error {
+	const member = "multipleBirthInteger"
+	order := f.patient.Get(member)
+	if isString(order) {
+		if _, err := strconv.ParseUint(order.Text, 10, 8); err == nil {
+			order.Kind = fhir.KindNumber
+			order.Text = strings.TrimLeft(order.Text[:len(order.Text)-1], "0") + order.Text[len(order.Text)-1:]
+		}
+	}
+	if !absent(order) && order.Kind != fhir.KindNumber {
+		return seedFault(order, f.at+member)
+	}
+	return nil
+}
+
+// readDeath: a death whose day is not known is a death notification without one. No date is ahead, and
+// nobody dies before the day of birth.
+func (f seedForm) readDeath() error {
+	birth, born := fhir.ParseDate(f.patient.Get("birthDate").Str())
+	if born && !f.now.IsZero() && birth.IsFuture(f.now) {
+		return seedFault(f.patient.Get("birthDate"), f.at+"birthDate")
+	}
+	date := f.patient.Get("deceasedDateTime")
+	if death, ok := fhir.ParseDateTime(date.Str()); ok && born && death.EndsBefore(birth) {
+		return seedFault(date, f.at+"deceasedDateTime")
+	}
+	dead := f.patient.Get("deceasedBoolean")
+	if dead == nil {
+		return nil
+	}
+	if !absent(dead) && dead.Kind != fhir.KindBool {
+		return seedFault(dead, f.at+"deceasedBoolean")
+	}
+	if dead.Text == "true" && date == nil && deathNotification(f.patient) == nil {
+		extensions := f.patient.Get("extension")
+		if extensions == nil {
+			extensions = fhir.NewArray()
+			f.patient.Set("extension", extensions)
+		}
+		extensions.Items = append(extensions.Items, informalDeath())
+	}
+	f.patient.Delete("deceasedBoolean")
+	return nil
+}
+
+// informalDeath is the notification of a death that no registrar has told of.
+func informalDeath() *fhir.Value {
+	object := func(pairs ...any) *fhir.Value {
+		o := fhir.NewObject()
+		for i := 0; i < len(pairs); i += 2 {
+			value, ok := pairs[i+1].(*fhir.Value)
+			if !ok {
+				value = fhir.NewString(pairs[i+1].(string))
+			}
+			o.Set(pairs[i].(string), value)
+		}
+		return o
+	}
+	coding := object("system", "https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus", "version", "1.0.0", "code", "1",
+		"display", "Informal - death notice received via an update from a local NHS Organisation such as GP or Trust")
+	return object("url", extensionDeath, "extension", fhir.NewArray(object("url", "deathNotificationStatus",
+		"valueCodeableConcept", object("coding", fhir.NewArray(coding)))))
+}
+
+func (f seedForm) readNames() error {
+	names := f.patient.Get("name")
+	for i, name := range names.List() {
+		at := itemPath{f.at, "name", i}
+		if family := name.Get("family"); isArray(family) { // as in DSTU2
+			if err := readList(name, "family", at); err != nil {
+				return err
+			}
+			words := make([]string, len(family.Items))
+			for i, word := range family.Items {
+				words[i] = word.Text
+			}
+			name.Set("family", fhir.NewString(strings.Join(words, " ")))
+		}
+		if err := readText(name, "family", at, index.Typed); err != nil {
+			return err
+		}
+		for _, member := range [...]string{"given", "prefix", "suffix"} {
+			if err := readList(name, member, at); err != nil {
+				return err
+			}
+		}
+		if absent(name.Get("family")) && absent(name.Get("given")) && !absent(name.Get("text")) {
+			return issues.MissingValue(at.member("family"))
+		}
+	}
+	f.register.History.Name = f.takeEnded(names, f.register.History.Name, "old", "maiden") // which are names as such
+	return nil
+}
+
+// nameUses: everybody has a usual name. Where none is called so, the official one is it, or the one that is called
+// nothing. An address that is called nothing is the home, where there is no other.
+func (f seedForm) nameUses() {
+	nameUse(f.patient.Get("name").List(), "usual", "official", "")
+	nameUse(f.patient.Get("address").List(), "home", "")
+}
+
+func (f seedForm) readAddresses() error {
+	addresses := f.patient.Get("address")
+	for i, address := range addresses.List() {
+		at := itemPath{f.at, "address", i}
+		if err := readText(address, "postalCode", at, strings.TrimSpace); err != nil {
+			return err
+		}
+		if lines := address.Get("line"); isString(lines) {
+			address.Set("line", fhir.NewArray(lines))
+		} else if !absent(lines) && (!isArray(lines) || slices.ContainsFunc(lines.Items, notText)) {
+			return seedFault(lines, at.member("line"))
+		}
+	}
+	f.register.History.Address = f.takeEnded(addresses, f.takeOld(addresses, f.register.History.Address))
+	return nil
+}
+
+// notText reports whether an item of a list is neither a text, of whatever length, nor null.
+func notText(v *fhir.Value) bool { return v.Kind != fhir.KindNull && !isString(v) }
+
+func (f seedForm) readTelecom() error {
+	telecom := f.patient.Get("telecom")
+	for i, point := range telecom.List() {
+		if err := readText(point, "value", itemPath{f.at, "telecom", i}, strings.TrimSpace); err != nil {
+			return err
+		}
+	}
+	f.register.History.Telecom = f.takeEnded(telecom, f.takeOld(telecom, f.register.History.Telecom))
+	return nil
+}
+
+// isOver reports whether the period of an item was over at a time.
+func isOver(item *fhir.Value, now time.Time) bool {
+	return hasEnded(item.Get("period").Get("end").Str(), now)
+}
+
+// hasEnded reports whether a period with that end was over at a time; the last day belongs to it.
+func hasEnded(end string, now time.Time) bool {
+	if end == "" || now.IsZero() {
+		return false
+	}
+	last, ok := fhir.ParseDateTime(end)
+	return ok && last.EndsBefore(fhir.Date{Time: now.UTC(), Precision: fhir.ToSecond, Offset: "Z"})
+}
+
+// takeOld moves the items that are called old from a list into a history.
+func (f seedForm) takeOld(list *fhir.Value, history []json.RawMessage) []json.RawMessage {
+	return take(list, history, func(item *fhir.Value) bool { return item.Get("use").Str() == "old" })
+}
+
+// takeEnded moves the items whose time is over from a list into a history, but for those of the uses that
+// stay. Where no other took their place, what was known last is the best that is known, and stays too.
+func (f seedForm) takeEnded(list *fhir.Value, history []json.RawMessage, stay ...string) []json.RawMessage {
+	former := func(item *fhir.Value) bool { return slices.Contains(stay, item.Get("use").Str()) }
+	if !slices.ContainsFunc(list.List(), func(item *fhir.Value) bool { return !former(item) && !isOver(item, f.now) }) {
+		return history
+	}
+	return take(list, history, func(item *fhir.Value) bool { return !former(item) && isOver(item, f.now) })
+}
+
+// take moves items from a list into a history.
+func take(list *fhir.Value, history []json.RawMessage, ended func(*fhir.Value) bool) []json.RawMessage {
+	if !slices.ContainsFunc(list.List(), ended) {
+		return history
+	}
+	list.Items = slices.DeleteFunc(slices.Clone(list.Items), func(item *fhir.Value) bool {
+		if !ended(item) {
+			return false
+		}
+		history = append(history, item.JSON())
+		return true
+	})
+	return newest(history)
+}
+
+// nameUse gives the use that is wanted to the first item that has the first of the others that any has,
+// unless an item has it already.
+func nameUse(items []*fhir.Value, wanted string, others ...string) {
+	if ofUse(items, wanted) != nil {
+		return
+	}
+	for _, use := range others {
+		if item := ofUse(items, use); item != nil {
+			item.Set("use", fhir.NewString(wanted))
+			return
+		}
+	}
+}
+
+// ofUse returns the first item of that use, or nil.
+func ofUse(items []*fhir.Value, use string) *fhir.Value {
+	for _, item := range items {
+		if item.Get("use").Str() == use {
+			return item
+		}
+	}
+	return nil
+}
+
+// readText tidies a member that is one text.
+func readText(item *fhir.Value, member string, at itemPath, tidy func(string) string) error {
+	v := item.Get(member)
+	if absent(v) {
+		return nil
+	}
+	if !isString(v) {
+		return seedFault(v, at.member(member))
+	}
+	v.Text = tidy(v.Text)
+	return nil
+}
+
+// readList tidies a member that is a list of names; one text alone is a list of one.
+func readList(item *fhir.Value, member string, at itemPath) error {
+	v := item.Get(member)
+	if isString(v) {
+		v = fhir.NewArray(v)
+		item.Set(member, v)
+	}
+	if absent(v) {
+		return nil
+	}
+	if !isArray(v) {
+		return seedFault(v, at.member(member))
+	}
+	for _, text := range v.Items {
+		if notText(text) {
+			return seedFault(text, at.member(member))
+		}
+		text.Text = index.Typed(text.Text)
+	}
+	return nil
+}
+
+// dropNulls leaves out members that are null or an empty list, which FHIR has not. In a list a null may keep
+// a place, if what belongs to its texts stands in another one (_given beside given).
+func dropNulls(v *fhir.Value) {
+	null := func(item *fhir.Value) bool { return item.Kind == fhir.KindNull }
+	empty := func(p fhir.Property) bool { return null(p.Value) || isArray(p.Value) && len(p.Value.Items) == 0 }
+	for _, p := range v.Properties {
+		if slices.ContainsFunc(p.Value.Items, null) && !strings.HasPrefix(p.Name, "_") && v.Get("_"+p.Name) == nil {
+			p.Value.Items = slices.DeleteFunc(p.Value.Items, null)
+		}
+		dropNulls(p.Value)
+	}
+	for _, item := range v.Items {
+		dropNulls(item)
+	}
+	if slices.ContainsFunc(v.Properties, empty) {
+		v.Properties = slices.DeleteFunc(v.Properties, empty)
+	}
+}

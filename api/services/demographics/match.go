@@ -1,0 +1,137 @@
+package demographics
+
+import (
+	"strings"
+	"time"
+
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// Index is the search for people as package matching uses it. It differs from a trace in what restricted people are found by:
+// their postcode is ignored, and they are found like others. What is told of them is the caller's to decide.
+type Index struct{}
+
+// maxMatchLimit bounds the limit of a query that has travelled.
+const maxMatchLimit = 10_000
+
+// probeSearch is the fuzzy search with history for a probe.
+func probeSearch(p matching.Probe, limit int) Search {
+	day := compactDate(p.Birth)
+	s := Search{
+		family: plain(p.Family), gender: genderLetter(p.Gender), birth: dateRange{day, day}, postcode: plainPostcode(p.Postcode),
+		fuzzy: true, history: true, limit: limit,
+	}
+	if given := plain(p.Given); given != "" {
+		s.given = []string{given}
+	}
+	return s
+}
+
+// Exact implements matching.Index.
+func (Index) Exact(p matching.Probe, limit int) *index.Query {
+	s := probeSearch(p, limit)
+	s.exact = true
+	return s.matchQuery()
+}
+
+// Fuzzy implements matching.Index.
+func (Index) Fuzzy(p matching.Probe, limit int) *index.Query {
+	return probeSearch(p, limit).matchQuery()
+}
+
+// matchQuery is the query of a search that probeSearch made. With exact set it asks for the same names but for accents,
+// apostrophes, hyphens and blanks.
+func (s Search) matchQuery() *index.Query {
+	placed := newMatcher(s)
+	q := &index.Query{Profile: Profile(), Limit: s.limit, Name: QueryName, Args: s.args(asksMatch)}
+	if s.exact {
+		placed.findSounding(func(c index.Criterion) { q.Any = append(q.Any, []index.Criterion{c, s.bornIn()}) })
+		q.Check = func(d index.Document) (index.Match, bool) {
+			same := d.First(fieldOf) != "" && placed.filters(d, new(score)) && placed.sameNames(d) &&
+				(s.postcode == "" || documentSecurity(d) != people.Unrestricted || placed.postcodeFit(d) == 1)
+			return index.Match{Of: d.First(fieldOf), Score: 1}, same
+		}
+		return q
+	}
+	anywhere := s
+	anywhere.postcode = ""
+	blind := newMatcher(anywhere)
+	byName := index.Query{Any: blind.fuzzyCandidates()}
+	q.Any, q.Narrow = placed.fuzzyCandidates(), blind.fuzzyNarrow()
+	q.Check = func(d index.Document) (index.Match, bool) {
+		switch {
+		case d.First(fieldOf) == "":
+			return index.Match{}, false
+		case documentSecurity(d) == people.Unrestricted:
+			return placed.scored(d)
+		case !byName.Matches(d): // a candidate by the postcode alone
+			return index.Match{}, false
+		}
+		return blind.scored(d)
+	}
+	return q
+}
+
+// sameNames reports whether the person has or had the family name and the first given name.
+func (m *matcher) sameNames(d index.Document) bool {
+	family, given := false, false
+	for f, v := range d.All() {
+		switch f {
+		case fieldFamily, fieldPastFamily:
+			family = family || sameFamily(m.family, v)
+		case fieldGiven, fieldPastGiven:
+			first, _, _ := strings.Cut(v, givenSeparator)
+			given = given || sameFamily(m.fuzzyFirst.plain, first)
+		}
+	}
+	return family && given
+}
+
+// Compare implements matching.Index.
+func (Index) Compare(r record.Reader, patient record.Record, p matching.Probe) (fit matching.Fit, err error) {
+	d, err := StoredDocument(r, patient, time.UnixMicro(patient.Time))
+	if err != nil {
+		return fit, err
+	}
+	if documentSecurity(d) != people.Unrestricted {
+		p.Postcode = ""
+	}
+	m := newMatcher(probeSearch(p, 1))
+	if match, ok := m.scored(d); ok {
+		fit = matching.Fit{Score: match.Score, Birth: 1, Gender: fitWhen(m.gender != "")}
+		fit.Family, fit.Given, _ = m.bestNames(d)
+		fit.Postcode = m.postcodeFit(d)
+	}
+	return fit, nil
+}
+
+// AddIdentity implements matching.Index.
+func (Index) AddIdentity(r record.Reader, patient record.Record, to *matching.Identity) error {
+	d, err := StoredDocument(r, patient, time.UnixMicro(patient.Time))
+	if err != nil {
+		return err
+	}
+	restricted := documentSecurity(d) != people.Unrestricted
+	for f, v := range d.All() {
+		switch f {
+		case fieldFamily, fieldPastFamily:
+			to.Families = append(to.Families, v)
+		case fieldGiven, fieldPastGiven:
+			to.Givens = append(to.Givens, strings.ReplaceAll(v, givenSeparator, " "))
+		case fieldPostcode, fieldPastPostcode:
+			if !restricted {
+				to.Postcodes = append(to.Postcodes, v)
+			}
+		}
+	}
+	return nil
+}
+
+// SoundsAlike implements matching.Index.
+func (Index) SoundsAlike(a, b string) bool {
+	asked := newSounded(plain(a))
+	return asked.fold != "" && asked.soundsLike(b, index.Fold(b))
+}

@@ -1,0 +1,79 @@
+package demographics
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// seedsAtATime is how many people of a seed are loaded beside each other: each waits for a disk, not for a core.
+const seedsAtATime = 64
+
+// seedPeople takes a seed's patients, and its relatedPersons: RelatedPerson resources by the NHS number whose relatives they are.
+func seedPeople(seed service.Seed) (service.Seeding, error) {
+	persons := make([]Seed, len(seed.Patients))
+	for i, patient := range seed.Patients {
+		var err error
+		if persons[i], err = ParseSeedAt(patient, seed.Now); err != nil {
+			field := fmt.Sprintf("seed.patients[%d]", i)
+			if errors.As(err, new(*fhir.Issue)) {
+				return nil, service.SeedAt(field, err)
+			}
+			return nil, &service.SeedError{Field: field, Reason: err.Error()}
+		}
+	}
+	var related map[string][]json.RawMessage
+	if err := seed.Take("relatedPersons", &related); err != nil {
+		return nil, err
+	}
+	relate := func(r record.Reader, number string) (record.Mutation, error) {
+		resources := make([][]byte, len(related[number]))
+		for i, resource := range related[number] {
+			resources[i] = resource
+		}
+		d, err := LoadRelatedPersons(r, fhir.Number(number), resources)
+		return d.Mutation, err
+	}
+	for number, resources := range related {
+		if _, ok := fhir.ParseNumber(number); !ok || len(resources) > service.MaxSeeded {
+			return nil, &service.SeedError{Field: "seed.relatedPersons", Reason: "is keyed by NHS numbers, with at most 10000 people each"}
+		}
+		if _, err := relate(service.Empty{}, number); err != nil {
+			return nil, service.SeedAt("seed.relatedPersons", err)
+		}
+	}
+	return func(ctx context.Context, change service.Change) error {
+		loads, loading := errgroup.WithContext(ctx)
+		loads.SetLimit(seedsAtATime)
+		for i, person := range persons {
+			loads.Go(func() error {
+				err := person.LoadMerged(func() error {
+					return change(loading, person.Subject(), func(r record.Reader) (record.Mutation, error) {
+						d, err := Merge(r, person)
+						return d.Mutation, err
+					})
+				}, func(of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+					return change(loading, of, rule)
+				})
+				return service.SeedAt(fmt.Sprintf("seed.patients[%d]", i), err)
+			})
+		}
+		if err := loads.Wait(); err != nil {
+			return err
+		}
+		for number := range related {
+			err := change(ctx, record.Subject(number), func(r record.Reader) (record.Mutation, error) { return relate(r, number) })
+			if err != nil {
+				return service.SeedAt("seed.relatedPersons", err)
+			}
+		}
+		return nil
+	}, nil
+}

@@ -1,0 +1,94 @@
+package demographics
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// searchReads bounds the records that one search reads at a time from other nodes, where
+// fifty reads in turn would be fifty round trips.
+const searchReads = 16
+
+// SearchPatients implements vertebrav1.DemographicsServer. A match whose record is not there is left out: what a superseded
+// number stands for may be in another shard, which is read at its own visible index.
+func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "SearchPatients", Admit: admitting(OpSearch, "", nil)}
+	return s.edge.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		search, err := ParseSearch(service.Parameters(r), c.Caller())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		query := search.Query()
+		found, err := c.Search(ctx, &query)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if found.TooMany {
+			return fhir.Answer{}, issues.TooManyMatches()
+		}
+		hits, err := s.hits(ctx, found)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		hits = slices.DeleteFunc(hits, func(h Hit) bool { return h.Record.Version == 0 })
+		answer, err := search.Bundle(hits, s.edge.Links(), s.edge.Now())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		for _, h := range hits {
+			c.About(record.Subject(h.Match.Of))
+		}
+		return answer, nil
+	})
+}
+
+// hits reads the records of all matches: where they are all on this node one after the
+// other, since to start a goroutine costs more than to read one.
+func (s *server) hits(ctx context.Context, found service.Found) (hits []Hit, err error) {
+	hits = make([]Hit, len(found.Matches))
+	read := func(ctx context.Context, i int) (err error) {
+		hits[i], err = matched(ctx, found, found.Matches[i])
+		return err
+	}
+	if found.Away {
+		return hits, s.edge.Each(ctx, len(hits), searchReads, read)
+	}
+	for i := range hits {
+		if err := read(ctx, i); err != nil {
+			return nil, err
+		}
+	}
+	return hits, nil
+}
+
+// matched reads the record that a match stands for, whose bytes outlive the view; a hit without a
+// record when there is none. A person who was merged twice was found under a number that is
+// superseded itself, and is answered under the last.
+func matched(ctx context.Context, found service.Found, match index.Match) (Hit, error) {
+	for range people.MaxHops {
+		var rec record.Record
+		err := found.Look(ctx, record.Subject(match.Of), func(r record.Reader) (err error) {
+			rec, _, err = r.Get(people.Key(fhir.Number(match.Of)))
+			return err
+		})
+		if err != nil || rec.Version == 0 {
+			return Hit{}, err
+		}
+		by, superseded := people.SupersededBy(rec)
+		if !superseded {
+			return Hit{Match: match, Record: rec}, nil
+		}
+		match.Of = string(by)
+	}
+	return Hit{}, nil // a circle: the others are found all the same
+}

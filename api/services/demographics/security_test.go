@@ -1,0 +1,168 @@
+package demographics_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/gjson"
+	"github.com/tidwall/sjson"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/services/demographics"
+	"vertebra/storage/record"
+)
+
+// TestLoadKeepsARestriction: a load that says nothing of confidentiality keeps what is stored, in each way to say
+// nothing; one that says something is taken at its word.
+func TestLoadKeepsARestriction(t *testing.T) {
+	as := func(security, pds string) string {
+		return resident{number: jane, names: named("usual", "Smith", "Jane"), birth: "1984-03-02", postcode: "LS1 6AE", security: security, pds: pds}.seed()
+	}
+	change := func(line, path string, value any) string {
+		if value == nil {
+			line, _ = sjson.Delete(line, path)
+		} else {
+			line, _ = sjson.Set(line, path, value)
+		}
+		return line
+	}
+	silent := map[string]string{
+		"no security": change(as("", ""), "resource.meta.security", nil), "an empty list": change(as("", ""), "resource.meta.security", []any{}),
+		"no meta": change(as("", ""), "resource.meta", nil), "null": strings.Replace(as("", ""), `[{"code":"U"}]`, "null", 1),
+		"an invalidated number": change(as("", `{"invalidated":true}`), "resource.meta", nil),
+		"a bare Patient":        gjson.Get(change(as("", ""), "resource.meta", nil), "resource").Raw,
+	}
+	for _, stored := range []string{"U", "R", "V"} {
+		lines := map[string]string{stored: as(stored, "")}
+		for what, line := range silent {
+			lines[what] = line
+		}
+		for _, other := range []string{"U", "R", "V"} {
+			lines["says "+other] = as(other, "")
+		}
+		for what, line := range lines {
+			s := newShelf()
+			s.load(t, as(stored, ""), line)
+			want := stored
+			if says, is := strings.CutPrefix(what, "says "); is {
+				want = says
+			}
+			rec := s.Records[patientKey(jane)]
+			standing, err := people.StandingOf(rec)
+			if err != nil || string(rune(standing.Security)) != want || want != "U" && gjson.GetBytes(rec.Body, "meta.security.0.code").String() != want {
+				t.Errorf("%s over %s: %c, %s, %v", what, stored, standing.Security, gjson.GetBytes(rec.Body, "meta"), err)
+			}
+			s.load(t, line)
+			if again := s.Records[patientKey(jane)].Version; again != rec.Version {
+				t.Errorf("%s over %s: loaded again, version %d becomes %d", what, stored, rec.Version, again)
+			}
+		}
+	}
+}
+
+// TestNewcomerBeginsRestricted: a create that asks for a restriction gets it, and a newborn is at least as restricted as its mother.
+func TestNewcomerBeginsRestricted(t *testing.T) {
+	for _, c := range []struct{ asked, mother, want string }{
+		{"", "", "U"}, {"U", "", "U"}, {"N", "", "U"}, {"R", "", "R"}, {"V", "", "V"},
+		{"", "U", "U"}, {"", "R", "R"}, {"U", "V", "V"}, {"V", "R", "V"},
+	} {
+		body, meta := newcomer, map[string]any{"security": []any{map[string]any{"code": c.asked}}}
+		if c.asked != "" {
+			body, _ = sjson.Set(newcomer, "meta", meta)
+		}
+		n, err := demographics.ParseCreate([]byte(body), noon())
+		if c.mother != "" {
+			bundle := birthBundle()
+			if c.asked != "" {
+				bundle, _ = sjson.Set(bundle, "entry.0.resource.meta", meta)
+			}
+			n, err = demographics.ParseBirth([]byte(bundle), false, noon())
+			if mother, born := n.Mother(); mother != anne || !born {
+				t.Errorf("the mother is %q", mother)
+			}
+			n = n.As(people.Security(c.mother[0]))
+		}
+		if err != nil {
+			t.Fatal(diagnostics(err))
+		}
+		s := newShelf()
+		answer, err := s.createAs(t, n, record.RequestID{1}, jane)
+		if err != nil {
+			t.Fatal(diagnostics(err))
+		}
+		if got := gjson.GetBytes(answer.Body, "meta.security.0.code").String(); got != c.want {
+			t.Errorf("%v: %s", c, got)
+		}
+		read, err := demographics.Read(s, access.Caller{Mode: access.HealthcareWorker}, jane)
+		if err != nil || string(read.Body) != string(answer.Body) || gjson.GetBytes(read.Body, "address").Exists() != (c.want == "U") {
+			t.Errorf("%v: created %s, read %s, %v", c, answer.Body, read.Body, err)
+		}
+		kin, err := demographics.RelatedPersons(s, access.Caller{Mode: access.HealthcareWorker}, jane, publicBase, noon())
+		if err != nil || strings.Contains(string(kin.Body), anne) != (c.mother == "U" && c.want == "U") {
+			t.Errorf("%v: related people %s, %v", c, kin.Body, err)
+		}
+	}
+}
+
+// TestMergeBesideALoad: a person who is loaded for the first time, or as less restricted, while a restricted number is merged
+// into theirs, is looked at again. Else the load would end the restriction that the merge has just noted.
+func TestMergeBesideALoad(t *testing.T) {
+	parse := func(p resident) demographics.Seed {
+		p.names, p.birth = named("usual", "Smith", "Jane"), "1984-03-02"
+		seed, err := demographics.ParseSeed([]byte(p.seed()))
+		if err != nil {
+			t.Fatal(diagnostics(err))
+		}
+		return seed
+	}
+	for _, before := range []string{"", "V"} {
+		s := newShelf()
+		if before != "" {
+			s.load(t, resident{number: retained, names: named("usual", "Smith", "Jane"), birth: "1984-03-02", security: before}.seed())
+		}
+		load, err := demographics.Load(s, parse(resident{number: retained, security: "U"}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		merge := parse(resident{number: merged, security: "R", pds: `{"supersededBy":"` + retained + `"}`})
+		_, err = demographics.Merge(s, merge)
+		var unnoted *demographics.UnnotedError
+		if !errors.As(err, &unnoted) {
+			t.Fatal(err)
+		}
+		note, _, err := merge.Noted(unnoted).NoteMerge(s, retained)
+		if err != nil || !s.apply(note) || s.apply(load.Mutation) {
+			t.Errorf("over %q: the load is made: %v", before, err)
+		}
+	}
+}
+
+// TestRestrictionEnded: the history of a record shows whose restriction ended, when, and whether a load said so.
+func TestRestrictionEnded(t *testing.T) {
+	for versions, want := range map[string]string{ // newest first; - says nothing
+		"U": "", "UU": "", "R": "", "RU": "", "VUR": "", "UR": "1 said", "-R": "1 silent", "U-V": "2 silent", "-UR": "2 said", "UU-": "",
+	} {
+		end, ended, err := demographics.RestrictionEnded(func(yield func(record.Record, error) bool) {
+			for i, code := range versions {
+				body := `{"resourceType":"Patient","meta":{"security":[{"code":"` + string(code) + `"}]}}`
+				if code == '-' {
+					body = `{"resourceType":"Patient","meta":{}}`
+				}
+				attributes, err := demographics.Attributes([]byte(body), people.Status{})
+				if !yield(record.Record{Version: 1, Time: int64(i + 1), Attributes: attributes, Body: []byte(body)}, err) {
+					return
+				}
+			}
+		})
+		got := ""
+		if ended {
+			got = fmt.Sprint(end.At.UnixMicro(), map[bool]string{true: " silent", false: " said"}[end.Silent])
+		}
+		if got != want || err != nil {
+			t.Errorf("%s: %q, want %q, %v", versions, got, want, err)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package demographics
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// Service declares the people's own records.
+func Service() service.Service {
+	return service.Service{
+		Name: "demographics", Prefix: basePath, Uncorrelated: true, OnTrust: true, Access: table, Seed: seedPeople,
+		Stored: service.Stored{
+			Queries:     map[string]index.QueryMaker{QueryName: DecodeQuery},
+			Profiles:    map[record.Table]*index.Profile{record.Demographics: Profile()},
+			Documents:   map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
+			Protections: map[record.Table]service.Protection{record.Demographics: restrictAgain},
+		},
+		Errors: []service.Row{
+			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
+			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
+			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
+			{Name: "demographics.UnnotedError", Is: service.Is[*UnnotedError], Fault: true}, // LoadMerged notes it
+			{Name: "demographics.UnaskedError", Is: service.Is[*UnaskedError], Fault: true}, // LoadMerged asks
+			service.Fault("demographics.ErrNoNumber", ErrNoNumber),
+			service.Fault("demographics.ErrBadQuery", ErrBadQuery),
+			service.Corrupt("demographics.ErrCorruptClaim", ErrCorruptClaim),
+		},
+	}
+}
+
+// Serve returns the service's operations. numbers allocates the NHS number of a new person. sandbox: a call about Coverage
+// without a token is the covered person's own, as the public sandbox has it.
+func Serve(e service.Edge, numbers func() (fhir.Number, error), sandbox bool) vertebrav1.DemographicsServer {
+	return &server{edge: e, numbers: numbers, sandbox: sandbox}
+}
+
+type server struct {
+	vertebrav1.UnsafeDemographicsServer
+	edge    service.Edge
+	numbers func() (fhir.Number, error)
+	sandbox bool
+}
+
+// admitting is the service's admission to one operation, on the person that the path names; "" where it names none. Over gRPC
+// a body says its own content type.
+func admitting(op Operation, number string, body *httpbody.HttpBody) service.Admission {
+	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+		return Admit(op, Headers{
+			RequestID: header.Get("X-Request-Id"), SessionRole: header.Get("Nhsd-Session-Urid"),
+			IfMatch: header.Get("If-Match"), ContentType: typeOf(body, header.Get),
+		}, number, identify)
+	}
+}
+
+// typeOf is the content type of a request's body.
+func typeOf(body *httpbody.HttpBody, header func(string) string) string {
+	if t := body.GetContentType(); t != "" {
+		return t
+	}
+	return header("Content-Type")
+}
+
+// ReadPatient implements vertebrav1.DemographicsServer.
+func (s *server) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientRequest) (*httpbody.HttpBody, error) {
+	read := service.Operation{Name: "ReadPatient", Admit: admitting(OpRetrieve, r.GetNhsNumber(), nil)}
+	return s.edge.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return c.ReadPerson(ctx, fhir.Number(r.GetNhsNumber()), ReadRetained)
+	})
+}
+
+// ReadRelatedPersons implements vertebrav1.DemographicsServer.
+func (s *server) ReadRelatedPersons(ctx context.Context, r *vertebrav1.ReadRelatedPersonsRequest) (*httpbody.HttpBody, error) {
+	read := service.Operation{Name: "ReadRelatedPersons", Admit: admitting(OpRelatedPersons, r.GetNhsNumber(), nil)}
+	return s.edge.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		now := s.edge.Now()
+		return c.ReadPerson(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+			return RetainedRelatedPersons(r, caller, n, s.edge.Links(), now)
+		})
+	})
+}
+
+// asCovered is admission to Coverage. A call without a token says by the number that it asks about whose it is, in the sandbox.
+func (s *server) asCovered(admit service.Admission, about func() (string, error)) service.Admission {
+	if !s.sandbox {
+		return admit
+	}
+	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+		return admit(header, func() (access.Caller, error) {
+			if _, sent := header("Authorization"); sent {
+				return identify()
+			}
+			number, err := about()
+			caller, known := access.PersonaCaller("patient-access:" + number)
+			if err != nil || !known { // the call says of nobody, which it is refused for
+				caller, _ = access.PersonaCaller("patient-access")
+			}
+			return caller, nil
+		})
+	}
+}
+
+// ReadCoverage implements vertebrav1.DemographicsServer.
+func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageRequest) (*httpbody.HttpBody, error) {
+	about := func() (string, error) { return CoverageNumber(service.Parameters(r)) }
+	read := service.Operation{Name: "ReadCoverage", Admit: s.asCovered(admitting(OpReadCoverage, "", nil), about)}
+	return s.edge.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		number, err := about()
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		n, err := Asked(OpReadCoverage, c.Caller(), number)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		now := s.edge.Now()
+		return c.ReadPerson(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+			return RetainedCoverage(r, n, s.edge.Links(), now)
+		})
+	})
+}
+
+// ReplaceCoverage implements vertebrav1.DemographicsServer.
+func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCoverageRequest) (*httpbody.HttpBody, error) {
+	body := r.GetBody()
+	about := func() (string, error) { return CoverageSubscriber(body.GetData()) }
+	replace := service.Operation{Name: "ReplaceCoverage", Writes: true, Admit: s.asCovered(admitting(OpReplaceCoverage, "", body), about)}
+	return s.edge.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		number, err := about()
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		asked, err := Asked(OpReplaceCoverage, c.Caller(), number)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		request := CoverageRequest{Caller: c.Caller(), IfMatch: c.Header("If-Match"), Body: body.GetData(), Links: s.edge.Links(),
+			Now: s.edge.Now(), RequestID: c.Request(body.GetData())}
+		return c.DecidePerson(ctx, asked, request.RequestID,
+			func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
+				request := request
+				request.Retained = n
+				return ReplaceCoverage(r, request)
+			},
+			func(r record.Reader, o record.Outcome) (fhir.Answer, error) { // whatever has become of the person's number since
+				rec, err := versionOf(r, record.Key{Subject: o.Subject, Table: record.Coverages}, o.Version)
+				if err != nil {
+					return fhir.Answer{}, err
+				}
+				return WrittenCoverage(rec, int(o.Status), request.Links, request.Now), nil
+			})
+	})
+}

@@ -1,0 +1,127 @@
+package demographics
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// PatchPatient implements vertebrav1.DemographicsServer.
+func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientRequest) (*httpbody.HttpBody, error) {
+	number, body := r.GetNhsNumber(), r.GetBody()
+	patch := service.Operation{Name: "PatchPatient", Writes: true, Admit: admitting(OpUpdate, number, body)}
+	return s.edge.Serve(ctx, patch, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		r, asked, err := PatchRequest{
+			Caller: c.Caller(), Number: number, IfMatch: c.Header("If-Match"), ContentType: typeOf(body, c.Header), Body: body.GetData(),
+			RequestID: c.Request(body.GetData()),
+		}.Begin(s.edge)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return c.DecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(r.Caller))
+	})
+}
+
+// Begin returns the request with the time and the ids that its rule needs, and the number that it asks for, if the caller may.
+func (req PatchRequest) Begin(from service.Cluster) (PatchRequest, fhir.Number, error) {
+	asked, err := Asked(OpUpdate, req.Caller, req.Number)
+	req.Requested, req.Now, req.NewID = req.Number, from.Now(), newIDs(from.Random())
+	return req, asked, err
+}
+
+// newIDs makes object ids: eight upper-case hexadecimal digits, random, since
+// ids that count would say how many there are. A source that fails repeats itself,
+// and the rules then tell the ids apart themselves.
+func newIDs(random io.Reader) func() string {
+	return func() string {
+		var bits [4]byte
+		_, _ = io.ReadFull(random, bits[:])
+		return fmt.Sprintf("%08X", bits)
+	}
+}
+
+// CreatePatient implements vertebrav1.DemographicsServer.
+func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientRequest) (*httpbody.HttpBody, error) {
+	body := r.GetBody()
+	create := service.Operation{Name: "CreatePatient", Writes: true, Admit: admitting(OpCreate, "", body)}
+	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		newcomer, err := ParseCreate(body.GetData(), s.edge.Now())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.create(ctx, c, newcomer, body.GetData())
+	})
+}
+
+// ProcessBirthDetails implements vertebrav1.DemographicsServer.
+func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessBirthDetailsRequest) (*httpbody.HttpBody, error) {
+	body := r.GetBody()
+	create := service.Operation{Name: "ProcessBirthDetails", Writes: true, Admit: admitting(OpCreateAtBirth, "", body)}
+	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		ignore, err := IgnoresPotential(r.GetIgnorePotentialMatches())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		newcomer, err := ParseBirth(body.GetData(), ignore, s.edge.Now())
+		c.AboutNamed() // the mother too, though nothing of hers need be read
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.create(ctx, c, newcomer, body.GetData())
+	})
+}
+
+// ReplayPatient answers a repeated request with the version of the Patient that
+// the first was answered with, as this caller may see it by now.
+func ReplayPatient(caller access.Caller) func(record.Reader, record.Outcome) (fhir.Answer, error) {
+	return func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+		key := people.Key(fhir.Number(o.Subject))
+		rec, err := versionOf(r, key, o.Version)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		now, _, err := r.Get(key)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		body, err := View(caller, rec, now)
+		answer := fhir.Answer{Status: int(o.Status), Version: rec.Version, Body: body}
+		if len(o.Note) > 0 {
+			answer.Header = map[string]string{NotificationHeader: string(o.Note)}
+		}
+		return answer, err
+	}
+}
+
+// versionOf returns one version of a record. What keeps its history has it; a
+// record that does not, or was replaced by a load, is answered as it is now.
+func versionOf(r record.Reader, key record.Key, version uint64) (record.Record, error) {
+	now, ok, err := r.Get(key)
+	switch {
+	case err != nil:
+		return record.Record{}, err
+	case !ok:
+		return record.Record{}, issues.ResourceNotFound()
+	case now.Version == version:
+		return now, nil
+	}
+	for rec, err := range r.History(key) {
+		if err != nil {
+			return record.Record{}, err
+		}
+		if rec.Version == version {
+			return rec, nil
+		}
+	}
+	return now, nil
+}

@@ -1,0 +1,41 @@
+package demographics
+
+import (
+	"bytes"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// Earlier builds stored people as the file of a load had them. Most of that is made up for by the search record
+// (Person.searched), and the Patient stays as clients have read it. But no search answer showed a name without a usual one
+// beside it, an address without a use, or a death without its day: Repair gives those the form that a load gives them now.
+
+// IsWhole reports whether a stored person has nothing that Repair would change.
+func IsWhole(rec record.Record) bool {
+	patient, err := fhir.ParseJSON(rec.Body)
+	if err != nil {
+		return true // nothing can be done about it
+	}
+	before := patient.JSON()
+	repair(patient, nil)
+	return bytes.Equal(before, patient.JSON())
+}
+
+// Repair decides what a stored person gets, with a new version. It tells nobody, since nothing happened to the person.
+func Repair(r record.Reader, n fhir.Number) (m record.Mutation, err error) {
+	rec, found, err := r.Get(people.Key(n))
+	if err != nil || !found || IsWhole(rec) {
+		return m, err
+	}
+	m.Reads = append(m.Reads, record.Read{Key: rec.Key, Version: rec.Version})
+	_, err = rewrite(r, &m, rec, rec.Version+1, repair)
+	return m, err
+}
+
+func repair(patient *fhir.Value, _ *Register) {
+	f := seedForm{Seed: &Seed{}, patient: patient}
+	_ = f.readDeath() // dates that cannot be stay as they are
+	f.nameUses()
+}

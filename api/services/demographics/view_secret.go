@@ -1,0 +1,86 @@
+package demographics
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+)
+
+// extensionRemoval is what the URL of a removal from registration ends in, with an older prefix too.
+const extensionRemoval = "/Extension-PDS-RemovalFromRegistration"
+
+func isRemoval(url string) bool { return strings.HasSuffix(url, extensionRemoval) }
+
+// isInternalRemoval reports whether an extension says why a Patient was removed from
+// registration with a code that ordinary callers are not told (contract 1.8).
+func isInternalRemoval(extension []byte) bool {
+	if !isRemoval(fhir.MemberText(extension, "url")) {
+		return false
+	}
+	internal := false
+	each(gjson.GetBytes(extension, "extension"), func(part gjson.Result) {
+		code := part.Get("valueCodeableConcept.coding.0.code")
+		internal = internal || code.Exists() && !publicRemoval(code.Str)
+	})
+	return internal
+}
+
+func publicRemoval(code string) bool {
+	switch code {
+	case "DEA", "EMB", "SCT", "NIT", "TRA", "ORR":
+		return true
+	}
+	return false
+}
+
+// withoutSecrets returns a Patient without what an application of those attributes is not told;
+// placeless also without a removal from registration, which says in which country somebody lives.
+// It is the one view that decodes: one person in thousands has such a reason for removal, few
+// applications read consents, and what is stored keeps all of it for those who may see it.
+func withoutSecrets(body []byte, told access.Attributes, placeless bool) ([]byte, error) {
+	tree, err := fhir.ParseJSON(body)
+	if err != nil {
+		return nil, fmt.Errorf("demographics: stored Patient: %w", err)
+	}
+	if !told.Has(access.ConfidentialRemovals) {
+		publishRemoval(tree)
+	}
+	if list := tree.Get("extension"); list != nil {
+		list.Items = slices.DeleteFunc(list.Items, func(e *fhir.Value) bool {
+			return untoldConsent(e) || placeless && isRemoval(e.Get("url").Str())
+		})
+		if len(list.Items) == 0 {
+			tree.Delete("extension")
+		}
+	}
+	return tree.JSON(), nil
+}
+
+// untoldConsent: only yes and no are returned, whoever asks (contract 1.8).
+func untoldConsent(e *fhir.Value) bool {
+	if !strings.HasSuffix(e.Get("url").Str(), "/consent.html") {
+		return false
+	}
+	value := codeOf(subExtension(e, "consentValue")).Str()
+	return value != "1" && value != "2"
+}
+
+func publishRemoval(patient *fhir.Value) {
+	for _, e := range patient.Get("extension").List() {
+		if !isRemoval(e.Get("url").Str()) {
+			continue
+		}
+		for _, part := range e.Get("extension").List() {
+			coding := part.Get("valueCodeableConcept").Get("coding").At(0)
+			if code := coding.Get("code"); code != nil && !publicRemoval(code.Str()) {
+				coding.Set("code", fhir.NewString("ORR"))
+				coding.Set("display", fhir.NewString("Other Reason"))
+			}
+		}
+	}
+}

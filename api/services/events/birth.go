@@ -1,0 +1,62 @@
+package events
+
+import (
+	"encoding/json"
+
+	"vertebra/api/framework/fact"
+	"vertebra/storage/record"
+)
+
+// A birth is told to those who asked about the mother, and to organisations. What is
+// known of the mother, and who asked about her, is in her shard, which need not be the
+// newborn's. So where the notification names her the newborn's shard tells hers, and
+// she decides on all of it: then a mailbox that is due the birth for both reasons gets
+// one copy. Without her number it reaches organisations only (contract 3.1).
+
+// birthDetail is what the mother's shard is told.
+type birthDetail struct {
+	ID           string            `json:"id"`
+	Number       string            `json:"number"`
+	Version      uint64            `json:"version"`
+	Attributes   []byte            `json:"attributes"`
+	Body         []byte            `json:"body"`
+	Notification fact.Notification `json:"notification"`
+}
+
+func (o *occasion) describeBirth() bool {
+	if o.fact.Kind == fact.BirthToMother {
+		return o.describeRelayed()
+	}
+	if err := json.Unmarshal(o.fact.Detail, &o.notification); err != nil {
+		return false
+	}
+	if o.fact.Related == "" || !o.people.after.known() {
+		o.family = fact.Birth
+		return true
+	}
+	baby := o.people.after
+	detail, err := json.Marshal(birthDetail{o.event.ID, baby.number, baby.version, baby.attributes, baby.body, o.notification})
+	if err != nil {
+		return false
+	}
+	o.relay = &fact.Fact{Kind: fact.BirthToMother, Of: record.Subject(o.fact.Related), Related: baby.number, Detail: detail}
+	return true
+}
+
+// describeRelayed is a birth in the mother's shard.
+func (o *occasion) describeRelayed() bool {
+	var d birthDetail
+	if err := json.Unmarshal(o.fact.Detail, &d); err != nil {
+		return false
+	}
+	baby, err := newPerson(record.Record{
+		Key:     record.Key{Subject: record.Subject(d.Number), Table: record.Demographics},
+		Version: d.Version, Attributes: d.Attributes, Body: d.Body,
+	})
+	if err != nil {
+		return false
+	}
+	o.mother, o.people = o.people.after, history{after: baby}
+	o.notification, o.event.ID, o.family = d.Notification, d.ID, fact.Birth
+	return true
+}

@@ -1,0 +1,313 @@
+package events
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/fact"
+)
+
+// The systems and profiles of the public examples.
+const (
+	careConnect    = "https://fhir.hl7.org.uk/STU3/StructureDefinition/CareConnect-"
+	careExtension  = "https://fhir.hl7.org.uk/STU3/StructureDefinition/Extension-CareConnect-"
+	spineExtension = "https://fhir.nhs.uk/STU3/StructureDefinition/Extension-"
+	spineCodes     = "https://fhir.nhs.uk/STU3/CodeSystem/"
+	numberSystem   = "https://fhir.nhs.uk/Id/nhs-number"
+	odsSystem      = "https://fhir.nhs.uk/Id/ods-organization-code"
+	nationalBody   = directoryPrefix + "X26"
+)
+
+// bundle is a message Bundle in the making.
+type bundle struct {
+	o       *occasion
+	event   string
+	made    int
+	entries []*fhir.Value
+}
+
+// bundle is the message that tells of a fact of our own under the name of an event:
+// the resources that the public examples have (contract 3.1). All ids in it follow from
+// the event's, so that a copy that is sent again is the same copy.
+func (o *occasion) bundle(event string) *fhir.Value {
+	b := &bundle{o: o, event: event}
+	id := b.uuid()
+	header := b.uuid()
+	b.entries = append(b.entries, nil) // the header, which names the focus
+	focus := b.resources()
+	b.entries[0] = entry(header, b.header(header, focus))
+	return object("resourceType", text("Bundle"), "id", text(id),
+		"meta", profile("http://hl7.org/fhir/STU3/StructureDefinition/Bundle"),
+		"type", text("message"), "entry", fhir.NewArray(b.entries...))
+}
+
+func (b *bundle) uuid() string {
+	b.made++
+	return uuidOf(b.o.event.ID, b.event, strconv.Itoa(b.made))
+}
+
+func entry(id string, resource *fhir.Value) *fhir.Value {
+	return object("fullUrl", text("urn:uuid:"+id), "resource", resource)
+}
+
+// add puts a resource into the bundle: its type, then members. It returns its id.
+func (b *bundle) add(id, kind string, members ...any) string {
+	v := object("resourceType", text(kind), "id", text(id), "meta", profile(careConnect+kind+"-1"))
+	v.Properties = append(v.Properties, object(members...).Properties...)
+	b.entries = append(b.entries, entry(id, v))
+	return id
+}
+
+func profile(url string) *fhir.Value { return object("profile", fhir.NewArray(text(url))) }
+
+func reference(id string) *fhir.Value { return object("reference", text("urn:uuid:"+id)) }
+
+func coding(system, code, display string) *fhir.Value {
+	c := object("system", text(system), "code", text(code))
+	if display != "" {
+		c.Set("display", text(display))
+	}
+	return c
+}
+
+func concept(codings ...*fhir.Value) *fhir.Value { return object("coding", fhir.NewArray(codings...)) }
+
+// header is the MessageHeader.
+func (b *bundle) header(id, focus string) *fhir.Value {
+	o := b.o
+	about := o.people.after
+	if o.mother.known() { // the routing demographics of a birth are the mother's
+		about = o.mother
+	}
+	meta := profile("https://fhir.nhs.uk/STU3/StructureDefinition/Event-MessageHeader-1")
+	meta.SetFirst("lastUpdated", text(instant(o.at)))
+	meta.SetFirst("versionId", text(strconv.FormatUint(max(o.people.after.version, 1), 10)))
+	t, _ := messageType(b.event)
+	return object("resourceType", text("MessageHeader"), "id", text(id), "meta", meta,
+		"extension", fhir.NewArray(routing(about), object("url", text(spineExtension+"MessageEventType-1"),
+			"valueCodeableConcept", concept(coding(spineCodes+"MessageEventType-1", "new", "New event message")))),
+		"event", coding(spineCodes+"EventType-1", b.event, t.Display),
+		"timestamp", text(instant(o.at)),
+		"source", object("contact", object("system", text("email"), "value", text("ssd.nationalservicedesk@nhs.net")),
+			"endpoint", text("urn:nhs:addressing:asid:"+ownASID)),
+		"responsible", object("reference", text(nationalBody), "display", text("NHS DIGITAL")),
+		"focus", fhir.NewArray(reference(focus)))
+}
+
+// routing is by whom and when born a receiver files the message.
+func routing(p person) *fhir.Value {
+	parts := fhir.NewArray(
+		object("url", text("nhsNumber"), "valueIdentifier", object("system", text(numberSystem), "value", text(p.number))))
+	if name := humanName(p); name != nil {
+		parts.Items = append(parts.Items, object("url", text("name"), "valueHumanName", name))
+	}
+	if p.birth != "" {
+		parts.Items = append(parts.Items, object("url", text("birthDateTime"), "valueDateTime", text(p.birth)))
+	}
+	return object("url", text(spineExtension+"RoutingDemographics-1"), "extension", parts)
+}
+
+// humanName is the usual name as STU3 messages have it.
+func humanName(p person) *fhir.Value {
+	var chosen gjson.Result
+	gjson.GetBytes(p.body, "name").ForEach(func(_, n gjson.Result) bool {
+		if !chosen.Exists() || n.Get("use").Str == "usual" {
+			chosen = n
+		}
+		return true
+	})
+	if !chosen.Exists() {
+		return nil
+	}
+	name := object("use", text("official"))
+	for _, member := range [...]string{"family", "given", "prefix"} {
+		if v := parsed(chosen.Get(member)); v != nil {
+			name.Set(member, v)
+		}
+	}
+	return name
+}
+
+// parsed is a part of a stored Patient as a Value; nil when it is not there.
+func parsed(r gjson.Result) *fhir.Value {
+	if !r.Exists() {
+		return nil
+	}
+	v, err := fhir.ParseJSON([]byte(r.Raw))
+	if err != nil {
+		return nil
+	}
+	return v
+}
+
+// resources adds what stands behind the header and returns the id of the focus.
+func (b *bundle) resources() (focus string) {
+	switch b.o.family {
+	case fact.GPChange:
+		return b.changeOfGP()
+	case fact.AddressChange:
+		b.service(nationalBody)
+		patient := b.uuid()
+		focus = b.communication(b.o.people.after, patient)
+		// The address that was left, and the one that was moved to.
+		list := fhir.NewArray()
+		for _, a := range [...]*fhir.Value{
+			address(homeAddress(gjson.GetBytes(b.o.people.before.body, "address")), "old"),
+			address(homeAddress(gjson.GetBytes(b.o.people.after.body, "address")), "home"),
+		} {
+			if a != nil {
+				list.Items = append(list.Items, a)
+			}
+		}
+		b.patient(patient, b.o.people.after, "address", list)
+		return focus
+	case fact.Death:
+		return b.death()
+	case fact.Birth:
+		return b.birth()
+	}
+	return b.recordChange()
+}
+
+// service is that of demographics, provided by an organisation.
+func (b *bundle) service(provider string) {
+	const types = spineCodes + "EMS-HealthcareServiceType-1"
+	b.add(b.uuid(), "HealthcareService",
+		"identifier", fhir.NewArray(object("system", text(types), "value", text("PDS"))),
+		"providedBy", object("reference", text(provider)),
+		"type", fhir.NewArray(concept(coding(types, "PDS", "Personal Demographics Service"))))
+}
+
+// communication is the focus: that a Patient of the bundle is told of.
+func (b *bundle) communication(p person, patient string) string {
+	about := reference(patient)
+	// FAMILY, Given.
+	name := humanName(p)
+	about.Set("display", text(strings.TrimSuffix(name.Get("family").Str()+", "+name.Get("given").At(0).Str(), ", ")))
+	return b.add(b.uuid(), "Communication", "status", text("completed"), "subject", about, "sent", text(instant(b.o.at)),
+		"payload", fhir.NewArray(object("contentReference", about)))
+}
+
+// patient adds a Patient: identifier, name, gender and birth date, and what more the
+// event says.
+func (b *bundle) patient(id string, p person, members ...any) string {
+	pairs := []any{"identifier", fhir.NewArray(object("extension", fhir.NewArray(object("url", text(careExtension+"NHSNumberVerificationStatus-1"),
+		"valueCodeableConcept", concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-NHSNumberVerificationStatus-1", "01", "Number present and verified")))),
+		"system", text(numberSystem), "value", text(p.number)))}
+	if name := humanName(p); name != nil {
+		pairs = append(pairs, "name", fhir.NewArray(name))
+	}
+	for _, member := range [...]string{"gender", "birthDate"} {
+		if v := parsed(gjson.GetBytes(p.body, member)); v != nil {
+			pairs = append(pairs, member, v)
+		}
+	}
+	for i := 0; i+1 < len(members); i += 2 {
+		if v := members[i+1].(*fhir.Value); v != nil {
+			pairs = append(pairs, members[i], v)
+		}
+	}
+	return b.add(id, "Patient", pairs...)
+}
+
+// organisation adds one by its code.
+func (b *bundle) organisation(id, ods, name string) string {
+	members := []any{"identifier", fhir.NewArray(object("system", text(odsSystem), "value", text(ods)))}
+	if name != "" {
+		members = append(members, "name", text(name))
+	}
+	return b.add(id, "Organization", members...)
+}
+
+// changeOfGP: the Patient with the practice, and the registration that has ended.
+func (b *bundle) changeOfGP() (focus string) {
+	now, before := b.o.people.after, b.o.people.before
+	b.service(nationalBody)
+	patient, practice := b.uuid(), b.uuid()
+	focus = b.communication(now, patient)
+	if now.practice == "" {
+		b.patient(patient, now, "address", b.home(now))
+	} else {
+		b.patient(patient, now, "address", b.home(now), "generalPractitioner", fhir.NewArray(reference(practice)))
+		b.organisation(practice, now.practice, "")
+	}
+	if before.practice == "" {
+		return focus
+	}
+	former, period := b.uuid(), object("end", text(instant(b.o.at)))
+	if start := gjson.GetBytes(before.body, "generalPractitioner.0.identifier.period.start"); start.Exists() {
+		period.SetFirst("start", text(start.String()))
+	}
+	b.add(b.uuid(), "EpisodeOfCare", "status", text("finished"),
+		"type", fhir.NewArray(concept(coding(spineCodes+"EMS-PDS-PatientCareProvisionType-1", "1", "Primary care"))),
+		"patient", reference(patient), "managingOrganization", reference(former), "period", period)
+	b.organisation(former, before.practice, "")
+	return focus
+}
+
+// home is the address at which the person lives.
+func (b *bundle) home(p person) *fhir.Value {
+	if a := address(homeAddress(gjson.GetBytes(p.body, "address")), "home"); a != nil {
+		return fhir.NewArray(a)
+	}
+	return nil
+}
+
+func address(a gjson.Result, use string) *fhir.Value {
+	if !a.Exists() {
+		return nil
+	}
+	v := object("use", text(use))
+	for _, member := range [...]string{"line", "postalCode", "period"} {
+		if part := parsed(a.Get(member)); part != nil {
+			v.Set(member, part)
+		}
+	}
+	return v
+}
+
+// death: informal (1), formal (2) or removed (U).
+func (b *bundle) death() (focus string) {
+	p := b.o.people.after
+	patient, body := b.uuid(), b.uuid()
+	focus = b.communication(p, patient)
+	members := []any{"deceasedDateTime", parsed(gjson.GetBytes(p.body, "deceasedDateTime"))}
+	if status := deathStatus(p); status != "" {
+		members = append(members, "extension", fhir.NewArray(object("url", text(careExtension+"DeathNotificationStatus-1"),
+			"extension", fhir.NewArray(object("url", text("deathNotificationStatus"), "valueCodeableConcept",
+				concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-DeathNotificationStatus-1", status, cmp.Or(map[string]string{"1": "Informal", "2": "Formal"}[status], "Removed"))))))))
+	}
+	b.patient(patient, p, members...)
+	b.organisation(body, "X26", "NHS DIGITAL")
+	b.service("urn:uuid:" + body)
+	return focus
+}
+
+// deathStatus is the code of a death notification; U when it was taken back.
+func deathStatus(p person) (code string) {
+	gjson.GetBytes(p.body, "extension").ForEach(func(_, e gjson.Result) bool {
+		if strings.HasSuffix(e.Get("url").Str, "DeathNotificationStatus") {
+			code = e.Get(`extension.#(url=="deathNotificationStatus").valueCodeableConcept.coding.0.code`).Str
+		}
+		return code == ""
+	})
+	if code == "" {
+		return "U"
+	}
+	return code
+}
+
+// recordChange: who it is, and who changed it. Of a superseded number it is that one.
+func (b *bundle) recordChange() (focus string) {
+	focus = b.uuid()
+	b.patient(focus, b.o.people.after)
+	b.add(b.uuid(), "Provenance", "target", fhir.NewArray(reference(focus)), "recorded", text(instant(b.o.at)),
+		"agent", fhir.NewArray(object(
+			"role", fhir.NewArray(concept(coding("http://hl7.org/fhir/v3/ParticipationType", "AUT", ""))),
+			"whoReference", object("reference", text(nationalBody)))))
+	return focus
+}

@@ -1,0 +1,367 @@
+package events_test
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/services/events"
+	"vertebra/storage/record"
+)
+
+// TestHook: the signature is that of the published test vector, and what waits for a URL
+// is sent in order, tried again later, and given up after days.
+func TestHook(t *testing.T) {
+	key := []byte{0x30, 0x82, 0x1f}
+	signed := events.SignHook(key, "msg_1", time.Unix(1614265330, 0), []byte(`{"test": 2432232314}`))
+	if signed["webhook-id"] != "msg_1" || signed["webhook-timestamp"] != "1614265330" || !strings.HasPrefix(signed["webhook-signature"], "v1,") {
+		t.Error(signed)
+	}
+	s := newShelf()
+	for batch := range 2 {
+		m := record.Mutation{Subject: events.HookSubject("h")}
+		for n := range 2 {
+			notice := events.Notice{ID: fmt.Sprint(batch, n), Hook: "h", Body: []byte("x")}
+			body, _ := notice.Encode()
+			if err := events.QueueHook(s, notice, body, &m, s.time); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.apply(t, m)
+	}
+	state := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+	for _, want := range []string{"0 0", "0 1", "1 0", "1 1"} {
+		for taken := range 2 {
+			first, err := events.FirstOfHook(s, state)
+			if err != nil || len(first) == 0 || first[0].ID != want {
+				t.Fatalf("%+v %v, want %q", first, err, want)
+			}
+			m, err := events.HookSent(s, state, events.Sent{Taken: taken, Failed: taken == 0}, s.time)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var due time.Duration = -1
+			for _, w := range m.Writes {
+				if w.Key == state && len(w.Postings) == 1 {
+					at, _ := w.Postings[0].Due()
+					due = time.UnixMicro(at).Sub(s.time)
+				}
+			}
+			if at := [...]time.Duration{time.Second, 0}[taken]; due != at {
+				t.Errorf("%q taken %d: due after %v", want, taken, due)
+			}
+			s.apply(t, m)
+		}
+	}
+	last, err := events.HookSent(s, state, events.Sent{Taken: 0, Failed: false}, s.time)
+	if err != nil || len(last.Writes[0].Postings) > 0 {
+		t.Error("it comes due although nothing waits:", err)
+	}
+	s.apply(t, last)
+	more := record.Mutation{Subject: events.HookSubject("h")}
+	if err := events.QueueHook(s, events.Notice{Hook: "h"}, nil, &more, s.time); err != nil || len(more.Writes) != 1 {
+		t.Error("what comes after a rest wakes it:", err)
+	}
+	if first, _ := events.FirstOfHook(s, state); len(first) > 0 {
+		t.Error("nothing waits any more")
+	}
+}
+
+// controlGroup is a shelf of which only the control group can be read.
+type controlGroup struct{ *shelf }
+
+func (c controlGroup) Get(k record.Key) (record.Record, bool, error) {
+	if k.Slot() != events.Register.Slot() {
+		return record.Record{}, false, errors.New("another shard")
+	}
+	return c.shelf.Get(k)
+}
+
+// TestEndOfNoHook: an operator who names something else is told that it is no webhook.
+func TestEndOfNoHook(t *testing.T) {
+	s := newShelf()
+	about, of := s.subscribe(t, explicit+"pds-change-of-gp-1", "A"), s.subscribe(t, generic("COUNTRYCODE", "E92000001", "pds-change-of-gp-1"), "A")
+	for _, id := range []string{"", about, of} {
+		if _, err := events.EndHook(controlGroup{s}, id); !errors.Is(err, events.ErrBadHook) {
+			t.Errorf("%q: %v", id, err)
+		}
+	}
+}
+
+// TestHooksAreListed: page by page.
+func TestHooksAreListed(t *testing.T) {
+	s := newShelf()
+	for i := range events.PageSize + 1 {
+		m, err := events.NewHook(s, fmt.Sprintf("%03d", i), "eventType=pds-change-of-gp-2", "https://h", nil, s.time)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
+	first, err1 := events.ListHooks(s, "")
+	rest, err2 := events.ListHooks(s, first[len(first)-1].ID)
+	if err := errors.Join(err1, err2); err != nil || len(first) != events.PageSize || len(rest) != 1 || rest[0].ID != "100" {
+		t.Errorf("%d and %d, %v", len(first), len(rest), err)
+	}
+}
+
+// TestHookIsNotPutOff: what comes while a URL rests after a failure, or while a try is
+// under way, changes nothing about when it is tried.
+func TestHookIsNotPutOff(t *testing.T) {
+	s := newShelf()
+	queue := func() record.Mutation {
+		m := record.Mutation{Subject: events.HookSubject("h")}
+		if err := events.QueueHook(s, events.Notice{Hook: "h"}, nil, &m, s.time); err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+		return m
+	}
+	queue()
+	m, err := events.HookSent(s, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.Sent{Taken: 0, Failed: true}, s.time)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.apply(t, m)
+	for range 10 {
+		s.time = s.time.Add(time.Second)
+		if m := queue(); len(m.Writes) != 0 || len(m.Appends) != 1 {
+			t.Fatalf("%d writes", len(m.Writes))
+		}
+	}
+}
+
+// TestHookIsToldOfWhatComesMeanwhile: a signal that is added while it is decided that none
+// is left is sent.
+func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
+	s := newShelf()
+	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+	queue := func() {
+		m := record.Mutation{Subject: key.Subject}
+		if err := events.QueueHook(s, events.Notice{Hook: "h"}, nil, &m, s.time); err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
+	queue()
+	m, err := events.HookSent(s, key, events.Sent{Taken: 1, Failed: false}, s.time)
+	if err != nil {
+		t.Fatal(err)
+	}
+	queue()
+	s.apply(t, m)
+	if state := m.Writes[len(m.Writes)-1]; state.Key != key || len(state.Postings) != 1 {
+		t.Error("a signal waits, and nothing comes due")
+	}
+}
+
+// TestHookTakesSome: what a URL took before it failed goes, and its wait begins anew.
+func TestHookTakesSome(t *testing.T) {
+	s := newShelf()
+	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+	for i := range 100 {
+		m := record.Mutation{Subject: key.Subject}
+		n := events.Notice{ID: fmt.Sprint(i), Hook: "h", Body: make([]byte, 8<<10)}
+		body, _ := n.Encode()
+		if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
+	for range 3 {
+		m, err := events.HookSent(s, key, events.Sent{Taken: 0, Failed: true}, s.time)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
+	first, err := events.FirstOfHook(s, key)
+	if err != nil || len(first) != 31 { // and not more than 256 KiB
+		t.Fatal(len(first), err)
+	}
+	m, err := events.HookSent(s, key, events.Sent{Taken: 30, Failed: true}, s.time)
+	if err != nil {
+		t.Fatal(err)
+	}
+	state := m.Writes[len(m.Writes)-1]
+	if at, _ := state.Postings[0].Due(); at != s.time.Add(time.Second).UnixMicro() {
+		t.Errorf("due at %d", at)
+	}
+	s.apply(t, m)
+	if next, err := events.FirstOfHook(s, key); err != nil || next[0].ID != "30" {
+		t.Error(next[0].ID, err)
+	}
+}
+
+// refuse lets time pass in which the URL is tried every hour and takes nothing.
+func refuse(t *testing.T, s *shelf, key record.Key, hours int) {
+	t.Helper()
+	for range hours {
+		s.time = s.time.Add(time.Hour)
+		m, err := events.HookSent(s, key, events.Sent{Taken: 0, Failed: true}, s.time)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
+}
+
+// TestHookAfterAPause: what waited for days because the cluster stood still is sent. A URL that
+// does not take it then has three days.
+func TestHookAfterAPause(t *testing.T) {
+	s := newShelf()
+	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+	for range 100 {
+		m := record.Mutation{Subject: key.Subject}
+		n := events.Notice{Hook: "h"}
+		body, _ := n.Encode()
+		if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
+	refuse(t, s, key, 1)
+	s.time = s.time.Add(10 * 24 * time.Hour)
+	first, err := events.FirstOfHook(s, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := events.HookSent(s, key, events.Sent{Taken: len(first), Failed: false}, s.time)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.apply(t, m)
+	if rest, err := events.FirstOfHook(s, key); err != nil || len(first)+len(rest) != 100 || len(s.events) > 0 {
+		t.Errorf("%d were sent, %d are next, %d were given up, %v", len(first), len(rest), len(s.events), err)
+	}
+	refuse(t, s, key, 72)
+	if len(s.events) > 0 {
+		t.Errorf("%d were given up within three days", len(s.events))
+	}
+	if refuse(t, s, key, 1); len(s.events) != 100-len(first) {
+		t.Errorf("%d were given up after three days", len(s.events))
+	}
+}
+
+// TestHookGivesUp: a URL that takes nothing loses what has waited for three days, and no
+// more; each is an event, so that it becomes a dead letter.
+func TestHookGivesUp(t *testing.T) {
+	s := newShelf()
+	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+	for day := range 5 {
+		m := record.Mutation{Subject: key.Subject}
+		n := events.Notice{ID: fmt.Sprint(day), Hook: "h"}
+		body, _ := n.Encode()
+		if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+		refuse(t, s, key, 24)
+	}
+	refuse(t, s, key, 1)
+	var lost []string
+	for _, e := range s.events {
+		n, err := events.DecodeNotice(e.Body)
+		if err != nil || e.Type != events.GivenUp || e.Subject != key.Subject || n.GivenUp == "" {
+			t.Errorf("%s %+v %v", e.Type, n, err)
+		}
+		lost = append(lost, n.ID)
+	}
+	if first, _ := events.FirstOfHook(s, key); len(first) != 2 || first[0].ID != "3" || !slices.Equal(lost, []string{"0", "1", "2"}) {
+		t.Errorf("given up %q, next are %+v", lost, first)
+	}
+}
+
+// TestHookThatDoesNotKeepUp: what waits for a URL that takes less than comes is bounded, whether that fails or
+// not; and what has waited too long is not waited for with a request each time.
+func TestHookThatDoesNotKeepUp(t *testing.T) {
+	for _, taken := range []int{0, 1} {
+		s := newShelf()
+		key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+		queue := func(count int) {
+			m := record.Mutation{Subject: key.Subject}
+			for range count {
+				n := events.Notice{Hook: "h", Body: make([]byte, 8<<10)}
+				body, _ := n.Encode()
+				if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.apply(t, m)
+		}
+		queue(100)
+		refuse(t, s, key, 72)
+		s.time = s.time.Add(time.Hour)
+		queue(10)
+		if hook, since, err := events.HookWaits(s, key); err != nil || hook != "h" || s.time.Sub(since) != 73*time.Hour {
+			t.Errorf("%s waits since %v, %v", hook, since, err)
+		}
+		tries := 0
+		for round := range 5 {
+			first, err := events.FirstOfHook(s, key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			took := min(taken, len(first))
+			if len(first) > 0 {
+				tries++
+			}
+			m, err := events.HookSent(s, key, events.Sent{Taken: took, Failed: len(first) > 0 && taken == 0}, s.time)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.apply(t, m)
+			at, _ := m.Writes[len(m.Writes)-1].Postings[0].Due()
+			if rests := at > s.time.UnixMicro(); rests != (taken == 0 && round >= 3) {
+				t.Errorf("round %d: rests %v", round, rests)
+			}
+		}
+		if first, err := events.FirstOfHook(s, key); err != nil || len(first) != 10-taken || len(s.events) != 100-taken || tries != 2 {
+			t.Errorf("%d taken: %d wait, %d given up, %d tries, %v", taken, len(first), len(s.events), tries, err)
+		}
+	}
+}
+
+// TestTransferIsGivenUp: a large message whose parts are gone is no success.
+func TestTransferIsGivenUp(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		s := newShelf()
+		m := record.Mutation{Subject: "mailbox"}
+		if err := events.BeginTransfer(s, m.Subject, events.Notice{ID: "1", Mailbox: "A", Parts: &events.Parts{Of: number, Count: 1}}, &m, s.time); err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+		m, err := events.EndTransfer(s, m.Writes[0].Key, lost)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+		if given := len(s.events) == 1 && s.events[0].Type == events.GivenUp; given != lost {
+			t.Errorf("lost %v: %+v", lost, s.events)
+		}
+	}
+}
+
+// TestLargeMessagesCanBeSentAgain: the parts of one are there for weeks after it became a dead letter, even if a
+// replay of the last day that its event is kept made it one.
+func TestLargeMessagesCanBeSentAgain(t *testing.T) {
+	s := newShelf()
+	random := make([]byte, 60<<10)
+	_, _ = s.drawn.Read(random)
+	p, err := events.ParseMessage([]byte(strings.Replace(hearing, `"family":"Q"`, `"family":"`+base64.StdEncoding.EncodeToString(random)+`"`, 1)), caller)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const replayed, tried, letter = 7, 3, 14 // days
+	pieces := p.Pieces("1", s.time)
+	if len(pieces) == 0 {
+		t.Fatal("it is not in parts")
+	}
+	if at, _ := pieces[0].Writes[0].Postings[0].Due(); at < s.time.AddDate(0, 0, replayed+tried+letter).UnixMicro() {
+		t.Errorf("gone at %v", time.UnixMicro(at))
+	}
+}

@@ -1,0 +1,288 @@
+package events
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"regexp"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/storage/record"
+)
+
+// endpointForm is what a public endpoint looks like (contract 3.2).
+var endpointForm = regexp.MustCompile(`^(mesh://[\w]*\?workflow_id=[\w_.-]+|arn:aws:sqs:eu-west-2:\d{0,12}:[\w_.-]*)$`)
+
+// SubscribeScope lets an application have subscriptions to signals.
+const SubscribeScope = "mns:subscribe"
+
+// MaySubscribe reports, as an error, that a caller may not have subscriptions to signals.
+func MaySubscribe(caller access.Caller) error {
+	if table.Line("ListSignals").Admits(caller) {
+		return nil
+	}
+	return notOwner()
+}
+
+// SignalRequest is a subscription to signals that was found right.
+type SignalRequest struct {
+	resource *fhir.Value
+	filter   Filter
+}
+
+// ParseSignalRequest reads the body of POST (create) or PUT /subscriptions. What is wrong
+// is said of all fields at once.
+func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
+	v, err := parseJSON(body)
+	if err != nil {
+		return SignalRequest{}, err
+	}
+	q := SignalRequest{resource: v}
+	var f faults
+	var ok bool
+	f.check(v.Get("resourceType").Str() == "Subscription", "resourceType", "Please provide the correct resource type for this endpoint")
+	status := v.Get("status").Str()
+	f.check(status == "requested" || status == "active" && !create, "status", "Please provide a valid status")
+	f.check(isString(v.Get("reason")), "reason", "Please provide a valid reason")
+	q.filter, ok = ParseFilter(v.Get("criteria").Str())
+	f.check(ok, "criteria", "Please provide a valid criteria")
+	checkSignalChannel(&f, v.Get("channel"))
+	f.check(v.Get("end") == nil || isString(v.Get("end")), "end", "Please provide a valid end")
+	for _, holder := range [...]*fhir.Value{v, v.Get("channel")} {
+		h := holder.Get("hydration")
+		if h == nil {
+			continue
+		}
+		enabled, headers := h.Get("enabled"), h.Get("headers")
+		right := h.Kind == fhir.KindObject && (enabled == nil || enabled.Kind == fhir.KindBool) &&
+			(headers == nil || headers.Kind == fhir.KindObject || headers.Kind == fhir.KindArray)
+		f.check(right, "hydration", "Please provide a valid hydration")
+	}
+	return q, f.refusal()
+}
+
+// parseJSON reads a body of the service of signals.
+func parseJSON(body []byte) (*fhir.Value, error) {
+	if len(body) > MaxSubscriptionBytes {
+		return nil, TooLarge("64 KiB")
+	}
+	v, err := fhir.ParseJSON(body)
+	if err != nil || v.Kind != fhir.KindObject {
+		f := faults{}
+		message := "Please provide a valid body"
+		if limit := fhir.ExceededLimit(err); limit != 0 {
+			message += ": it has " + limit.String()
+		}
+		f.add("body", message)
+		return nil, f.refusal()
+	}
+	return v, nil
+}
+
+func checkSignalChannel(f *faults, c *fhir.Value) {
+	if c == nil || c.Kind != fhir.KindObject {
+		f.add("channel", "Please provide a valid channel")
+		return
+	}
+	f.check(c.Get("type").Str() == "message", "channel.type", "Please provide a valid channel type")
+	endpoint := c.Get("endpoint").Str()
+	f.check(len(endpoint) <= maxCriteriaBytes && endpointForm.MatchString(endpoint), "channel.endpoint", "Please provide a valid endpoint")
+	payload := c.Get("payload").Str()
+	f.check(payload == payloadEvent || payload == payloadBundle, "channel.payload", "Please provide a valid payload")
+}
+
+// The content types in which a signal can be had.
+const (
+	payloadEvent  = contentTypeJSON
+	payloadBundle = "application/fhir+json"
+)
+
+func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString }
+
+// subscription is the request as it is kept.
+func (q SignalRequest) subscription(id, owner string, created int64) Subscription {
+	v, channel := q.resource.Clone(), q.resource.Get("channel")
+	v.Set("status", text("active"))
+	v.Delete("id")
+	v.Delete("resourceType")
+	v.SetFirst("id", text(id))
+	v.SetFirst("resourceType", text("Subscription"))
+	return Subscription{ID: id, Service: Signals, Owner: owner, Created: created,
+		Criteria: v.Get("criteria").Str(), Endpoint: channel.Get("endpoint").Str(),
+		Payload: channel.Get("payload").Str(), Resource: v.JSON()}
+}
+
+// queueKey is what makes a queue's use for an event type unique. Mailboxes may repeat.
+func (q SignalRequest) queueKey() (record.Key, bool) {
+	return queueKey(q.resource.Get("channel").Get("endpoint").Str(), q.filter.Type)
+}
+
+func queueKey(endpoint, eventType string) (record.Key, bool) {
+	sum := sha256.Sum256([]byte(endpoint + "\x00" + eventType))
+	return record.Key{Subject: Register, Table: record.SubscriptionQueues, Rest: hex.EncodeToString(sum[:16])},
+		strings.HasPrefix(endpoint, "arn:")
+}
+
+// takeQueue has the queue be used by id, or refuses.
+func (q SignalRequest) takeQueue(r record.Reader, id string, m *record.Mutation) error {
+	key, ok := q.queueKey()
+	if !ok {
+		return nil
+	}
+	rec, found, err := r.Get(key)
+	switch {
+	case err != nil:
+		return err
+	case found && string(rec.Body) != id:
+		return NewRefusal(409, "A matching SQS subscription already exists with id: "+string(rec.Body))
+	}
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: rec.Version + 1, Body: []byte(id)})
+	return nil
+}
+
+// leaveQueue frees the queue of a subscription that is changed or deleted.
+func (h held) leaveQueue(r record.Reader, m *record.Mutation) error {
+	f, _ := ParseFilter(h.Criteria)
+	key, ok := queueKey(h.Endpoint, f.Type)
+	if !ok {
+		return nil
+	}
+	rec, found, err := r.Get(key)
+	if err != nil || !found {
+		return err
+	}
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
+	m.Writes = append(m.Writes, record.Write{Key: key})
+	return nil
+}
+
+// SubscribeSignals decides POST /subscriptions: 201 {"id"}.
+func SubscribeSignals(r record.Reader, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Decision, error) {
+	if err := checkSignal(r, q.filter.Type); err != nil {
+		return fhir.Decision{}, err
+	}
+	m, err := create(r, q.subscription(id, caller.Application, microseconds(now)), "")
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	if err := q.takeQueue(r, id, &m); err != nil {
+		return fhir.Decision{}, err
+	}
+	if err := startTestSignals(r, q.filter, now, &m); err != nil {
+		return fhir.Decision{}, err
+	}
+	m.Request, m.Outcome = request, record.Outcome{Status: 201, Subject: m.Subject, Note: []byte(id)}
+	return fhir.Decision{Mutation: m, Answer: identified(201, id)}, nil
+}
+
+// identified is {"id": id}.
+func identified(status int, id string) fhir.Answer {
+	return fhir.Answer{Status: status, ContentType: contentTypeJSON, Body: object("id", text(id)).JSON()}
+}
+
+// ReplaySignals is the answer to a repeated change of subscriptions to signals, or to a
+// repeated publish.
+func ReplaySignals(o record.Outcome) fhir.Answer {
+	if len(o.Note) == 0 {
+		return fhir.Answer{Status: int(o.Status)}
+	}
+	return identified(int(o.Status), string(o.Note))
+}
+
+// ReplaceSignals decides PUT /subscriptions/{id}: 204.
+func ReplaceSignals(r record.Reader, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Decision, error) {
+	h, err := ownedSignals(r, id, caller)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	if before, _ := ParseFilter(h.Criteria); before.Type != q.filter.Type { // one that is silent may be changed otherwise
+		if err := checkSignal(r, q.filter.Type); err != nil {
+			return fhir.Decision{}, err
+		}
+	}
+	body, err := q.subscription(h.ID, h.Owner, h.Created).encode()
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	m := record.Mutation{Subject: Register, Reads: h.reads, Writes: []record.Write{{Key: h.key, Version: h.version + 1, Body: body}}}
+	if err := h.moveQueue(r, q, &m); err != nil {
+		return fhir.Decision{}, err
+	}
+	if err := startTestSignals(r, q.filter, now, &m); err != nil {
+		return fhir.Decision{}, err
+	}
+	return changed(m, request), nil
+}
+
+// moveQueue frees the old queue and takes the new one, where they differ.
+func (h held) moveQueue(r record.Reader, q SignalRequest, m *record.Mutation) error {
+	f, _ := ParseFilter(h.Criteria)
+	before, _ := queueKey(h.Endpoint, f.Type)
+	if after, _ := q.queueKey(); before == after {
+		return nil
+	}
+	if err := h.leaveQueue(r, m); err != nil {
+		return err
+	}
+	return q.takeQueue(r, h.ID, m)
+}
+
+// UnsubscribeSignals decides DELETE /subscriptions/{id}: 204.
+func UnsubscribeSignals(r record.Reader, id string, caller access.Caller, request record.RequestID) (fhir.Decision, error) {
+	h, err := ownedSignals(r, id, caller)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	m, err := remove(r, h)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	if err := h.leaveQueue(r, &m); err != nil {
+		return fhir.Decision{}, err
+	}
+	return changed(m, request), nil
+}
+
+func changed(m record.Mutation, request record.RequestID) fhir.Decision {
+	m.Request, m.Outcome = request, record.Outcome{Status: 204, Subject: m.Subject}
+	return fhir.Decision{Mutation: m, Answer: fhir.Answer{Status: 204}}
+}
+
+// CheckSignalsID refuses what is no id, before anything is read.
+func CheckSignalsID(id string) error {
+	if !isUUID4(id) {
+		return NewRefusal(400, "Please provide a valid subscription ID in UUID4 format")
+	}
+	return nil
+}
+
+// ReadSignals answers GET /subscriptions/{id}.
+func ReadSignals(r record.Reader, id string, caller access.Caller) (fhir.Answer, error) {
+	h, err := ownedSignals(r, id, caller)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return fhir.Answer{Status: 200, Body: h.Resource}, nil
+}
+
+func ownedSignals(r record.Reader, id string, caller access.Caller) (held, error) {
+	if err := CheckSignalsID(id); err != nil {
+		return held{}, err
+	}
+	if Personal(id) { // none of this service is
+		return held{}, notFound()
+	}
+	h, found, err := find(r, strings.ToLower(id))
+	switch {
+	case err != nil:
+		return held{}, err
+	case !found || h.Service != Signals:
+		return held{}, notFound()
+	case h.Owner != caller.Application:
+		return held{}, notOwner()
+	}
+	return h, nil
+}

@@ -1,0 +1,332 @@
+package events
+
+import (
+	"cmp"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/storage/record"
+)
+
+// MaxSubscriptionBytes bounds the body of a subscription of either service.
+const MaxSubscriptionBytes = 64 << 10
+
+// directoryPrefix is what names an organisation in a contact.
+const directoryPrefix = "https://directory.spineservices.nhs.uk/STU3/Organization/"
+
+// Request is a subscription to messages that was found right, and is not kept yet.
+type Request struct {
+	// Criteria is what is asked for.
+	Criteria Criteria
+	resource *fhir.Value
+	owner    string
+	// end is Subscription.End.
+	end int64
+	// If set, warning is returned with the successful response.
+	warning *fhir.Issue
+}
+
+// ParseRequest reads the body of POST /Subscription (contract 3.1).
+func ParseRequest(body []byte, caller access.Caller) (Request, error) {
+	if len(body) > MaxSubscriptionBytes {
+		return Request{}, TooLarge("64 KiB")
+	}
+	v, err := readForm(body)
+	if err != nil {
+		return Request{}, err
+	}
+	if v.Kind != fhir.KindObject {
+		return Request{}, invalid("The body is not a JSON object")
+	}
+	if err := checkRequest(v); err != nil {
+		return Request{}, err
+	}
+	var end int64 // none means for ever, and so 1970 is a moment later
+	if given := v.Get("end"); given != nil {
+		at, err := time.Parse(time.RFC3339, given.Str())
+		if err != nil {
+			return Request{}, invalid("end must be a date and time with a zone")
+		}
+		end = cmp.Or(microseconds(at), 1)
+	}
+	criteria, err := ParseCriteria(v.Get("criteria").Str())
+	return Request{Criteria: criteria, resource: v, owner: caller.Organisation, end: end}, err
+}
+
+// checkRequest looks at everything but the criteria.
+func checkRequest(v *fhir.Value) error {
+	switch {
+	case v.Get("resourceType").Str() != "Subscription":
+		return invalid("resourceType must be Subscription")
+	case v.Get("id") != nil:
+		return invalid("id must not be given: the server makes it")
+	case v.Get("meta").Get("versionId") != nil || v.Get("meta").Get("lastUpdated") != nil:
+		return invalid("meta.versionId and meta.lastUpdated must not be given: the server makes them")
+	case v.Get("status").Str() != "requested":
+		return invalid("status must be requested")
+	case strings.TrimSpace(v.Get("reason").Str()) == "":
+		return invalid("reason must be given")
+	}
+	if err := checkContact(v.Get("contact")); err != nil {
+		return err
+	}
+	c := v.Get("channel")
+	switch {
+	case c.Get("type").Str() != "message":
+		return invalid("channel.type must be message")
+	case !isCode(c.Get("endpoint").Str()):
+		return invalid("channel.endpoint must be a MESH mailbox")
+	}
+	return nil
+}
+
+func checkContact(contacts *fhir.Value) error {
+	if len(contacts.List()) != 1 {
+		return invalid("contact must be given exactly once")
+	}
+	c := contacts.At(0)
+	ods, ok := strings.CutPrefix(c.Get("value").Str(), directoryPrefix)
+	switch {
+	case c.Get("system").Str() != "url":
+		return invalid("contact.system must be url")
+	case c.Get("use").Str() != "work":
+		return invalid("contact.use must be work")
+	case !ok || !isCode(ods):
+		return invalid("contact.value must be " + directoryPrefix + " and the ODS code of the mailbox's owner")
+	}
+	return nil
+}
+
+// Mailbox is where the messages go.
+func (q Request) Mailbox() string { return q.resource.Get("channel").Get("endpoint").Str() }
+
+// CheckOwner holds the contact against the owner of the mailbox, an ODS code; "" is of a
+// mailbox that there is not. The contact need not be the caller: a supplier asks for whom
+// it serves. But nobody is sent anything without being named.
+func (q Request) CheckOwner(owner string) error {
+	ods := strings.TrimPrefix(q.resource.Get("contact").At(0).Get("value").Str(), directoryPrefix)
+	switch owner {
+	case "":
+		return invalid("channel.endpoint must be a registered MESH mailbox")
+	case ods:
+		return nil
+	}
+	return invalid("contact must be the organisation that owns the mailbox of channel.endpoint")
+}
+
+// Draw draws the id under which the request is kept.
+func (q Request) Draw(random io.Reader) (string, error) {
+	if q.Criteria.Explicit() {
+		return NewPersonalID(random, q.Criteria.subject())
+	}
+	return NewOrganisationID(random)
+}
+
+// Place is where the request is decided: about a person in the person's shard.
+func (q Request) Place() record.Subject {
+	if q.Criteria.Explicit() {
+		return q.Criteria.subject()
+	}
+	return Register
+}
+
+// Subscribe decides POST /Subscription: 201 with a Location beneath base and an empty
+// body, or the warning of a deprecated event. stages are of the event types.
+func Subscribe(r record.Reader, q Request, id, base string, request record.RequestID, stages Stages, now time.Time) (fhir.Decision, error) {
+	warning, err := q.allowed(stages)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	form := FormXML
+	if payload := q.resource.Get("channel").Get("payload").Str(); FormNamed(payload) == FormJSON || payload == contentTypeJSON {
+		form = FormJSON
+	}
+	s := Subscription{ID: id, Service: Messages, Owner: q.owner, Created: microseconds(now), End: q.end,
+		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: form, Resource: q.kept(id, now)}
+	m, err := create(r, s, q.Criteria.subject())
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	m.Request, m.Outcome = request, record.Outcome{Status: 201, Subject: m.Subject, Note: append([]byte(id), warning...)}
+	return fhir.Decision{Mutation: m, Answer: subscribed(base, id, warning)}, nil
+}
+
+// ReplaySubscribe is the answer to a repeated Subscribe.
+func ReplaySubscribe(o record.Outcome, base string) fhir.Answer {
+	const idBytes = 36
+	if len(o.Note) < idBytes {
+		return fhir.Answer{Status: 201}
+	}
+	return subscribed(base, string(o.Note[:idBytes]), o.Note[idBytes:])
+}
+
+func subscribed(base, id string, warning []byte) fhir.Answer {
+	return fhir.Answer{Status: 201, Header: map[string]string{"Location": base + "/Subscription/" + id}, Body: warning}
+}
+
+// allowed rejects a subscription to an event that is no longer supported. Otherwise it returns the response body, which
+// is an OperationOutcome if there are warnings and nil if there are none.
+func (q Request) allowed(stages Stages) (warning []byte, err error) {
+	var warnings []*fhir.Issue
+	for _, event := range q.Criteria.Events {
+		switch stages.Of(event) {
+		case NoLongerSupported, Withdrawn:
+			issue := words().Coded(400, "not-supported", "INVALID_VALUE", "Invalid value", "The event "+event+" is no longer supported")
+			issue.Severity = "fatal"
+			return nil, issue
+		case Deprecated:
+			issue := words().Coded(201, "informational", "DEPRECATED", "Deprecated", "The event "+event+" is deprecated")
+			issue.Severity = "information"
+			warnings = append(warnings, issue)
+		}
+	}
+	if q.warning != nil {
+		warnings = append(warnings, q.warning)
+	}
+	if warnings == nil {
+		return nil, nil
+	}
+	return fhir.OutcomesJSON(warnings...), nil
+}
+
+// kept is the resource as it is read back.
+func (q Request) kept(id string, now time.Time) []byte {
+	v := q.resource.Clone()
+	v.Set("status", text("active"))
+	meta := object("versionId", text("1"), "lastUpdated", text(instant(now)))
+	if given := v.Get("meta"); given != nil { // a profile
+		meta.Properties = append(meta.Properties, given.Properties...)
+	}
+	v.Delete("meta")
+	v.SetFirst("meta", meta)
+	v.SetFirst("id", text(id))
+	v.Delete("resourceType")
+	v.SetFirst("resourceType", text("Subscription"))
+	return v.JSON()
+}
+
+func instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05+00:00") }
+
+// ReadSubscription answers GET /Subscription/{id}. One whose end has come is off.
+func ReadSubscription(r record.Reader, id string, caller access.Caller, now time.Time) (fhir.Answer, error) {
+	h, err := owned(r, id, caller)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	body := []byte(h.Resource)
+	if h.over(microseconds(now)) {
+		resource, err := fhir.ParseJSON(body)
+		if err != nil {
+			return fhir.Answer{}, ErrCorrupt
+		}
+		resource.Set("status", text("off"))
+		body = resource.JSON()
+	}
+	return fhir.Answer{Status: 200, Version: 1, Body: body}, nil
+}
+
+// Unsubscribe decides DELETE /Subscription/{id}: 200.
+func Unsubscribe(r record.Reader, id string, caller access.Caller, request record.RequestID) (fhir.Decision, error) {
+	h, err := owned(r, id, caller)
+	if err != nil {
+		return fhir.Decision{}, err
+	}
+	m, err := remove(r, h)
+	m.Request, m.Outcome = request, record.Outcome{Status: 200, Subject: m.Subject}
+	return fhir.Decision{Mutation: m, Answer: fhir.Answer{Status: 200}}, err
+}
+
+// owned finds a subscription to messages and sees that it is the caller's. Of another's
+// nothing is told but that it is.
+func owned(r record.Reader, id string, caller access.Caller) (held, error) {
+	if !isUUID4(id) {
+		return held{}, noSubscription()
+	}
+	h, found, err := find(r, strings.ToLower(id))
+	switch {
+	case err != nil:
+		return held{}, err
+	case !found || h.Service != Messages:
+		return held{}, noSubscription()
+	case h.Owner != caller.Organisation:
+		return held{}, words().Forbidden("The subscription belongs to another organisation")
+	}
+	return h, nil
+}
+
+// Interaction is what the headers of a call of the service of messages must say.
+type Interaction struct {
+	// ID is the InteractionID; a publish has any event's in its place of Event.
+	ID string
+	// Scopes are those of which the token must have one; none for any.
+	Scopes []string
+}
+
+// subscriptionScopes open all that is done with subscriptions: the subscriber in production reads with the scope to write.
+var subscriptionScopes = []string{ScopeRead, ScopeWrite, "patient/Subscription.*"}
+
+// The interactions of the service.
+var (
+	CreateInteraction  = Interaction{"urn:nhs:names:services:clinicals-sync:SubscriptionsApiPost", subscriptionScopes}
+	ReadInteraction    = Interaction{"urn:nhs:names:services:clinicals-sync:SubscriptionsApiGet", subscriptionScopes}
+	DeleteInteraction  = Interaction{"urn:nhs:names:services:clinicals-sync:SubscriptionsApiDelete", subscriptionScopes}
+	PublishInteraction = Interaction{ID: "urn:nhs:names:services:events:*.Write"}
+)
+
+// The scopes of a token for messages.
+const (
+	ScopeRead  = "patient/Subscription.read"
+	ScopeWrite = "patient/Subscription.write"
+)
+
+// CheckHeaders looks at who calls for what. organisation says whose system an ASID is.
+func CheckHeaders(i Interaction, header func(name string) string, caller access.Caller, organisation func(asid string) (string, error)) error {
+	if caller.Organisation == "" || !i.permitted(caller) {
+		return words().Forbidden("The token does not have the scope of this interaction")
+	}
+	from := header("fromASID")
+	for _, name := range [...]string{"fromASID", "toASID"} {
+		if asid := header(name); !IsASID(asid) {
+			return words().BadValue("Header " + name + " must be an ASID of 12 digits")
+		}
+	}
+	if !i.is(header("InteractionID")) {
+		return words().BadValue("Header InteractionID must be " + i.ID)
+	}
+	owner, err := organisation(from)
+	if err != nil {
+		return err
+	}
+	if owner != caller.Organisation {
+		return words().Forbidden("The requesting organisation is not that of the system in fromASID")
+	}
+	return nil
+}
+
+func (i Interaction) permitted(caller access.Caller) bool {
+	if table.Line("PublishMessage").Verdict(caller.Mode) == access.Denied {
+		return false
+	}
+	if len(i.Scopes) == 0 {
+		return slices.ContainsFunc(caller.Scopes, func(s string) bool { return strings.HasPrefix(s, "patient/") })
+	}
+	return slices.ContainsFunc(caller.Scopes, func(s string) bool { return slices.Contains(i.Scopes, s) })
+}
+
+func (i Interaction) is(id string) bool {
+	before, after, wild := strings.Cut(i.ID, "*")
+	if !wild {
+		return id == i.ID
+	}
+	event, ok := strings.CutPrefix(id, before)
+	event, ends := strings.CutSuffix(event, after)
+	return ok && ends && event != "" && len(event) <= maxEventBytes && url.PathEscape(event) == event
+}
+
+// IsASID reports whether s can be a system's number: twelve digits.
+func IsASID(s string) bool { return len(s) == 12 && digits(s) }

@@ -1,0 +1,44 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/services/events"
+	"vertebra/storage/record"
+)
+
+// The system that a sandbox always has, and whose it is; its local authority, and where that one's notices go.
+const (
+	fixtureASID         = "200000000115"
+	fixtureOrganisation = "A83008"
+	fixtureAuthority    = "E08000035"
+	fixtureNotices      = "X26ABC3"
+)
+
+// seedSystems takes the systems of a seed's organisations.
+func seedSystems(seed service.Seed) (service.Seeding, error) {
+	owners := map[string]string{fixtureASID: fixtureOrganisation}
+	for i, o := range seed.Organisations {
+		for j, asid := range o.ASIDs {
+			if !events.IsASID(asid) {
+				return nil, &service.SeedError{Field: fmt.Sprintf("seed.organisations[%d].asids[%d]", i, j), Reason: "is not an ASID of 12 digits"}
+			}
+			owners[asid] = o.ODS
+		}
+	}
+	return func(ctx context.Context, change service.Change) error {
+		for asid, ods := range owners {
+			err := change(ctx, events.SystemKey(asid).Subject, func(r record.Reader) (record.Mutation, error) {
+				return events.SetSystem(r, asid, ods)
+			})
+			if err != nil {
+				return service.SeedAt("seed.organisations", err)
+			}
+		}
+		return service.SeedAt("seed.organisations", change(ctx, events.AuthoritySubject, func(r record.Reader) (record.Mutation, error) {
+			return events.SetAuthority(r, fixtureAuthority, fixtureNotices)
+		}))
+	}, nil
+}

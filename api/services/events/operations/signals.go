@@ -1,0 +1,216 @@
+package operations
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/services/events"
+	"vertebra/storage/record"
+)
+
+// signalsPrefix is where the service of signals answers.
+const signalsPrefix = "/multicast-notification-service"
+
+// The content types of what clients send.
+const (
+	contentTypeFHIR       = "application/fhir+json"
+	contentTypeJSON       = "application/json"
+	contentTypeCloudEvent = "application/cloudevents+json"
+)
+
+// Signals declares the service of signals. It refuses calls in JSON of its own, but for methods and paths that it does not have.
+func Signals() service.Service {
+	return service.Service{
+		Name: "events", Prefix: signalsPrefix, Words: fhir.SpineWords, Access: events.Rules(), Unrouted: withoutID(fhir.SpineWords),
+		Plain: func(_ service.Sent, status int, text, _ string) (body []byte, contentType string) {
+			refusal := events.NewRefusal(status, text)
+			return refusal.JSON(), refusal.ContentType()
+		},
+		Errors: []service.Row{{Name: "events.Refusal", Is: service.Is[*events.Refusal], Issue: issueOf}},
+	}
+}
+
+// issueOf is a refusal where FHIR is spoken: its status.
+func issueOf(err error) *fhir.Issue {
+	var refusal *events.Refusal
+	errors.As(err, &refusal)
+	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing"}
+}
+
+// Sending says what the service of signals takes at a node.
+type Sending struct {
+	// Uncorrelated: a call without a correlation id gets one, and is not refused.
+	Uncorrelated bool
+	// First reports whether signals of version 1 may be published, which older builds do not know.
+	First func() bool
+}
+
+// ServeSignals returns the operations of the service of signals.
+func ServeSignals(e service.Edge, takes Sending) vertebrav1.EventSignalsServer {
+	return &signalsServer{edge: e, takes: takes}
+}
+
+type signalsServer struct {
+	vertebrav1.UnsafeEventSignalsServer
+	edge  service.Edge
+	takes Sending
+}
+
+// subscribers are the callers who may have subscriptions; anyCaller is for operations that look at the caller later.
+func subscribers(caller access.Caller) error { return events.MaySubscribe(caller) }
+func anyCaller(access.Caller) error          { return nil }
+
+// serve has a call answered after the service's own look at its headers: the caller, the correlation id, the permission, the
+// content type, in this order.
+func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+	o.Uncorrelated = true
+	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+		caller, err := identify()
+		var refusal *access.Refusal
+		if errors.As(err, &refusal) {
+			return access.Caller{}, events.InvalidToken()
+		}
+		if err != nil {
+			return access.Caller{}, err
+		}
+		if s.takes.Uncorrelated && header.Get("X-Correlation-ID") == "" {
+			s.edge.Correlate(ctx)
+		} else if !fhir.IsUUID(header.Get("X-Correlation-ID")) {
+			return access.Caller{}, events.BadHeader("X-Correlation-ID")
+		}
+		if id := header.Get("X-Request-ID"); id != "" && !fhir.IsUUID(id) {
+			return access.Caller{}, events.BadHeader("X-Request-ID")
+		}
+		if err := may(caller); err != nil {
+			return access.Caller{}, err
+		}
+		if o.Body != nil && !slices.Contains(types, typeOf(o.Body, header.Get)) {
+			return access.Caller{}, fhir.SpineWords.UnsupportedType(types[0])
+		}
+		return caller, nil
+	}
+	return s.edge.Serve(ctx, o, answer)
+}
+
+// typeOf is the type of a body, of whatever charset. Over gRPC the body says its own.
+func typeOf(body *httpbody.HttpBody, header func(string) string) string {
+	return fhir.MediaType(cmp.Or(body.GetContentType(), header("Content-Type")))
+}
+
+// decide has a decision made. A repeated request is answered as the first was.
+func decide(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
+	return c.Decide(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
+		return events.ReplaySignals(o), nil
+	})
+}
+
+// SubscribeSignals implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.SubscribeSignalsRequest) (*httpbody.HttpBody, error) {
+	subscribe := service.Operation{Name: "SubscribeSignals", Writes: true, Body: r.GetBody()}
+	return s.serve(ctx, subscribe, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		q, err := events.ParseSignalRequest(r.GetBody().GetData(), true)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		id, err := events.NewOrganisationID(s.edge.Random())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		now, request := s.edge.Now(), c.Request(r.GetBody().GetData())
+		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
+			return events.SubscribeSignals(v, q, id, c.Caller(), request, now)
+		})
+	})
+}
+
+// ListSignals implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) ListSignals(ctx context.Context, r *vertebrav1.ListSignalsRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ListSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		from, err := events.Continue(service.Parameters(r)["continue_from"])
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return c.Read(ctx, events.Register, func(v record.Reader) (fhir.Answer, error) {
+			return events.List(v, c.Caller().Application, from, signalsPrefix)
+		})
+	})
+}
+
+// ReadSignals implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) ReadSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ReadSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return c.Read(ctx, events.Register, func(v record.Reader) (fhir.Answer, error) {
+			return events.ReadSignals(v, r.GetId(), c.Caller())
+		})
+	})
+}
+
+// ReplaceSignals implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.ReplaceSignalsRequest) (*httpbody.HttpBody, error) {
+	replace := service.Operation{Name: "ReplaceSignals", Writes: true, Body: r.GetBody()}
+	return s.serve(ctx, replace, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		if err := events.CheckSignalsID(r.GetId()); err != nil {
+			return fhir.Answer{}, err
+		}
+		q, err := events.ParseSignalRequest(r.GetBody().GetData(), false)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		now, request := s.edge.Now(), c.RequestOn(r.GetId(), r.GetBody().GetData())
+		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
+			return events.ReplaceSignals(v, q, r.GetId(), c.Caller(), request, now)
+		})
+	})
+}
+
+// UnsubscribeSignals implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) UnsubscribeSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
+	unsubscribe := service.Operation{Name: "UnsubscribeSignals", Writes: true}
+	return s.serve(ctx, unsubscribe, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		request := c.RequestOn(r.GetId(), nil)
+		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
+			return events.UnsubscribeSignals(v, r.GetId(), c.Caller(), request)
+		})
+	})
+}
+
+// ListEventTypes implements vertebrav1.EventSignalsServer.
+func (s *signalsServer) ListEventTypes(ctx context.Context, _ *vertebrav1.ListEventTypesRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ListEventTypes"}, anyCaller, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return c.Read(ctx, events.Register, events.EventTypes)
+	})
+}
+
+// PublishSignal implements vertebrav1.EventSignalsServer. The content type tells version 1 apart.
+func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.PublishSignalRequest) (*httpbody.HttpBody, error) {
+	types := []string{contentTypeCloudEvent}
+	if s.takes.First() {
+		types = append(types, contentTypeJSON)
+	}
+	publish := service.Operation{Name: "PublishSignal", Writes: true, Body: r.GetBody()}
+	return s.serve(ctx, publish, anyCaller, types, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		parse := events.ParseCloudEvent
+		if typeOf(r.GetBody(), c.Header) == contentTypeJSON {
+			parse = events.ParseFirstSignal
+		}
+		event, err := parse(r.GetBody().GetData())
+		if err == nil {
+			err = events.MayPublish(c.Caller(), event.Type)
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		request := c.Request(r.GetBody().GetData())
+		return decide(ctx, c, events.SignalSubject(event), request, func(record.Reader) (fhir.Decision, error) {
+			return events.PublishSignal(event, request), nil
+		})
+	})
+}

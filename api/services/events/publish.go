@@ -1,0 +1,395 @@
+package events
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/xml"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/fact"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// MaxMessageBytes bounds a published message (contract 3.1).
+const MaxMessageBytes = 3 << 20
+
+// inlineBytes is the most, compressed, that a message may be to travel with its event;
+// inlineRaw the most that it may be unpacked. What is larger is kept in parts.
+const (
+	inlineBytes = 40 << 10
+	inlineRaw   = 240 << 10
+	partBytes   = 200 << 10
+)
+
+// Message is a published message on its way.
+type Message struct {
+	// Event is the name of its type; DeliveryID makes each publish another event, since what
+	// is published again is told again.
+	Event      string `json:"event"`
+	DeliveryID string `json:"id"`
+	Parts      *Parts `json:"parts,omitempty"`
+	// Retained is set where the message is for who asked about a person under a number that was
+	// merged into this one.
+	Retained string `json:"retained,omitempty"`
+	// Packed is the Bundle as JSON, compressed; nil where it is in parts.
+	Packed []byte `json:"-"`
+}
+
+// Parts says where the pieces of a large message are.
+type Parts struct {
+	Of    string `json:"of"`
+	ID    string `json:"id"`
+	Count int    `json:"count"`
+	// Table is 0 for a published message. Another service keeps its parts in a table of its own, and not packed.
+	Table record.Table `json:"table,omitempty"`
+}
+
+// Publication is a message that was found right.
+type Publication struct {
+	// Person is whom it is about.
+	Person fhir.Number
+	// Event is the name of its type. Withdraws: it takes another back.
+	Event     string
+	Withdraws bool
+	// Bundle is the message as it was read.
+	Bundle *fhir.Value
+	packed []byte
+	// size is the most that it may be unpacked, in either form.
+	size int
+}
+
+// ParseMessage parses the body of $process-message, and checks the fields that routing depends on. The caller must also
+// call CheckInteraction and CheckContent.
+func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
+	if len(body) > MaxMessageBytes {
+		return Publication{}, TooLarge("3 MB")
+	}
+	v, err := readForm(body)
+	if err != nil {
+		return Publication{}, err
+	}
+	p, err := readPublication(v, body)
+	if err != nil {
+		return Publication{}, checkContent(v, err)
+	}
+	return p, nil
+}
+
+// readPublication checks the header and the resource types of the message v, which was parsed from body.
+func readPublication(v *fhir.Value, body []byte) (Publication, error) {
+	if v.Get("resourceType").Str() != "Bundle" || v.Get("type").Str() != "message" {
+		return Publication{}, invalid("The body must be a Bundle of type message")
+	}
+	entries := v.Get("entry").List()
+	header := v.Get("entry").At(0).Get("resource")
+	if header.Get("resourceType").Str() != "MessageHeader" {
+		return Publication{}, invalid("The first entry must be the MessageHeader")
+	}
+	// Events that are made here may not be published.
+	event := header.Get("event").Get("code").Str()
+	t, ok := messageType(event)
+	switch {
+	case event == "":
+		return Publication{}, invalid("MessageHeader.event must be given")
+	case !ok:
+		return Publication{}, invalid("MessageHeader.event is not a known event: " + unknownEvent(event, messageNames()))
+	case t.Own:
+		return Publication{}, words().Forbidden("The event " + event + " cannot be published by third parties")
+	}
+	number, err := checkHeader(header)
+	if err != nil {
+		return Publication{}, err
+	}
+	if err := checkResources(t, kindOf(header), entries[1:]); err != nil {
+		return Publication{}, err
+	}
+	json := body
+	if FormOf(body) == FormXML {
+		json = v.JSON()
+	}
+	// It must have a form in XML, which most subscribers get.
+	asXML, err := xml.STU3.Write(v)
+	if err != nil {
+		return Publication{}, invalid("The message is not a resource of FHIR STU3: " + err.Error())
+	}
+	packed, err := pack(json)
+	withdraws := kindOf(v.Get("entry").At(0).Get("resource")) == withdrawal
+	return Publication{number, event, withdraws, v, packed, max(len(json), len(asXML))}, err
+}
+
+// CheckInteraction holds the InteractionID of a publish against its message: it names the
+// event's type. Public material writes it as words and without the number
+// (NewbornHearing), so that case and hyphens are not compared, nor a number that is left
+// out.
+func (p Publication) CheckInteraction(id string) error {
+	before, after, _ := strings.Cut(PublishInteraction.ID, "*")
+	named := plainName(strings.TrimSuffix(strings.TrimPrefix(id, before), after))
+	family, _ := familyOf(p.Event)
+	if named == plainName(family) || named == plainName(p.Event) {
+		return nil
+	}
+	return words().BadValue("Header InteractionID must be that of the event " + p.Event)
+}
+
+func plainName(s string) string { return strings.ToLower(strings.ReplaceAll(s, "-", "")) }
+
+// The extensions of a MessageHeader.
+const (
+	routingExtension = spineExtension + "RoutingDemographics-1"
+	typeExtension    = spineExtension + "MessageEventType-1"
+)
+
+// withdrawal is the kind of message that takes another back.
+const withdrawal = "delete"
+
+func kindOf(header *fhir.Value) string {
+	return extension(header, typeExtension).Get("valueCodeableConcept").Get("coding").At(0).Get("code").Str()
+}
+
+// checkHeader looks at what receivers and routing rely on, and says whom it is about.
+func checkHeader(h *fhir.Value) (fhir.Number, error) {
+	_, unknown := time.Parse(time.RFC3339, h.Get("meta").Get("lastUpdated").Str())
+	asid, addressed := strings.CutPrefix(h.Get("source").Get("endpoint").Str(), "urn:nhs:addressing:asid:")
+	switch {
+	case h.Get("id").Str() == "":
+		return "", invalid("MessageHeader.id must be given")
+	case unknown != nil:
+		return "", invalid("MessageHeader.meta.lastUpdated must be a date and time with a zone")
+	case !slices.Contains([]string{"new", "update", withdrawal}, kindOf(h)):
+		return "", invalid("The extension MessageEventType-1 must be new, update or delete")
+	case !addressed || !IsASID(asid):
+		return "", invalid("MessageHeader.source.endpoint must be urn:nhs:addressing:asid: and an ASID of 12 digits")
+	case h.Get("source").Get("contact") == nil:
+		return "", invalid("MessageHeader.source.contact must be given")
+	case h.Get("responsible") == nil:
+		return "", invalid("MessageHeader.responsible must be given")
+	case len(h.Get("focus").List()) == 0:
+		return "", invalid("MessageHeader.focus must be given")
+	}
+	return checkRouting(extension(h, routingExtension), kindOf(h))
+}
+
+// checkRouting looks at by whom receivers file the message. One that takes another back need only have the number.
+func checkRouting(routing *fhir.Value, kind string) (fhir.Number, error) {
+	parts := map[string]*fhir.Value{}
+	for _, part := range routing.Get("extension").List() {
+		parts[part.Get("url").Str()] = part
+	}
+	number, ok := fhir.ParseNumber(parts["nhsNumber"].Get("valueIdentifier").Get("value").Str())
+	switch {
+	case routing == nil:
+		return "", invalid("The extension RoutingDemographics-1 must be given")
+	case !ok:
+		return "", words().InvalidNumber()
+	case kind == withdrawal:
+		return number, nil
+	case parts["name"].Get("valueHumanName") == nil:
+		return "", invalid("The extension RoutingDemographics-1 must have the name")
+	case parts["birthDateTime"].Get("valueDateTime").Str() == "":
+		return "", invalid("The extension RoutingDemographics-1 must have the birthDateTime")
+	}
+	return number, nil
+}
+
+func extension(v *fhir.Value, url string) *fhir.Value {
+	for _, e := range v.Get("extension").List() {
+		if e.Get("url").Str() == url {
+			return e
+		}
+	}
+	return nil
+}
+
+// checkResources: only what the catalogue has for the event, and the Patient among it. One
+// that takes another back need not repeat whom that was about: the header says so.
+func checkResources(t MessageType, kind string, entries []*fhir.Value) error {
+	patient := kind == withdrawal
+	for _, e := range entries {
+		resource := e.Get("resource").Get("resourceType").Str()
+		if !slices.Contains(t.Resources, resource) {
+			return invalid("A message of " + t.Family + " cannot have a resource " + fhir.Shortened(resource))
+		}
+		patient = patient || resource == "Patient"
+	}
+	if !patient {
+		return invalid("A message of " + t.Family + " must have the Patient")
+	}
+	return nil
+}
+
+// pack compresses. A coder is made for each: publishing is rare, and a global one would
+// be shared state.
+func pack(b []byte) ([]byte, error) {
+	w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		return nil, fmt.Errorf("events: compress: %w", err)
+	}
+	return w.EncodeAll(b, nil), w.Close()
+}
+
+// Unpack is the opposite of what a packed Notice went through.
+func Unpack(b []byte) ([]byte, error) {
+	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(2*MaxMessageBytes))
+	if err != nil {
+		return nil, fmt.Errorf("events: decompress: %w", err)
+	}
+	defer r.Close()
+	raw, err := r.DecodeAll(b, nil)
+	if err != nil {
+		return nil, ErrCorruptMessage
+	}
+	return raw, nil
+}
+
+// UnpackedSize is how much Unpack makes of b; 0 where b does not say so.
+func UnpackedSize(b []byte) int {
+	var h zstd.Header
+	if h.Decode(b) != nil {
+		return 0
+	}
+	return int(h.FrameContentSize)
+}
+
+// ErrCorruptMessage is returned for a stored message that this package did not write.
+var ErrCorruptMessage = errors.New("events: corrupt message")
+
+// Pieces are the parts in which a large message is kept, each a decision in the shard of
+// the person, before Publish; none for one that travels with its event.
+func (p Publication) Pieces(id string, now time.Time) []record.Mutation {
+	if p.small() {
+		return nil
+	}
+	var pieces []record.Mutation
+	n := 0
+	for piece := range slices.Chunk(p.packed, partBytes) {
+		key := Parts{Of: string(p.Person), ID: id}.Key(n)
+		pieces = append(pieces, record.Mutation{
+			Subject: key.Subject,
+			Reads:   []record.Read{{Key: key}},
+			Writes: []record.Write{{Key: key, Version: 1, Body: piece,
+				Postings: []record.Posting{record.Due(now.Add(partsKept))}}},
+		})
+		n++
+	}
+	return pieces
+}
+
+// partsKept is how long a part is there to be delivered, by an operator who sends a dead letter again too:
+// as long as a mailbox keeps a message.
+const partsKept = 30 * 24 * time.Hour
+
+// DuePart ends a part whose time has come.
+func DuePart(r record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+}
+
+func (p Publication) small() bool { return len(p.packed) <= inlineBytes && p.size <= inlineRaw }
+
+// Key is where one part is kept.
+func (p Parts) Key(n int) record.Key {
+	return service.Parts{Table: cmp.Or(p.Table, record.EventParts), ID: p.ID}.Key(p.Subject(), n)
+}
+
+// Subject is in whose shard the parts are.
+func (p Parts) Subject() record.Subject { return record.Subject(p.Of) }
+
+// Read puts the parts together.
+func (p Parts) Read(r record.Reader) ([]byte, error) {
+	var packed []byte
+	for n := range p.Count {
+		rec, found, err := r.Get(p.Key(n))
+		if err != nil {
+			return nil, err
+		}
+		if !found {
+			return nil, ErrCorruptMessage
+		}
+		packed = append(packed, rec.Body...)
+	}
+	return packed, nil
+}
+
+// Publish decides $process-message: 202. id is of this publish.
+func Publish(p Publication, id string, request record.RequestID) fhir.Decision {
+	m := Message{Event: p.Event, DeliveryID: id, Packed: p.packed}
+	if !p.small() {
+		m.Packed = nil
+		m.Parts = &Parts{Of: string(p.Person), ID: id, Count: (len(p.packed) + partBytes - 1) / partBytes}
+	}
+	subject := record.Subject(p.Person)
+	f := fact.Fact{Kind: fact.Message, Of: subject, Detail: m.encode()}
+	return fhir.Decision{
+		Mutation: record.Mutation{Subject: subject, Request: request, Outcome: record.Outcome{Status: 202, Subject: subject}, Events: []record.Event{f.Event()}},
+		Answer:   fhir.Answer{Status: 202},
+	}
+}
+
+// encode is the length of the head, the head, and the packed Bundle.
+func (m Message) encode() []byte {
+	head, err := json.Marshal(m)
+	if err != nil { // strings and numbers only
+		return nil
+	}
+	b := binary.AppendUvarint(nil, uint64(len(head)))
+	return append(append(b, head...), m.Packed...)
+}
+
+// OpenMessage reads what a fact has of a published message.
+func OpenMessage(b []byte) (Message, error) {
+	head, rest, ok := cutHead(b)
+	var m Message
+	if !ok || json.Unmarshal(head, &m) != nil {
+		return Message{}, ErrCorruptMessage
+	}
+	m.Packed = rest
+	return m, nil
+}
+
+func cutHead(b []byte) (head, rest []byte, ok bool) {
+	length, n := binary.Uvarint(b)
+	if n <= 0 || length > uint64(len(b)-n) {
+		return nil, nil, false
+	}
+	return b[n : n+int(length)], b[n+int(length):], true
+}
+
+// PublishSignal decides POST /events: 200 {"id"}.
+func PublishSignal(e CloudEvent, request record.RequestID) fhir.Decision {
+	subject := SignalSubject(e)
+	f := fact.Fact{Kind: fact.Signal, Of: subject, Detail: e.JSON()}
+	return fhir.Decision{
+		Mutation: record.Mutation{Subject: subject, Request: request, Outcome: record.Outcome{Status: 200, Subject: subject, Note: []byte(e.ID)},
+			Events: []record.Event{f.Event()}},
+		Answer: identified(200, e.ID),
+	}
+}
+
+// namedPatient is how a reference names somebody.
+var namedPatient = regexp.MustCompile(`(?:^|/)Patient/(\d{10})\b|nhs-number(?:\||%7[Cc])(\d{10})\b`)
+
+// SignalSubject is whose a signal is: the person's whom it is about, or its own. A publisher may leave
+// out the subject, and who is sensitive must be known all the same.
+func SignalSubject(e CloudEvent) record.Subject {
+	if number, ok := fhir.ParseNumber(e.Subject); ok {
+		return record.Subject(number)
+	}
+	for _, text := range [...]string{e.Subject, e.DataRef} {
+		if named := namedPatient.FindStringSubmatch(text); named != nil {
+			if number, ok := fhir.ParseNumber(named[1] + named[2]); ok {
+				return record.Subject(number)
+			}
+		}
+	}
+	return record.Subject("event/" + uuidOf(e.Source, e.ID))
+}

@@ -1,0 +1,144 @@
+package events_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/events"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+// shelf is a shard whose followers are told of what is written, and that keeps the events.
+type shelf struct {
+	*recordtest.Shelf
+	events []events.Event
+	time   time.Time
+	book   *events.Book
+	drawn  *rand.ChaCha8
+}
+
+func newShelf() *shelf {
+	return &shelf{Shelf: recordtest.New(), time: time.Date(2025, 6, 1, 12, 0, 0, 0, time.UTC),
+		book:  &events.Book{Index: events.NewIndex(), Areas: events.NewAreas(), Lives: &events.Lives{}},
+		drawn: rand.NewChaCha8([32]byte{})}
+}
+
+// apply makes a mutation and tells the followers.
+func (s *shelf) apply(t testing.TB, m record.Mutation) {
+	t.Helper()
+	m.Time = s.time.UnixMicro()
+	s.Put(t, m)
+	for _, w := range m.Writes {
+		body := w.Body
+		if w.Version == 0 {
+			body = nil
+		}
+		switch w.Key.Table {
+		case record.Subscriptions:
+			s.book.Index.Put(w.Key, body)
+		case record.Areas:
+			s.book.Areas.Put(w.Key, body)
+		case record.EventStages:
+			s.book.Lives.Put(w.Key, body)
+		}
+	}
+	for i, e := range m.Events {
+		s.events = append(s.events, events.Event{Event: e, ID: fmt.Sprintf("%d/%d", s.Index, i), Index: s.Index, Time: m.Time})
+	}
+}
+
+// told returns the notices of the last n events.
+func (s *shelf) told(t testing.TB, n int) (all []events.Notice) {
+	t.Helper()
+	for _, e := range s.events[len(s.events)-n:] {
+		notices, err := s.book.Match(s, e)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, notices...)
+	}
+	return all
+}
+
+// load stores a person over another, announced.
+func (s *shelf) load(t testing.TB, pds, patient string) {
+	t.Helper()
+	seed, err := demographics.ParseSeed([]byte(`{"resource":` + patient + `,"pds":{"announce":true` + pds + `}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := demographics.Load(s, seed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.apply(t, d.Mutation)
+}
+
+const number, otherNumber = "9995000008", "9995000407"
+
+func patient(number, postcode, practice, security string) string {
+	return `{"resourceType":"Patient","id":"` + number + `","meta":{"security":[{"code":"` + security + `"}]},"name":[{"id":"a","use":"usual","family":"Quill","given":["Maud"]}],` +
+		`"gender":"female","birthDate":"1980-06-02","address":[{"id":"b","use":"home","line":["1 A ST"],"postalCode":"` + postcode + `"}],` +
+		`"generalPractitioner":[{"id":"c","type":"Organization","identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"` + practice + `"}}]}`
+}
+
+var caller = access.Caller{Mode: access.Application, Application: "app", Organisation: "A83008"}
+
+const explicit = "/Bundle?type=message&serviceType=GP&Patient.identifier=http://fhir.nhs.net/Id/nhs-number|" + number + "&MessageHeader.event="
+
+func generic(rule, organisation, event string) string {
+	return "/Bundle?type=message&serviceType=GP&subscriptionRuleType=" + rule + "&Organization.identifier=" + organisation + "&MessageHeader.event=" + event
+}
+
+func subscription(criteria, mailbox string) []byte {
+	return []byte(`{"resourceType":"Subscription","status":"requested","contact":[{"system":"url","value":"https://directory.spineservices.nhs.uk/STU3/Organization/A83008","use":"work"}],` +
+		`"reason":"Direct care","criteria":"` + criteria + `","channel":{"type":"message","endpoint":"` + mailbox + `"}}`)
+}
+
+// subscribe keeps a subscription to messages and returns its id.
+func (s *shelf) subscribe(t testing.TB, criteria, mailbox string) string {
+	t.Helper()
+	return s.keep(t, subscription(criteria, mailbox))
+}
+
+func (s *shelf) keep(t testing.TB, resource []byte) string {
+	t.Helper()
+	q, err := events.ParseRequest(resource, caller)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, err := q.Draw(s.drawn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := events.Subscribe(s, q, id, "/nems/STU3", record.RequestID{}, nil, s.time)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.apply(t, d.Mutation)
+	return id
+}
+
+func mailboxes(notices []events.Notice) string {
+	var names []string
+	for _, n := range notices {
+		names = append(names, n.Mailbox)
+	}
+	slices.Sort(names)
+	return strings.Join(names, " ")
+}
+
+func issueOf(err error) string {
+	if i, ok := err.(*fhir.Issue); ok {
+		return fmt.Sprint(i.Status, " ", i.Diagnostics)
+	}
+	return fmt.Sprint(err)
+}

@@ -1,0 +1,196 @@
+package events
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+)
+
+// CloudEvent is one signal: a reference to what happened, never the record itself
+// (contract 3.2).
+type CloudEvent struct {
+	ID, Source, Type, Subject, DataRef, VersionID string
+	Time                                          time.Time
+	// Filtering are the values by which subscriptions choose.
+	Filtering map[string]string
+	// raw is the event as it was published.
+	raw *fhir.Value
+	// first: it has the form of version 1.
+	first bool
+}
+
+// Bounds of a published signal.
+const (
+	maxSignalBytes = 32 << 10
+	maxFiltering   = 50
+	maxTextBytes   = 2048
+)
+
+// ParseCloudEvent reads the body of POST /events. What is wrong is said of all fields at
+// once.
+func ParseCloudEvent(body []byte) (CloudEvent, error) {
+	if len(body) > maxSignalBytes {
+		return CloudEvent{}, TooLarge("32 KiB")
+	}
+	v, err := parseJSON(body)
+	if err != nil {
+		return CloudEvent{}, err
+	}
+	e := CloudEvent{
+		ID: v.Get("id").Str(), Source: v.Get("source").Str(), Type: v.Get("type").Str(), Subject: v.Get("subject").Str(),
+		DataRef: v.Get("dataref").Str(), VersionID: v.Get("versionid").Str(), raw: v,
+	}
+	var f faults
+	f.check(isWord(e.ID), "id", "Please provide a valid id")
+	_, notURI := url.Parse(e.Source)
+	f.check(isWord(e.Source) && notURI == nil, "source", "Please provide a valid source")
+	f.check(v.Get("specversion").Str() == "1.0", "specversion", "Please provide a valid specversion")
+	f.check(isWord(e.Type) && len(e.Type) <= maxEventBytes, "type", "Please provide a valid type")
+	var untimely error
+	e.Time, untimely = time.Parse(time.RFC3339, v.Get("time").Str())
+	f.check(untimely == nil, "time", "Please provide a valid time")
+	for _, name := range [...]string{"subject", "versionid"} {
+		f.check(v.Get(name) == nil || isWord(v.Get(name).Str()), name, "Please provide a valid "+name)
+	}
+	f.check(v.Get("dataref") == nil || isReference(e.DataRef), "dataref", "Please provide a valid dataref")
+	var ok bool
+	e.Filtering, ok = filteringOf(v.Get("filtering"))
+	f.check(ok, "filtering", "Please provide a valid filtering")
+	return e, f.refusal()
+}
+
+// isWord reports whether s is a text that a header or a filter may hold.
+func isWord(s string) bool {
+	return s != "" && len(s) <= maxTextBytes && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
+}
+
+func isReference(s string) bool {
+	u, err := url.Parse(s)
+	return err == nil && isWord(s) && u.Scheme != ""
+}
+
+// filteringOf reads an object of texts.
+func filteringOf(v *fhir.Value) (map[string]string, bool) {
+	if v == nil {
+		return nil, true
+	}
+	if v.Kind != fhir.KindObject || len(v.Properties) > maxFiltering {
+		return nil, false
+	}
+	values := make(map[string]string, len(v.Properties))
+	for _, p := range v.Properties {
+		if p.Value.Kind == fhir.KindObject || p.Value.Kind == fhir.KindArray {
+			return nil, false
+		}
+		values[p.Name] = p.Value.Text
+	}
+	return values, true
+}
+
+// PublishPermission is what a scope that lets an application publish begins with; the
+// event type follows, or its beginning and *.
+const PublishPermission = "events:create:"
+
+// MayPublish reports, as an error, that a caller may not publish events of the type.
+func MayPublish(caller access.Caller, eventType string) error {
+	permits := func(scope string) bool {
+		permitted, ok := strings.CutPrefix(scope, PublishPermission)
+		start, wild := strings.CutSuffix(permitted, "*")
+		return ok && (permitted == eventType || wild && strings.HasPrefix(eventType, start))
+	}
+	if table.Line("PublishSignal").Admits(caller) && slices.ContainsFunc(caller.Scopes, permits) {
+		return nil
+	}
+	return NewRefusal(403, "User is not authorized to handle the requested event type")
+}
+
+// value is what the event has of an attribute that subscriptions choose by.
+func (e CloudEvent) value(attribute string) (string, bool) {
+	switch attribute {
+	case "id":
+		return e.ID, true
+	case "source":
+		return e.Source, true
+	case "subject":
+		return e.Subject, e.Subject != ""
+	case "type":
+		return e.Type, true
+	}
+	v, ok := e.Filtering[strings.TrimPrefix(attribute, "filtering.")]
+	return v, ok
+}
+
+// JSON is the event as a CloudEvent.
+func (e CloudEvent) JSON() []byte {
+	if e.raw != nil {
+		return e.raw.JSON()
+	}
+	v := object("specversion", text("1.0"), "id", text(e.ID), "source", text(e.Source), "type", text(e.Type),
+		"time", text(instant(e.Time)))
+	for _, optional := range [...]struct{ name, value string }{
+		{"dataref", e.DataRef}, {"subject", e.Subject}, {"versionid", e.VersionID},
+	} {
+		if optional.value != "" {
+			v.Set(optional.name, text(optional.value))
+		}
+	}
+	return v.JSON()
+}
+
+// subscriptionsPath is where subscriptions are read.
+const subscriptionsPath = "/multicast-notification-service/subscriptions/"
+
+// Bundle is the event as a Bundle of type history: a notification of the backport of
+// topic-based subscriptions (contract 3.2). subscription is the id it is sent for; links is Book.Links.
+func (e CloudEvent) Bundle(links, subscription string) []byte {
+	id := uuidOf("bundle", e.ID, subscription)
+	at := instant(e.Time)
+	if e.raw != nil {
+		at = e.raw.Get("time").Str() // as its publisher wrote it
+	}
+	reference := links + subscriptionsPath + subscription
+	notified := []*fhir.Value{
+		object("name", text("event-number"), "valueString", text("1")),
+		object("name", text("timestamp"), "valueInstant", text(at)),
+	}
+	if e.DataRef != "" {
+		notified = append(notified, object("name", text("focus"), "valueReference", object("reference", text(e.DataRef))))
+	}
+	context := []*fhir.Value{
+		object("name", text("event-type"), "valueString", text(e.Type)),
+		object("name", text("source"), "valueUri", text(e.Source)),
+	}
+	if e.Subject != "" {
+		context = append(context, object("name", text("subject"),
+			"valueReference", object("identifier", object("value", text(e.Subject)))))
+	}
+	if e.VersionID != "" {
+		context = append(context, object("name", text("version-id"), "valueString", text(e.VersionID)))
+	}
+	status := object(
+		"resourceType", text("Parameters"),
+		"meta", object("profile", fhir.NewArray(text("http://hl7.org/fhir/uv/subscriptions-backport/StructureDefinition/backport-subscription-status-r4"))),
+		"id", text(id),
+		"parameter", fhir.NewArray(
+			object("name", text("subscription"), "valueReference", object("reference", text(reference))),
+			object("name", text("status"), "valueCode", text("active")),
+			object("name", text("type"), "valueCode", text("event-notification")),
+			object("name", text("notification-event"), "part", fhir.NewArray(notified...)),
+			object("name", text("additional-context"), "part", fhir.NewArray(context...)),
+		))
+	return object(
+		"resourceType", text("Bundle"),
+		"id", text(uuidOf("message", e.ID, subscription)),
+		"type", text("history"),
+		"timestamp", text(at),
+		"entry", fhir.NewArray(object(
+			"fullUrl", text("urn:uuid:"+id),
+			"resource", status,
+			"request", object("method", text("GET"), "url", text(reference)),
+			"response", object("status", text("200")),
+		))).JSON()
+}

@@ -1,0 +1,120 @@
+package immunisations
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"vertebra/api/fhir"
+	fhirvalidate "vertebra/api/fhir/validate"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// errNotKept ends the keeping of a message that must not change the stored record.
+var errNotKept = errors.New("immunisations: the message is only forwarded")
+
+// Keep implements service.Keeper: a message of vaccinations-1 that holds all that a record needs creates,
+// replaces or deletes the record of its identifier. Any other is only forwarded (contract 9).
+func (s *server) Keep(ctx context.Context, c service.Call, message service.Published) error {
+	if message.Event != "vaccinations-1" || !s.edge.Enabled() {
+		return nil
+	}
+	bundle := message.Bundle.Clone()
+	fhirvalidate.DropEmptyStrings(bundle) // they are allowed in a message, but not in a record
+	resource := fromMessage(bundle, message.Person)
+	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
+	replaces := func(old stored) error {
+		if !old.current() && message.Withdraws || old.supplier != c.Caller().Application {
+			return errNotKept
+		}
+		kept, err := old.resource()
+		if last, _ := fhir.ParseDateTime(kept.Get("meta").Get("lastUpdated").Str()); last.Time.After(sent.Time) || old.deleted && last.Time.Equal(sent.Time) {
+			return errNotKept
+		}
+		return err
+	}
+	ch, err := s.begin(ctx, c, message.Person, service.RequestFor(message.Request, "immunisations"))
+	switch {
+	case err != nil:
+	case message.Withdraws:
+		_, err = ch.remove(ctx, func(r record.Reader, m *record.Mutation) (stored, error) {
+			old, err := loadByIdentifier(r, ch.person, identifierOf(resource).name(), m)
+			return old, cmp.Or(err, replaces(old))
+		})
+	case len(resource.JSON()) <= maxBytes:
+		var d draft
+		if d, err = s.validated(ctx, resource); err == nil && d.person == message.Person {
+			_, err = ch.put(ctx, d, replaces)
+		}
+	}
+	if issue := new(fhir.Issue); errors.Is(err, errNotKept) || errors.Is(err, people.ErrCircle) || errors.As(err, &issue) && issue.Status < 500 {
+		return nil
+	}
+	return err
+}
+
+// fromMessage says in R4 what a message says in STU3, by the profile CareConnect-Immunization-1. What the
+// message lacks is left out, for validation to find.
+func fromMessage(bundle *fhir.Value, person fhir.Number) *fhir.Value {
+	header := bundle.Get("entry").At(0).Get("resource")
+	resolve := func(reference *fhir.Value) *fhir.Value {
+		for _, entry := range bundle.Get("entry").List() {
+			if url := entry.Get("fullUrl").Str(); url != "" && url == reference.Get("reference").Str() {
+				return entry.Get("resource")
+			}
+		}
+		return nil
+	}
+	// coded is the identifier of an organisation or a place.
+	coded := func(reference *fhir.Value) *fhir.Value {
+		id := cmp.Or(resolve(reference).Get("identifier").At(0), reference.Get("identifier"))
+		return fhir.Object("system", id.Get("system"), "value", id.Get("value"))
+	}
+	given := resolve(header.Get("focus").At(0))
+	extension := func(name string) *fhir.Value {
+		all := given.Get("extension").List()
+		return given.Get("extension").At(slices.IndexFunc(all, func(e *fhir.Value) bool { return strings.Contains(e.Get("url").Str(), name) }))
+	}
+
+	patient, number := resolve(given.Get("patient")), string(person)
+	for _, id := range patient.Get("identifier").List() {
+		if id.Get("system").Str() == people.NumberSystem {
+			number = id.Get("value").Str()
+		}
+	}
+	contained := fhir.Array(fhir.Object("resourceType", "Patient", "id", "patient",
+		"identifier", fhir.Array(fhir.Object("system", people.NumberSystem, "value", number)),
+		"name", patient.Get("name"), "gender", patient.Get("gender"), "birthDate", patient.Get("birthDate"), "address", patient.Get("address")))
+	performers := fhir.Array(fhir.Object("actor", fhir.Object("type", "Organization", "identifier", coded(header.Get("responsible")))))
+	if name := resolve(given.Get("practitioner").At(0).Get("actor")).Get("name"); name != nil {
+		contained.Items = append(contained.Items, fhir.Object("resourceType", "Practitioner", "id", "practitioner", "name", name))
+		performers.Items = append(performers.Items, fhir.Object("actor", fhir.Object("reference", "#practitioner")))
+	}
+
+	diseases := fhir.Array() // a combined vaccine may come with a protocol for each disease
+	for _, protocol := range given.Get("vaccinationProtocol").List() {
+		diseases.Items = append(diseases.Items, protocol.Get("targetDisease").List()...)
+	}
+	status, occurrence := given.Get("status"), given.Get("date")
+	if notGiven := given.Get("notGiven"); notGiven != nil && notGiven.Text == "true" {
+		status = fhir.NewString("not-done")
+	}
+	if at, ok := fhir.ParseDateTime(occurrence.Str()); ok && at.Offset != "" && at.Offset != "+01:00" {
+		occurrence = fhir.NewString(string(fhir.AppendTimestamp(nil, at.Time)))
+	}
+	updated := header.Get("meta").Get("lastUpdated")
+	return fhir.Object("resourceType", "Immunization", "meta", fhir.Object("lastUpdated", updated), "contained", contained,
+		"extension", fhir.Array(fhir.Object("url", procedureURL, "valueCodeableConcept", extension("VaccinationProcedure").Get("valueCodeableConcept"))),
+		"identifier", fhir.Array(given.Get("identifier").At(0)), "status", status, "vaccineCode", given.Get("vaccineCode"),
+		"patient", fhir.Object("reference", "#patient"), "occurrenceDateTime", occurrence,
+		"recorded", cmp.Or(extension("DateRecorded").Get("valueDateTime"), updated), "primarySource", given.Get("primarySource"),
+		"location", fhir.Object("identifier", coded(given.Get("location"))),
+		"lotNumber", given.Get("lotNumber"), "expirationDate", given.Get("expirationDate"),
+		"site", given.Get("site"), "route", given.Get("route"), "doseQuantity", given.Get("doseQuantity"),
+		"performer", performers, "reasonCode", given.Get("explanation").Get("reason"),
+		"protocolApplied", fhir.Array(fhir.Object("targetDisease", diseases, "doseNumberPositiveInt", given.Get("vaccinationProtocol").At(0).Get("doseSequence"))))
+}

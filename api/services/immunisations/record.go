@@ -1,0 +1,124 @@
+package immunisations
+
+import (
+	"bytes"
+	"encoding/binary"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/storage/record"
+)
+
+// attributesFormat is the first byte of a record's attributes; on disk.
+const attributesFormat = 1
+
+// stored is a vaccination as it is kept. All but the record itself is in its attributes, so that a
+// search decodes only what it answers with.
+type stored struct {
+	// record is the zero one for a vaccination that is not stored yet.
+	record record.Record
+	// version is the one that clients see.
+	version uint64
+	deleted bool
+	// attempt is the one that the identifier's alias names while the record is current.
+	attempt alias.Attempt
+	// identifier is the ID of that alias.
+	identifier string
+	vaccine    string
+	// occurrence is occurrenceDateTime as it was sent.
+	occurrence string
+	// supplier is the application that wrote the newest version.
+	supplier string
+	// move is set only under a placeholder, once the record has an NHS number.
+	move
+}
+
+func recordKey(person record.Subject, id string) record.Key {
+	return record.Key{Subject: person, Table: record.Immunisations, Rest: id}
+}
+
+// identifierKey names the record that says which of a person's vaccinations has an identifier.
+func identifierKey(person record.Subject, identifier alias.Name) record.Key {
+	return record.Key{Subject: person, Table: record.ImmunisationIdentifiers, Rest: identifier.ID}
+}
+
+// idName is a record's id as aliases know it.
+func idName(id string) alias.Name { return alias.Name{Kind: "immunization", ID: id} }
+
+func (s stored) id() string { return s.record.Key.Rest }
+
+func (s stored) current() bool { return s.record.Version != 0 && !s.deleted }
+
+// occurred is the time of the vaccination; of a date, its beginning in UTC.
+func (s stored) occurred() time.Time {
+	d, _ := fhir.ParseDateTime(s.occurrence) // decode has looked at it
+	return d.Time
+}
+
+// resource decodes the Immunization.
+func (s stored) resource() (*fhir.Value, error) {
+	v, err := fhir.ParseJSON(s.record.Body)
+	if err != nil {
+		return nil, ErrCorrupt
+	}
+	return v, nil
+}
+
+func (s stored) attributes() []byte {
+	b := []byte{attributesFormat, 0}
+	if s.deleted {
+		b[1] = 1
+	}
+	b = binary.AppendUvarint(append(b, s.attempt[:]...), s.version)
+	for _, text := range [...]string{s.identifier, s.vaccine, s.occurrence, s.supplier} {
+		b = record.AppendBytes(b, text)
+	}
+	if s.owner != "" {
+		b = append(record.AppendBytes(b, string(s.owner)), s.request[:]...)
+	}
+	return b
+}
+
+// write returns the write that stores s as the next version of its record.
+func (s stored) write() record.Write {
+	return record.Write{Key: s.record.Key, Version: s.record.Version + 1, KeepHistory: true, Attributes: s.attributes(), Body: bytes.Clone(s.record.Body)}
+}
+
+func decode(rec record.Record) (stored, error) {
+	c := record.Cutter{Rest: rec.Attributes}
+	format := c.Byte()
+	s := stored{record: rec, deleted: c.Byte() == 1}
+	copy(s.attempt[:], c.Take(len(s.attempt)))
+	s.version = c.Uvarint()
+	s.identifier, s.vaccine, s.occurrence, s.supplier = string(c.Bytes()), string(c.Bytes()), string(c.Bytes()), string(c.Bytes())
+	if len(c.Rest) > 0 {
+		s.owner = record.Subject(c.Bytes())
+		copy(s.request[:], c.Take(len(s.request)))
+	}
+	if d, ok := fhir.ParseDateTime(s.occurrence); c.Bad || format != attributesFormat || !ok || d.Precision < fhir.ToDay {
+		return stored{}, ErrCorrupt
+	}
+	return s, nil
+}
+
+// load reads a record, deleted or not, and makes a mutation conditional on it.
+func load(r record.Reader, key record.Key, m *record.Mutation) (stored, error) {
+	rec, found, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
+	if err != nil || !found {
+		return stored{}, err
+	}
+	return decode(rec)
+}
+
+// loadByIdentifier is load of the person's record that has an identifier.
+func loadByIdentifier(r record.Reader, person record.Subject, identifier alias.Name, m *record.Mutation) (stored, error) {
+	key := identifierKey(person, identifier)
+	rec, found, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
+	if err != nil || !found {
+		return stored{}, err
+	}
+	return load(r, recordKey(person, string(rec.Body)), m)
+}

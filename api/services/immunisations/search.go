@@ -1,0 +1,175 @@
+package immunisations
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"mime"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// SearchImmunizations implements vertebrav1.ImmunisationsServer.
+func (s *server) SearchImmunizations(ctx context.Context, r *vertebrav1.SearchImmunizationsRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "SearchImmunizations"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return s.search(ctx, c, service.Parameters(r))
+	})
+}
+
+// SearchImmunizationsByForm implements vertebrav1.ImmunisationsServer.
+func (s *server) SearchImmunizationsByForm(ctx context.Context, r *vertebrav1.SearchImmunizationsByFormRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "SearchImmunizationsByForm"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		const form = "application/x-www-form-urlencoded"
+		body := r.GetBody().GetData()
+		if kind, _, _ := mime.ParseMediaType(r.GetBody().GetContentType()); len(body) > 0 && kind != form {
+			return fhir.Answer{}, fhir.SpineWords.UnsupportedType(form)
+		}
+		if len(body) > maxBytes {
+			return fhir.Answer{}, refuse(413, "too-long", "The search parameters are longer than 64 KiB")
+		}
+		sent, err := url.ParseQuery(string(body))
+		if err != nil {
+			return fhir.Answer{}, invalid("The body is not valid " + form)
+		}
+		for _, p := range r.GetFurther() {
+			sent.Add(p.GetName(), p.GetValue())
+		}
+		return s.search(ctx, c, sent)
+	})
+}
+
+func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (fhir.Answer, error) {
+	if n, ok := fhir.ReadNumber(strings.TrimPrefix(sent.Get("patient.identifier"), people.NumberSystem+"|")); ok {
+		c.About(record.Subject(n)) // a refused search is in the person's log too
+	}
+	types, err := s.types(ctx, typesAge)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	q, err := parseQuery(sent, permissionsOf(c.Caller(), false), types)
+	switch {
+	case err != nil:
+		return fhir.Answer{}, err
+	case q.person != "":
+		return s.searchPerson(ctx, c, c.Look, q)
+	}
+	name := q.identifier.name()
+	found, to, err := s.readOne(ctx, c, name, "S", func(r record.Reader, person record.Subject) (stored, error) {
+		return loadByIdentifier(r, person, name, &record.Mutation{})
+	})
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	if !found.current() {
+		return s.searchset(q, to, nil)
+	}
+	return s.searchset(q, to, []stored{found})
+}
+
+func tooMany() error {
+	return invalid("Search returned too many results. Please narrow down the search")
+}
+
+// searchPerson answers with the records under all of a person's numbers.
+func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Shards, q query) (fhir.Answer, error) {
+	var found []stored
+	size := 0
+	// An entry lacks the contained resources, so somewhat more is read than can be answered with.
+	full := func() bool { return size > 2*q.maxBytes }
+	to, err := visit(ctx, in, c.Caller(), q.person, func(r record.Reader, under record.Subject) error {
+		for rec, err := range r.Scan(under, record.Immunisations) {
+			if err != nil || full() {
+				return err
+			}
+			one, err := decode(rec)
+			if err != nil {
+				return err
+			}
+			if day := one.occurrence[:len(time.DateOnly)]; one.deleted || !q.wants(one.vaccine) || day < q.from || q.to != "" && day > q.to {
+				continue
+			}
+			one.record.Body = bytes.Clone(rec.Body) // it outlives the view
+			found, size = append(found, one), size+len(rec.Body)
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return fhir.Answer{}, err
+	case to.stranger:
+		return fhir.Answer{}, forbidden()
+	case to.hidden:
+		found = nil
+	case full():
+		return fhir.Answer{}, tooMany()
+	}
+	slices.SortFunc(found, func(a, b stored) int {
+		return cmp.Or(b.occurred().Compare(a.occurred()), strings.Compare(a.id(), b.id()))
+	})
+	return s.searchset(q, to, found)
+}
+
+// searchset returns the Bundle of a search: the records, then their Patient, then the warnings.
+func (s *server) searchset(q query, to audience, found []stored) (fhir.Answer, error) {
+	// The UUIDs of a Bundle follow from its first record, so that the same search has the same answer.
+	var origin []byte
+	if len(found) > 0 {
+		origin = []byte(found[0].id())
+	}
+	patientURL := uuid.NewSHA1(uuid.NameSpaceURL, origin).URN()
+	number := fhir.Object("system", people.NumberSystem, "value", string(to.number))
+
+	entries := fhir.Array()
+	for _, one := range found {
+		resource, err := to.show(one)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		resource.Delete("contained")
+		patient := fhir.Object("reference", patientURL, "type", "Patient")
+		if subject := one.record.Key.Subject; !isPlaceholder(subject) {
+			patient.Set("identifier", fhir.Object("system", people.NumberSystem, "value", string(subject)))
+		}
+		resource.Set("patient", patient)
+		performers := resource.Get("performer")
+		performers.Items = slices.DeleteFunc(performers.Items, isPractitioner)
+		if first := resource.Get("identifier").At(0); first != nil && first.Get("use") == nil {
+			first.Set("use", fhir.NewString("official"))
+		}
+		if q.brief {
+			resource = fhir.Object("resourceType", "Immunization", "id", one.id(), "meta", fhir.Object("versionId", resource.Get("meta").Get("versionId")))
+		}
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", s.url(one.id()), "resource", resource, "search", fhir.Object("mode", "match")))
+	}
+	if len(found) > 0 && q.person != "" {
+		patient := fhir.Object("resourceType", "Patient", "id", string(to.number), "identifier", fhir.Array(number))
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", patientURL, "resource", patient, "search", fhir.Object("mode", "include")))
+	}
+	for _, warning := range q.warnings {
+		resource, err := fhir.ParseJSON(outcome{warning, uuid.NewSHA1(uuid.NameSpaceURL, append(origin, warning.Type...)).String()}.JSON())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		entries.Items = append(entries.Items, fhir.Object("resource", resource, "search", fhir.Object("mode", "outcome")))
+	}
+	var link *fhir.Value
+	if q.self != "" {
+		link = fhir.Array(fhir.Object("relation", "self", "url", s.edge.Links()+prefix+"/Immunization?"+q.self))
+	}
+	body := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", len(found), "link", link, "entry", entries).JSON()
+	if len(body) > q.maxBytes {
+		return fhir.Answer{}, tooMany()
+	}
+	return fhir.Answer{Status: 200, Body: body}, nil
+}

@@ -1,0 +1,309 @@
+package immunisations
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+const prefix = "/immunisation-fhir-api/FHIR/R4"
+
+// Service declares vaccination records. since is the cluster version that brought them.
+func Service(since int) service.Service {
+	return service.Service{
+		Name: "immunisations", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{"application/fhir+json", "application/json"},
+		Access: table(),
+		Errors: []service.Row{service.Corrupt("immunisations.ErrCorrupt", ErrCorrupt)},
+	}
+}
+
+// Serve returns the service's operations. acceptsUnidentified reports whether every node can handle records without an
+// NHS number.
+func Serve(e service.Edge, acceptsUnidentified func() bool) vertebrav1.ImmunisationsServer {
+	return &server{edge: e, acceptsUnidentified: acceptsUnidentified}
+}
+
+type server struct {
+	vertebrav1.UnsafeImmunisationsServer
+	edge                service.Edge
+	acceptsUnidentified func() bool
+}
+
+// available is the refusal, until every node knows the service, of what reaches it by another way than its own calls.
+func (s *server) available() error {
+	if s.edge.Enabled() {
+		return nil
+	}
+	return refuse(503, "transient", "Vaccination records are available once every node of the cluster has been upgraded")
+}
+
+func (s *server) url(id string) string { return s.edge.Links() + prefix + "/Immunization/" + id }
+
+var idForm = regexp.MustCompile(`^[A-Za-z0-9\-.]{1,64}$`)
+
+func checkID(id string) error {
+	if idForm.MatchString(id) {
+		return nil
+	}
+	return invalid("Validation errors: the provided event ID is either missing or not in the expected format.")
+}
+
+// locate returns the number that an id or an identifier leads to; "" for none.
+func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n fhir.Number, err error) {
+	err = c.Look(ctx, name.Subject(), func(r record.Reader) error {
+		found, _, err := alias.Locate(r, name)
+		n = fhir.Number(found.Person)
+		return err
+	})
+	return n, err
+}
+
+// changeRecord calls do with a change to the record of an id. If the record moves to its patient meanwhile, it calls
+// do once more; a record moves only once.
+func (s *server) changeRecord(ctx context.Context, c service.Call, id string, body []byte, do func(*change) (fhir.Answer, error)) (answer fhir.Answer, err error) {
+	for range 2 {
+		var ch *change
+		if ch, err = s.beginOn(ctx, c, id, body); err != nil {
+			break
+		}
+		if answer, err = do(ch); !errors.Is(err, errMoved) {
+			break
+		}
+	}
+	return answer, err
+}
+
+// beginOn prepares a change to the record of an id.
+func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []byte) (*change, error) {
+	n, err := s.locate(ctx, c, idName(id))
+	switch {
+	case err != nil:
+		return nil, err
+	case n == "":
+		return nil, notFound(id)
+	}
+	subject, err := s.follow(ctx, c.Steps(), recordKey(record.Subject(n), id))
+	if err != nil {
+		return nil, err
+	}
+	ch, err := s.begin(ctx, c, fhir.Number(subject), c.RequestOn(id, body))
+	if err == nil && ch.holder.Security == people.VeryRestricted {
+		err = notFound(id)
+	}
+	return ch, err
+}
+
+// validated is validate with the cluster's types and time.
+func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, error) {
+	types, err := s.types(ctx, typesAge)
+	if err != nil {
+		return draft{}, err
+	}
+	return validate(resource, types, s.edge.Now())
+}
+
+// CreateImmunization implements vertebrav1.ImmunisationsServer.
+func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImmunizationRequest) (*httpbody.HttpBody, error) {
+	create := service.Operation{Name: "CreateImmunization", Writes: true, Body: service.Body(r.GetBody())}
+	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		may, body := permissionsOf(c.Caller(), true), r.GetBody().GetData()
+		if len(may) == 0 {
+			return fhir.Answer{}, forbidden()
+		}
+		resource, err := parse(body)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if resource.Get("id") != nil {
+			return fhir.Answer{}, refuse(400, "invariant", "id field must not be present for CREATE operation")
+		}
+		d, err := s.validated(ctx, resource)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if !may.allow("C", d.vaccine) {
+			return fhir.Answer{}, forbiddenType()
+		}
+		if err := s.checkUpgraded(d); err != nil {
+			return fhir.Answer{}, err
+		}
+		ch, err := s.begin(ctx, c, d.subject(), c.Request(body))
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return ch.place(ctx, d, 201, nil)
+	})
+}
+
+// ReadImmunization implements vertebrav1.ImmunisationsServer.
+func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.ImmunizationRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ReadImmunization"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		id, may := r.GetId(), permissionsOf(c.Caller(), false)
+		if err := checkID(id); err != nil {
+			return fhir.Answer{}, err
+		}
+		if len(may) == 0 {
+			return fhir.Answer{}, forbidden()
+		}
+		found, to, err := s.readOne(ctx, c, idName(id), "R", func(r record.Reader, person record.Subject) (stored, error) {
+			return load(r, recordKey(person, id), &record.Mutation{})
+		})
+		switch {
+		case err != nil:
+			return fhir.Answer{}, err
+		case !found.current():
+			return fhir.Answer{}, notFound(id)
+		}
+		resource, err := to.show(found)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		answer := s.answer(record.Outcome{Status: 200, Version: found.version})
+		answer.Body = resource.JSON()
+		return answer, nil
+	})
+}
+
+// UpdateImmunization implements vertebrav1.ImmunisationsServer.
+func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImmunizationRequest) (*httpbody.HttpBody, error) {
+	update := service.Operation{Name: "UpdateImmunization", Writes: true, Body: service.Body(r.GetBody())}
+	return s.edge.Serve(ctx, update, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		id, may, body := r.GetId(), permissionsOf(c.Caller(), true), r.GetBody().GetData()
+		tag := c.Header("E-Tag")
+		if tag == "" {
+			tag = strings.Trim(strings.TrimPrefix(c.Header("If-Match"), "W/"), `"`)
+		}
+		version, unreadable := strconv.ParseUint(tag, 10, 64)
+		resource, malformed := parse(body)
+		switch {
+		case len(may) == 0:
+			return fhir.Answer{}, forbidden()
+		case tag == "":
+			return fhir.Answer{}, invariant("Immunization resource version not specified in the request headers")
+		case checkID(id) != nil:
+			return fhir.Answer{}, checkID(id)
+		case unreadable != nil || version == 0:
+			return fhir.Answer{}, invariant("Immunization resource version:" + fhir.Shortened(tag) + " in the request headers is invalid.")
+		case malformed != nil:
+			return fhir.Answer{}, malformed
+		case resource.Get("id").Str() != id:
+			return fhir.Answer{}, invariant("The provided immunization id:" + id + " doesn't match with the content of the request body")
+		}
+		d, err := s.validated(ctx, resource)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		check := func(old stored) error { return checkUpdate(old, d, version, may) }
+		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Answer, error) {
+			if !isPlaceholder(ch.person) || d.person == "" {
+				return ch.update(ctx, id, d, check)
+			}
+			if err := ch.prepareMove(ctx, d.person); err != nil {
+				return fhir.Answer{}, err
+			}
+			answer, err := ch.update(ctx, id, d, check)
+			if err == nil {
+				_, err = s.follow(ctx, c.Steps(), recordKey(ch.person, id))
+			}
+			return answer, err
+		})
+	})
+}
+
+// update replaces the record of an id with a draft, and restores the record if it is deleted.
+func (ch *change) update(ctx context.Context, id string, d draft, check func(old stored) error) (fhir.Answer, error) {
+	replace := func(r record.Reader, m *record.Mutation) error {
+		old, err := load(r, recordKey(ch.person, id), m)
+		switch {
+		case err != nil:
+			return err
+		case old.owner != "":
+			return errMoved
+		}
+		if err := check(old); err != nil {
+			return err
+		}
+		if old.deleted {
+			return errNotCurrent
+		}
+		return ch.write(m, old, &d, 200)
+	}
+	answer, err := ch.decide(ctx, replace)
+	if !errors.Is(err, errNotCurrent) {
+		return answer, err
+	}
+	answer, err = ch.place(ctx, d, 200, check)
+	if taken := (duplicate{}); errors.As(err, &taken) && taken.person == ch.person { // another request may have restored it
+		if answer, err = ch.decide(ctx, replace); errors.Is(err, errNotCurrent) {
+			err = taken
+		}
+	}
+	return answer, err
+}
+
+// checkUpdate checks the draft of a PUT against the record that it replaces, in the same order as the public API.
+func checkUpdate(old stored, d draft, version uint64, may permissions) error {
+	resource, err := old.resource()
+	if err != nil {
+		return err
+	}
+	const differs = " doesn't match with the stored content"
+	switch was, is := identifierOf(resource), identifierOf(d.resource); {
+	case !may.allow("U", old.vaccine) || !may.allow("U", d.vaccine):
+		return forbiddenType()
+	case was.system != is.system && was.value != is.value:
+		return invariant("identifier[0].system and identifier[0].value" + differs)
+	case was.system != is.system:
+		return invariant("identifier[0].system" + differs)
+	case was.value != is.value:
+		return invariant("identifier[0].value" + differs)
+	case !isPlaceholder(old.record.Key.Subject) && old.record.Key.Subject != record.Subject(d.person):
+		return invariant(patientPath + ".identifier[0].value" + differs)
+	case old.deleted:
+	case old.version > version:
+		return invariant("The requested immunization resource " + old.id() + " has changed since the last retrieve.")
+	case old.version < version:
+		return invariant("The requested immunization resource " + old.id() + " version is inconsistent with the existing version.")
+	}
+	return nil
+}
+
+// DeleteImmunization implements vertebrav1.ImmunisationsServer.
+func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.ImmunizationRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "DeleteImmunization", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		id, may := r.GetId(), permissionsOf(c.Caller(), true)
+		if err := checkID(id); err != nil {
+			return fhir.Answer{}, err
+		}
+		if len(may) == 0 {
+			return fhir.Answer{}, forbidden()
+		}
+		return s.changeRecord(ctx, c, id, nil, func(ch *change) (fhir.Answer, error) {
+			return ch.remove(ctx, func(r record.Reader, m *record.Mutation) (stored, error) {
+				old, err := load(r, recordKey(ch.person, id), m)
+				switch {
+				case err != nil:
+					return stored{}, err
+				case old.owner != "":
+					return stored{}, errMoved
+				case !old.current():
+					return stored{}, notFound(id)
+				case !may.allow("D", old.vaccine):
+					return stored{}, forbiddenType()
+				}
+				return old, nil
+			})
+		})
+	})
+}

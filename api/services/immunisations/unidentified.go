@@ -1,0 +1,162 @@
+package immunisations
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// A vaccination without an NHS number is stored under a placeholder subject, which is that of its identifier's alias.
+// When a PUT supplies the number, the record moves to the patient's shard in three transactions:
+//
+//  1. The PUT stores the new version under the placeholder, with the patient as its owner. It never changes again.
+//  2. The patient's shard gets a copy, with the signal and the outcome of the request.
+//  3. The identifier's alias is redirected, and the placeholder's record is marked as deleted. It remains in order to
+//     lead from the id to the patient.
+//
+// Steps 2 and 3 are idempotent. Every request that meets an unfinished move completes it first, and so does a task.
+
+// moveRetry is how long the task waits before it tries to complete a move.
+const moveRetry = 2 * time.Second
+
+// errMoved reports that a record received an NHS number after the request had located it.
+var errMoved = errors.New("immunisations: the record has moved to its patient")
+
+// move identifies the patient who owns a record that is stored under a placeholder.
+type move struct {
+	// owner is empty while the record has no NHS number.
+	owner record.Subject
+	// request identifies the PUT that supplied the number.
+	request record.RequestID
+}
+
+func isPlaceholder(subject record.Subject) bool {
+	return strings.HasPrefix(string(subject), identifierKind+"/")
+}
+
+// subject returns the NHS number or the placeholder under which a new record is stored.
+func (d draft) subject() fhir.Number {
+	if d.person == "" {
+		return fhir.Number(identifierOf(d.resource).name().Subject())
+	}
+	return d.person
+}
+
+// checkUpgraded rejects a record without an NHS number while the cluster has nodes that cannot handle one.
+func (s *server) checkUpgraded(d draft) error {
+	if d.person == "" && !s.acceptsUnidentified() {
+		return refuse(503, "transient", "Records without an NHS number are accepted once every node of the cluster has been upgraded")
+	}
+	return nil
+}
+
+// prepareMove makes the change of an unidentified record assign it to the patient of an NHS number.
+func (ch *change) prepareMove(ctx context.Context, to fhir.Number) error {
+	patient, err := ch.begin(ctx, ch.call, to, ch.request)
+	if err != nil {
+		return err
+	}
+	if patient.holder.Invalidated {
+		return invalidatedNumber()
+	}
+	// The outcome of the request is stored with the patient, where a retry looks for it.
+	ch.move, ch.request = move{patient.person, ch.request}, service.RequestFor(ch.request, patient.person)
+	return ch.call.Steps().Look(ctx, patient.person, func(r record.Reader) error {
+		count, _, err := r.Get(identifierKey(patient.person, alias.Name{}))
+		if err == nil && count.Version >= maxRecords {
+			return tooManyRecords()
+		}
+		return err
+	})
+}
+
+// follow returns the subject that has the record of a key now, and completes a move to it if necessary.
+func (s *server) follow(ctx context.Context, steps service.Steps, key record.Key) (record.Subject, error) {
+	if !isPlaceholder(key.Subject) {
+		return key.Subject, nil
+	}
+	var left stored
+	err := steps.Look(ctx, key.Subject, func(r record.Reader) (err error) {
+		left, err = load(r, key, &record.Mutation{})
+		left.record.Key, left.record.Body = key, bytes.Clone(left.record.Body) // it outlives the view
+		return err
+	})
+	switch {
+	case err != nil || left.owner == "":
+		return key.Subject, err
+	case left.deleted:
+		return left.owner, nil
+	}
+	return left.owner, s.finishMove(ctx, steps, left)
+}
+
+// finishMove takes steps 2 and 3 for a record that has an owner.
+func (s *server) finishMove(ctx context.Context, steps service.Steps, left stored) error {
+	ch, err := s.changeOf(ctx, fhir.Number(left.owner), left.request)
+	if err != nil {
+		return err
+	}
+	name := alias.Name{Kind: identifierKind, ID: left.identifier}
+	seed := sha256.Sum256(left.attempt[:])
+	next := left
+	next.move, next.attempt = move{}, alias.Attempt(seed[:len(left.attempt)])
+	next.record = record.Record{Key: recordKey(left.owner, left.id()), Body: left.record.Body}
+	_, err = steps.Decide(ctx, left.owner, left.request, func(r record.Reader) (m record.Mutation, err error) {
+		if there, err := load(r, next.record.Key, &m); err != nil || there.record.Version != 0 {
+			return record.Mutation{}, err
+		}
+		if _, err := ch.count(r, &m); err != nil {
+			return m, err
+		}
+		if err := ch.link(r, &m, name, left.id()); err != nil {
+			return m, err
+		}
+		err = ch.store(&m, next, "UPDATE", 200)
+		return m, err
+	})
+	if err != nil {
+		return err
+	}
+	key := left.record.Key
+	_, err = steps.Decide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+		m := record.Mutation{Subject: key.Subject}
+		retired, err := load(r, key, &m)
+		if err != nil || !retired.current() {
+			return record.Mutation{}, err
+		}
+		retired.deleted = true
+		m.Writes = append(m.Writes, retired.write())
+		err = alias.Redirect(r, &m, name, alias.Alias{Attempt: next.attempt, Person: left.owner})
+		return m, err
+	})
+	return err
+}
+
+// Tasks implements service.Worker. A record is due only while its move is unfinished.
+func (s *server) Tasks() map[record.Table]service.Task {
+	postpone := func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+		m := record.Mutation{Subject: key.Subject}
+		left, err := load(r, key, &m)
+		if err != nil || !left.current() {
+			return record.Mutation{}, err
+		}
+		write := left.write()
+		write.Postings = []record.Posting{record.Due(now.Add(moveRetry))}
+		m.Writes = append(m.Writes, write)
+		return m, nil
+	}
+	return map[record.Table]service.Task{record.Immunisations: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+		return func(ctx context.Context) service.Timer {
+			_, _ = s.follow(ctx, s.edge.Steps(), key) // after a failure the record is still current, and is postponed
+			return postpone
+		}, nil
+	}}
+}

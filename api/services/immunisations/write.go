@@ -1,0 +1,329 @@
+package immunisations
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/fact"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// maxRecords bounds the records of one number, deleted ones too (contract 9).
+const maxRecords = 2000
+
+// errNotCurrent ends a decision that has found its record deleted or absent: to make it current takes a placement.
+var errNotCurrent = errors.New("immunisations: the record is not current")
+
+// change is one request to write a person's vaccination. It holds all that rules need from outside of the shard.
+type change struct {
+	*server
+	call    service.Call
+	request record.RequestID
+	person  record.Subject
+	// holder is the person under the number that counts, and practice is the ODS code of their practice.
+	holder   people.Holder
+	practice string
+	// signalID is empty for a change that sends no signal.
+	signalID string
+	// move is set if the change supplies the NHS number of an unidentified record.
+	move move
+}
+
+// begin prepares a call's change to the vaccinations under an NHS number or a placeholder.
+func (s *server) begin(ctx context.Context, c service.Call, n fhir.Number, request record.RequestID) (*change, error) {
+	c.About(record.Subject(n))
+	ch, err := s.changeOf(ctx, n, request)
+	if err != nil {
+		return nil, err
+	}
+	ch.call = c
+	return ch, nil
+}
+
+// changeOf is like begin, but the change belongs to no call. A change under a placeholder sends no signal.
+func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.RequestID) (*change, error) {
+	if isPlaceholder(record.Subject(n)) {
+		return &change{server: s, request: request, person: record.Subject(n)}, nil
+	}
+	signalID, err := service.NewUUID(s.edge.Random())
+	if err != nil {
+		return nil, err
+	}
+	ch := &change{server: s, request: request, person: record.Subject(n), signalID: signalID}
+	today := fhir.BritishTime(s.edge.Now()).Format(time.DateOnly)
+	return ch, s.edge.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		if holder.Into != "" {
+			return nil
+		}
+		patient, _, err := r.Get(people.Key(holder.Number))
+		registration := gjson.GetBytes(patient.Body, "generalPractitioner.0.identifier")
+		if end := registration.Get("period.end").Str; end == "" || end >= today {
+			ch.practice = registration.Get("value").Str
+		}
+		ch.holder = holder
+		return err
+	})
+}
+
+// write adds to a mutation the version of a record that follows old. If d is nil, it deletes the record.
+func (ch *change) write(m *record.Mutation, old stored, d *draft, status int) error {
+	next, action := old, "DELETE"
+	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
+	if d != nil {
+		next.version++
+		next.identifier, next.vaccine = identifierOf(d.resource).name().ID, d.vaccine
+		next.occurrence = d.resource.Get("occurrenceDateTime").Str()
+		next.record.Body = d.stamped(old.id(), next.version).JSON()
+		if action = "UPDATE"; old.version == 0 {
+			action = "CREATE"
+		}
+	}
+	return ch.store(m, next, action, status)
+}
+
+// store adds to a mutation a version of a record, its signal, and the outcome of the request.
+func (ch *change) store(m *record.Mutation, next stored, action string, status int) error {
+	m.Subject, m.Request = ch.person, ch.request
+	m.Outcome = record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())}
+	write := next.write()
+	if next.owner != "" {
+		write.Postings = []record.Posting{record.Due(ch.edge.Now().Add(moveRetry))}
+	}
+	m.Writes = append(m.Writes, write)
+	if ch.signalID == "" {
+		return nil
+	}
+
+	var practice any // null for none
+	if ch.practice != "" {
+		practice = ch.practice
+	}
+	facts := gjson.GetManyBytes(next.record.Body, `contained.#(resourceType=="Patient").birthDate`, `performer.#(actor.type=="Organization").actor.identifier.value`)
+	day, born := next.occurrence[:len(time.DateOnly)], facts[0].Str
+	age := yearOf(day) - yearOf(born)
+	if day[len("2006"):] < born[min(len("2006"), len(born)):] {
+		age--
+	}
+	signal, err := json.Marshal(map[string]any{
+		"specversion": "1.0", "id": ch.signalID, "source": "uk.nhs.vaccinations-data-flow-management", "type": "imms-vaccination-record-change-1",
+		"time": next.occurred().UTC().Format(time.RFC3339), "subject": string(ch.person), "dataref": ch.url(next.id()),
+		"filtering": map[string]any{
+			"generalpractitioner": practice, "sourceorganisation": fhir.Shortened(facts[1].Str), "sourceapplication": next.supplier,
+			"subjectage": age, "immunisationtype": next.vaccine, "action": action,
+		},
+	})
+	m.Events = append(m.Events, fact.Fact{Kind: fact.Signal, Of: ch.person, Detail: signal}.Event())
+	return err
+}
+
+func yearOf(date string) int {
+	year, _, _ := strings.Cut(date, "-")
+	n, _ := strconv.Atoi(year) // validation has looked at the date
+	return n
+}
+
+// stamped returns the resource as it is stored.
+func (d draft) stamped(id string, version uint64) *fhir.Value {
+	resource := d.resource.Clone()
+	meta := cmp.Or(resource.Get("meta"), fhir.NewObject())
+	meta.SetFirst("versionId", fhir.NewString(strconv.FormatUint(version, 10)))
+	resource.Delete("resourceType")
+	resource.SetFirst("meta", meta)
+	resource.SetFirst("id", fhir.NewString(id))
+	resource.SetFirst("resourceType", fhir.NewString("Immunization"))
+	return resource
+}
+
+// answer is that of a change, the first time and for a retry.
+func (s *server) answer(o record.Outcome) fhir.Answer {
+	a := fhir.Answer{Status: int(o.Status)}
+	if a.Status != 204 {
+		a.Version, a.Header = o.Version, map[string]string{"E-Tag": strconv.FormatUint(o.Version, 10)}
+	}
+	if a.Status == 201 {
+		a.Header["Location"] = s.url(string(o.Note))
+	}
+	return a
+}
+
+// decide has one decision taken about the person. The rule adds to the mutation.
+func (ch *change) decide(ctx context.Context, rule func(record.Reader, *record.Mutation) error) (fhir.Answer, error) {
+	return ch.call.Decide(ctx, ch.person, ch.request, func(r record.Reader) (fhir.Decision, error) {
+		var m record.Mutation
+		if err := rule(r, &m); err != nil || m.IsZero() {
+			return fhir.Decision{Answer: fhir.Answer{Status: 200}}, err
+		}
+		return fhir.Decision{Mutation: m, Answer: ch.answer(m.Outcome)}, nil
+	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return ch.answer(o), nil })
+}
+
+// duplicate is the refusal of a draft whose identifier a current record has.
+type duplicate struct {
+	*fhir.Issue
+	// person is whom that record is about.
+	person record.Subject
+}
+
+// Unwrap returns the issue.
+func (d duplicate) Unwrap() error { return d.Issue }
+
+// place makes a draft the current record of its identifier. It restores this patient's deleted record with that
+// identifier if there is one, and creates a record otherwise. A PUT, whose status is 200, restores the record with the
+// draft's id. If set, check may reject restoring the record.
+func (ch *change) place(ctx context.Context, d draft, status int, check func(old stored) error) (fhir.Answer, error) {
+	if ch.holder.Invalidated {
+		return fhir.Answer{}, invalidatedNumber()
+	}
+	id := idName(d.resource.Get("id").Str())
+	if !fhir.IsUUID(id.ID) || !id.AtHome(ch.person) {
+		var err error
+		if id, err = alias.DrawAtHome(ch.edge.Random(), id.Kind, "", ch.person); err != nil {
+			return fhir.Answer{}, err
+		}
+	}
+	var outcome record.Outcome
+	identifier := identifierOf(d.resource)
+	making := alias.Making{Name: identifier.name(), Person: ch.person, Request: ch.request}
+	making.Exists = func(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
+		s, err := loadByIdentifier(r, person, n, m)
+		return s.current(), err
+	}
+	making.Make = func(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
+		old, err := loadByIdentifier(r, ch.person, n, &record.Mutation{}) // Exists adds the conditions
+		if restored := d.resource.Get("id").Str(); err == nil && status == 200 && old.deleted && old.id() != restored {
+			// A record that moved here from a placeholder has taken over the identifier since.
+			if old, err = load(r, recordKey(ch.person, restored), &m); err == nil {
+				err = ch.link(r, &m, n, restored)
+			}
+		}
+		switch {
+		case err != nil:
+		case status == 200 && old.owner != "":
+			err = errMoved
+		case old.record.Version == 0, old.deleted && old.owner != "":
+			old = stored{record: record.Record{Key: recordKey(ch.person, id.ID)}}
+			err = ch.register(r, &m, id, n)
+		case old.deleted && check != nil:
+			err = check(old)
+		}
+		if old.attempt = attempt; err == nil {
+			err = ch.write(&m, old, &d, status)
+		}
+		outcome = m.Outcome
+		return m, err
+	}
+	placement, err := alias.NewPlacement(making, ch.edge.Random(), ch.edge.Now())
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	placement.Join(ch.edge.Together)
+	if err := ch.call.Walk(ctx, placement); err != nil && !placement.Ended() {
+		return fhir.Answer{}, err
+	}
+	replay, err := placement.Result()
+	if taken := new(alias.TakenError); errors.As(err, &taken) {
+		text := fmt.Sprintf("The provided identifier: %s#%s is duplicated", fhir.Shortened(identifier.system), fhir.Shortened(identifier.value))
+		return fhir.Answer{}, duplicate{refuse(422, "duplicate", text), taken.Person}
+	}
+	return ch.answer(*cmp.Or(replay, &outcome)), err
+}
+
+func invalidatedNumber() error { return invariant(numberPath + " is not a valid NHS number") }
+
+func tooManyRecords() error {
+	return refuse(422, "too-costly", fmt.Sprintf("The person has %d Immunization records, which is the limit", maxRecords))
+}
+
+// count increments the number of the patient's records in a mutation, and returns the previous number.
+func (ch *change) count(r record.Reader, m *record.Mutation) (uint64, error) {
+	key := identifierKey(ch.person, alias.Name{})
+	counter, _, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: counter.Version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: counter.Version + 1})
+	return counter.Version, err
+}
+
+// link adds to a mutation that, among the patient's records, an identifier belongs to the one with the given id.
+func (ch *change) link(r record.Reader, m *record.Mutation, identifier alias.Name, id string) error {
+	key := identifierKey(ch.person, identifier)
+	old, _, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: []byte(id)})
+	return err
+}
+
+// register counts a new record in a mutation, and makes its id and its identifier lead to it.
+func (ch *change) register(r record.Reader, m *record.Mutation, id, identifier alias.Name) error {
+	count, err := ch.count(r, m)
+	switch {
+	case err != nil:
+		return err
+	case count >= maxRecords:
+		return tooManyRecords()
+	}
+	if err := ch.link(r, m, identifier, id.ID); err != nil {
+		return err
+	}
+	m.Reads = append(m.Reads, record.Read{Key: recordKey(ch.person, id.ID)})
+	err = alias.Add(r, m, id, ch.person)
+	if errors.Is(err, alias.ErrContended) { // only a load brings an id that is in use
+		return refuse(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
+	}
+	return err
+}
+
+// put stores a draft, whether or not its identifier is known. replaces says whether it takes the place of
+// a stored record, and what is stored just so already is not written again.
+func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) error) (fhir.Answer, error) {
+	answer, err := ch.place(ctx, d, 201, replaces)
+	if taken := (duplicate{}); !errors.As(err, &taken) || taken.person != ch.person {
+		return answer, err
+	}
+	return ch.decide(ctx, func(r record.Reader, m *record.Mutation) error {
+		old, err := loadByIdentifier(r, ch.person, identifierOf(d.resource).name(), m)
+		if err == nil && (!old.current() || old.owner != "") {
+			err = alias.ErrContended // deleted or moved between the two decisions
+		}
+		if err == nil && replaces != nil {
+			err = replaces(old)
+		}
+		if err != nil {
+			return err
+		}
+		resource, err := old.resource()
+		if err != nil || fhir.Equal(resource, d.stamped(old.id(), old.version)) {
+			return err
+		}
+		return ch.write(m, old, &d, 200)
+	})
+}
+
+// remove deletes the record that find returns, and then releases its identifier.
+func (ch *change) remove(ctx context.Context, find func(record.Reader, *record.Mutation) (stored, error)) (fhir.Answer, error) {
+	var gone stored
+	answer, err := ch.decide(ctx, func(r record.Reader, m *record.Mutation) (err error) {
+		if gone, err = find(r, m); err != nil {
+			return err
+		}
+		return ch.write(m, gone, nil, 204)
+	})
+	if err == nil && gone.identifier != "" {
+		name := identifier{}.name()
+		name.ID = gone.identifier
+		// An alias that is left behind is taken over by the next record with that identifier.
+		_ = ch.call.Walk(ctx, alias.NewForgetting(name, alias.Alias{Attempt: gone.attempt, Person: ch.person}))
+	}
+	return answer, err
+}

@@ -1,0 +1,167 @@
+package locator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// Kind is one kind of record held about a person.
+type Kind struct {
+	service.Held
+	// Line is that of the operation of its service: whose tokens are for it.
+	Line access.Line
+}
+
+// reading is a kind that is read for one call.
+type reading struct {
+	*Kind
+	service.Reading
+	// optional: the kind was not asked for by name, and is left out where it is refused.
+	optional bool
+}
+
+// get reads what is held of a person.
+func (s *server) get(caller access.Caller, selection *vertebrav1.Selection) service.BatchTask {
+	number := selection.GetNhsNumber()
+	kinds, err := s.selected(caller, selection)
+	return service.BatchTask{
+		Name: "Get", Subject: record.Subject(number), Refused: err,
+		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
+			return s.read(ctx, c, kinds, number)
+		},
+	}
+}
+
+// selected are the kinds that a selection names. When it names none they are all that the caller may see: what is
+// refused to the caller's mode or token is then left out. Where that is everything, the refusal of the first is the
+// answer.
+func (s *server) selected(caller access.Caller, selection *vertebrav1.Selection) ([]reading, error) {
+	if len(selection.GetKinds()) > len(vertebrav1.Kind_name) {
+		return nil, service.ErrNoOperation
+	}
+	var chosen []reading
+	for _, kind := range selection.GetKinds() {
+		at := slices.IndexFunc(s.kinds, func(k Kind) bool { return k.Kind == kind })
+		if at < 0 {
+			return nil, service.ErrNoOperation
+		}
+		chosen = append(chosen, reading{Kind: &s.kinds[at]})
+	}
+	if chosen != nil {
+		return chosen, nil
+	}
+	var refusal error
+	for i := range s.kinds {
+		err := s.allowed(&s.kinds[i], caller, selection.GetNhsNumber())
+		if errors.Is(err, service.ErrNoAccess) || errors.As(err, new(*fhir.Issue)) {
+			refusal = cmp.Or(refusal, err)
+			continue
+		}
+		chosen = append(chosen, reading{Kind: &s.kinds[i], optional: true})
+	}
+	if len(chosen) == 0 {
+		return nil, refusal
+	}
+	return chosen, nil
+}
+
+// allowed refuses a caller who may not ask for a kind, or whose token is not for its service. A caller who may put records as they
+// are may read them so.
+func (s *server) allowed(k *Kind, caller access.Caller, number string) error {
+	person := cmp.Or(k.Person, s.patients.Person)
+	if err := person.Asked(caller, number); err != nil {
+		return err
+	}
+	if slices.Contains(caller.Scopes, access.LoadScope) || !s.edge.Strict() || k.Line.Within(caller) {
+		return nil
+	}
+	return service.ErrNoAccess
+}
+
+// read reads several kinds of one person at one position, and returns the number that they are held under. An error of any is the
+// answer.
+func (s *server) read(ctx context.Context, c service.Call, kinds []reading, number string) (by string, records []*vertebrav1.Record, err error) {
+	for i := range kinds {
+		// Before a shard is looked for: the number may be none.
+		if err := s.allowed(kinds[i].Kind, c.Caller(), number); err != nil {
+			return "", nil, err
+		}
+	}
+	// Begin the reading of each kind that has one, and leave out kinds that are refused unless they were asked for.
+	ready := kinds[:0]
+	for _, k := range kinds {
+		if k.Read != nil {
+			var err error
+			k.Reading, err = k.Read(ctx, c)
+			if err != nil && k.optional && errors.As(err, new(*fhir.Issue)) {
+				continue
+			}
+			if err != nil {
+				return "", nil, err
+			}
+		}
+		ready = append(ready, k)
+	}
+	kinds = ready
+	_, err = c.ReadPerson(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+		by, records = string(n), records[:0]
+		for i := range kinds {
+			answer, err := s.answer(&kinds[i], r, caller, n)
+			if err != nil && errors.As(err, new(*people.SupersededError)) {
+				if unread := collect(r, kinds, n); unread != nil {
+					err = unread // alone: joined with the other it would be followed, and something left out
+				}
+			}
+			if err != nil {
+				return fhir.Answer{}, err
+			}
+			if !kinds[i].optional || answer.Status != service.NothingHeld {
+				records = append(records, held(kinds[i].Kind.Kind, answer))
+			}
+		}
+		return fhir.Answer{}, nil
+	})
+	return by, records, err
+}
+
+// answer returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
+// the demographics service redacts its own.
+func (s *server) answer(k *reading, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+	if k.Read == nil {
+		return k.Held.Answer(r, caller, n)
+	}
+	concealed, err := s.patients.Person.Concealed(r, caller, n)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	a, err := k.Reading.Answer(r, n)
+	if err == nil && a.Status == 200 {
+		if a.Body, err = k.Rule.Show(visibility.Read, concealed, a.Body); err == nil && a.Body == nil {
+			a.Status = service.NothingHeld
+		}
+	}
+	return a, err
+}
+
+// collect has what is held under a superseded number brought along.
+func collect(r record.Reader, kinds []reading, n fhir.Number) error {
+	for i := range kinds {
+		if kinds[i].Collect == nil {
+			continue
+		}
+		if err := kinds[i].Collect(r, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,120 @@
+package locator
+
+import (
+	"context"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+)
+
+// Service declares the locator.
+func Service() service.Service { return service.Service{Name: "locator", Access: table} }
+
+// table: what is read by a batch its kind's service says, and what is written too. To put records as they are takes a permission
+// of its own.
+var table = access.Table{
+	batched("Get"), batched("GetMany"), batched("Write"), batched("Stream"), batched("PatchPerson"),
+	{Operation: "Leaders", Worker: access.Open, Application: access.Open, Privileged: access.Open},
+	{Operation: "PutPerson", Worker: access.Open, Application: access.Open, Privileged: access.Open, Needs: []string{access.LoadScope}},
+}
+
+func batched(operation string) access.Line {
+	return access.Line{Operation: operation, Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, Patient: access.Asked, Late: true}
+}
+
+// Serve returns the service's operations on what other services hold.
+func Serve(e service.Batches, kinds []Kind) vertebrav1.LocatorServer {
+	s := &server{edge: e, kinds: kinds}
+	for i := range kinds {
+		if kinds[i].Kind == vertebrav1.Kind_KIND_PATIENT {
+			s.patients = &kinds[i]
+		}
+	}
+	return s
+}
+
+type server struct {
+	vertebrav1.UnsafeLocatorServer
+	edge  service.Batches
+	kinds []Kind
+	// patients are the people's own records.
+	patients *Kind
+}
+
+// Get implements vertebrav1.LocatorServer.
+func (s *server) Get(ctx context.Context, r *vertebrav1.GetRequest) (*vertebrav1.GetResponse, error) {
+	held, err := s.edge.One(ctx, "Get", false, r.GetFreshness(), func(caller access.Caller) service.BatchTask { return s.get(caller, r.GetSelection()) })
+	if err != nil {
+		return nil, err
+	}
+	return &vertebrav1.GetResponse{Held: held}, nil
+}
+
+// GetMany implements vertebrav1.LocatorServer.
+func (s *server) GetMany(ctx context.Context, r *vertebrav1.GetManyRequest) (*vertebrav1.GetManyResponse, error) {
+	results, err := s.edge.All(ctx, "GetMany", service.Batch{
+		Freshness: r.GetFreshness(), Size: len(r.GetSelections()),
+		Task: func(caller access.Caller, i int) service.BatchTask { return s.get(caller, r.GetSelections()[i]) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &vertebrav1.GetManyResponse{Results: results}, nil
+}
+
+// Write implements vertebrav1.LocatorServer.
+func (s *server) Write(ctx context.Context, r *vertebrav1.WriteRequest) (*vertebrav1.WriteResponse, error) {
+	name, task := "unknown", func(access.Caller) service.BatchTask { return unknown }
+	switch w := r.GetWrite().(type) {
+	case *vertebrav1.WriteRequest_PutPerson:
+		name, task = "PutPerson", func(caller access.Caller) service.BatchTask { return s.put(caller, w.PutPerson) }
+	case *vertebrav1.WriteRequest_PatchPerson:
+		name, task = "PatchPerson", func(access.Caller) service.BatchTask { return s.patch(w.PatchPerson) }
+	}
+	held, err := s.edge.One(ctx, name, true, nil, task)
+	if err != nil {
+		return nil, err
+	}
+	return &vertebrav1.WriteResponse{Held: held}, nil
+}
+
+// Stream implements vertebrav1.LocatorServer.
+func (s *server) Stream(stream vertebrav1.Locator_StreamServer) error {
+	next := func() (service.Batch, error) {
+		r, err := stream.Recv()
+		return service.Batch{
+			Freshness: r.GetFreshness(), Size: len(r.GetOperations()),
+			Task: func(caller access.Caller, i int) service.BatchTask { return s.operation(caller, r.GetOperations()[i]) },
+			Answer: func(results []*vertebrav1.Result, position *vertebrav1.Position) any {
+				return &vertebrav1.StreamResponse{Id: r.GetId(), Results: results, Position: position}
+			},
+		}, err
+	}
+	return s.edge.Stream(stream.Context(), next, stream.SendMsg)
+}
+
+// Leaders implements vertebrav1.LocatorServer.
+func (s *server) Leaders(ctx context.Context, _ *vertebrav1.LeadersRequest) (*vertebrav1.LeadersResponse, error) {
+	leaders, err := s.edge.Leaders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &vertebrav1.LeadersResponse{Leaders: leaders}, nil
+}
+
+// unknown is an operation that says nothing.
+var unknown = service.BatchTask{Name: "unknown", Refused: service.ErrNoOperation}
+
+// operation is the task for one operation of a stream.
+func (s *server) operation(caller access.Caller, o *vertebrav1.Operation) service.BatchTask {
+	switch o := o.GetOperation().(type) {
+	case *vertebrav1.Operation_Get:
+		return s.get(caller, o.Get)
+	case *vertebrav1.Operation_PutPerson:
+		return s.put(caller, o.PutPerson)
+	case *vertebrav1.Operation_PatchPerson:
+		return s.patch(o.PatchPerson)
+	}
+	return unknown
+}

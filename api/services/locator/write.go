@@ -1,0 +1,47 @@
+package locator
+
+import (
+	"context"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// put loads a resource as the service does whose type it is. What is of no other is a person.
+func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.BatchTask {
+	t := service.BatchTask{Name: "PutPerson", Writes: true}
+	if !table.Line("PutPerson").Admits(caller) {
+		t.Refused = service.ErrMayNotLoad
+		return t
+	}
+	of, kind := s.patients, fhir.MemberText(put.GetJson(), "resourceType")
+	for i := range s.kinds {
+		if s.kinds[i].Type == kind && s.kinds[i].Load != nil {
+			of = &s.kinds[i]
+		}
+	}
+	loading, err := of.Load(put.GetJson())
+	if err != nil {
+		t.Refused = err
+		return t
+	}
+	t.Subject, t.Loading, t.Kind = loading.Subject, &loading, of.Kind
+	return t
+}
+
+func (s *server) patch(patch *vertebrav1.PatchPerson) service.BatchTask {
+	return service.BatchTask{
+		Name: "PatchPerson", Writes: true, Subject: record.Subject(patch.GetNhsNumber()),
+		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
+			answer, err := s.patients.Person.Patch(ctx, c, patch)
+			return fhir.MemberText(answer.Body, "id"), []*vertebrav1.Record{held(vertebrav1.Kind_KIND_PATIENT, answer)}, err
+		},
+	}
+}
+
+func held(kind vertebrav1.Kind, answer fhir.Answer) *vertebrav1.Record {
+	return &vertebrav1.Record{Kind: kind, Json: answer.Body, Version: answer.Version}
+}

@@ -1,0 +1,271 @@
+package mailboxes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// Mailbox is a registered mailbox.
+type Mailbox struct {
+	ID            string `json:"mailbox_id"`
+	Name          string `json:"mailbox_name,omitempty"`
+	ODS           string `json:"ods_code"`
+	Organisation  string `json:"org_code,omitempty"`
+	BillingEntity string `json:"billing_entity,omitempty"`
+	// Password and SharedKey are what its owner signs requests with. They leave this package
+	// only for the control group's own records.
+	Password  string `json:"password"`
+	SharedKey string `json:"shared_key,omitempty"`
+	// Receives are the workflows under which the mailbox is found by look-up; "*" is any.
+	Receives []string `json:"receives,omitempty"`
+	// Sends are the workflows that it may send when it is Strict.
+	Sends []string `json:"sends,omitempty"`
+	// Strict: it sends and receives only the workflows listed; otherwise all.
+	Strict bool `json:"strict,omitempty"`
+	// Service: a service of ours reads it.
+	Service bool `json:"service,omitempty"`
+	// Renamed says, when a mailbox is registered again, that its organisation has another code
+	// now. It is not kept.
+	Renamed bool `json:"renamed,omitempty"`
+}
+
+// Address is what others may know of a mailbox.
+type Address struct {
+	ID       string   `json:"id"`
+	Name     string   `json:"name,omitempty"`
+	ODS      string   `json:"ods"`
+	Receives []string `json:"receives,omitempty"`
+}
+
+// ReadAddress reads from a registration's record what others may know of it.
+func ReadAddress(body []byte) (Address, error) {
+	var m Mailbox
+	err := decode(body, &m)
+	return m.address(), err
+}
+
+func (m Mailbox) address() Address {
+	return Address{ID: m.ID, Name: m.Name, ODS: m.ODS, Receives: m.Receives}
+}
+
+// WithSecretsOf is the mailbox with the password and key of a later registration: those before may have become known.
+func (m Mailbox) WithSecretsOf(later Mailbox) (Mailbox, bool) {
+	m.Password, m.SharedKey = later.Password, later.SharedKey
+	return m, true
+}
+
+// Takes reports whether the mailbox is found by look-up under a workflow.
+func (a Address) Takes(workflow string) bool {
+	return slices.Contains(a.Receives, workflow) || slices.Contains(a.Receives, "*")
+}
+
+// ErrBadMailbox: a mailbox that cannot be registered. What it wraps says why.
+var ErrBadMailbox = errors.New("mailboxes: no such mailbox can be registered")
+
+// The limits of a mailbox's registration.
+const (
+	maxMailboxID = 40
+	maxNames     = 200
+	maxWorkflows = 1000
+)
+
+// IsID reports whether s can be a mailbox's id: letters and digits. It goes into keys,
+// paths and message ids, so nothing else does.
+func IsID(s string) bool {
+	return s != "" && len(s) <= maxMailboxID && strings.IndexFunc(s, isNoAlphanumeric) < 0
+}
+
+func isNoAlphanumeric(r rune) bool {
+	return !('0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z')
+}
+
+// Check says why a mailbox cannot be registered, or nothing.
+func (m Mailbox) Check() error {
+	reason := ""
+	switch {
+	case !IsID(m.ID):
+		reason = "an id is 1 to 40 letters and digits"
+	case m.ID == LookupWord || m.ID == SearchWord:
+		reason = "the id is a word of the interface"
+	case !IsID(m.ODS):
+		reason = "an ODS code is letters and digits"
+	case m.Password == "" || m.SharedKey == "":
+		reason = "a password and a shared key are required"
+	case len(m.Password) > maxNames || len(m.SharedKey) > maxNames || len(m.Name) > maxNames ||
+		len(m.Organisation) > maxNames || len(m.BillingEntity) > maxNames:
+		reason = "a text is over 200 bytes"
+	case len(m.Receives)+len(m.Sends) > maxWorkflows:
+		reason = "over 1000 workflows"
+	case slices.ContainsFunc(slices.Concat(m.Receives, m.Sends), func(w string) bool { return len(w) > maxNames }):
+		reason = "a workflow's name is over 200 bytes"
+	}
+	if reason == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrBadMailbox, reason)
+}
+
+// RegistrySubject is whom a mailbox's registration is about: it belongs to the control
+// group, which every node follows.
+func RegistrySubject(id string) record.Subject {
+	return record.Subject(record.ControlPrefix + "mailbox/" + id)
+}
+
+func registryKey(id string) record.Key {
+	return record.Key{Subject: RegistrySubject(id), Table: record.Mailboxes}
+}
+
+// AddressesSubject is whom the list of all mailboxes is about.
+const AddressesSubject = record.Subject(record.ControlPrefix + "mailboxes")
+
+func addressKey(ods, id string) record.Key {
+	return record.Key{Subject: AddressesSubject, Table: record.MailboxAddresses, Rest: ods + "/" + id}
+}
+
+// Find returns a registered mailbox, false when there is none of that id.
+func Find(v record.Reader, id string) (m Mailbox, found bool, err error) {
+	if !IsID(id) {
+		return Mailbox{}, false, nil
+	}
+	held, found, err := v.Get(registryKey(id))
+	if err != nil || !found {
+		return Mailbox{}, false, err
+	}
+	return m, true, decode(held.Body, &m)
+}
+
+// Owner returns the ODS code of a mailbox's owner, "" where no mailbox has that id.
+func Owner(ctx context.Context, in people.Shards, id string) (ods string, err error) {
+	err = in(ctx, RegistrySubject(id), func(r record.Reader) error {
+		m, _, err := Find(r, id)
+		ods = m.ODS
+		return err
+	})
+	return ods, err
+}
+
+// Register makes or replaces a mailbox. Its subject is RegistrySubject; it refuses with
+// ErrBadMailbox. One organisation's mailbox never becomes another's: what waits in it, and what
+// was subscribed to with it, is about people whom the other may not know of.
+func Register(v record.Reader, m Mailbox) (record.Mutation, error) {
+	if err := m.Check(); err != nil {
+		return record.Mutation{}, err
+	}
+	renamed := m.Renamed
+	m.Renamed = false
+	old, _, err := v.Get(registryKey(m.ID))
+	if err != nil {
+		return record.Mutation{}, err
+	}
+	var change record.Mutation
+	put(&change, old, record.Write{Key: registryKey(m.ID), Body: encode(m)})
+	if was, found, err := Find(v, m.ID); err != nil {
+		return record.Mutation{}, err
+	} else if found && was.ODS != m.ODS {
+		if !renamed {
+			return record.Mutation{}, fmt.Errorf("%w: it belongs to %s, and what is in it is not for %s; renamed says that only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
+		}
+		moved, found, err := v.Get(addressKey(was.ODS, m.ID))
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		if found {
+			remove(&change, moved)
+		}
+	}
+	address, _, err := v.Get(addressKey(m.ODS, m.ID))
+	put(&change, address, record.Write{Key: addressKey(m.ODS, m.ID), Body: encode(m.address())})
+	return change, err
+}
+
+// maxFound bounds a look-up's answer, maxListed a list of mailboxes.
+const (
+	maxFound  = 500
+	maxListed = 10_000
+)
+
+// Lookup returns the mailboxes of an organisation that receive a workflow. Its view is
+// of AddressesSubject.
+func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
+	var found []Address
+	prefix := ods + "/"
+	for held, err := range v.ScanFrom(AddressesSubject, record.MailboxAddresses, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		if !strings.HasPrefix(held.Key.Rest, prefix) || len(found) == maxFound {
+			break
+		}
+		var a Address
+		if err := decode(held.Body, &a); err != nil {
+			return nil, err
+		}
+		if a.Takes(workflow) {
+			found = append(found, a)
+		}
+	}
+	return found, nil
+}
+
+// Search returns the mailboxes that receive a workflow, of all organisations. Its view is of
+// AddressesSubject.
+func Search(v record.Reader, workflow string) ([]Address, error) {
+	var found []Address
+	for held, err := range v.Scan(AddressesSubject, record.MailboxAddresses) {
+		if err != nil {
+			return nil, err
+		}
+		var a Address
+		if err := decode(held.Body, &a); err != nil {
+			return nil, err
+		}
+		if a.Takes(workflow) {
+			found = append(found, a)
+		}
+		if len(found) == maxFound {
+			break
+		}
+	}
+	return found, nil
+}
+
+// Addresses returns up to 10,000 registered mailboxes behind one of the list, in the
+// order of organisation and id; the zero Address is in front of all. Its view is of
+// AddressesSubject.
+func Addresses(v record.Reader, behind Address) ([]Address, error) {
+	var all []Address
+	from := ""
+	if behind.ID != "" {
+		from = behind.ODS + "/" + behind.ID + "\x00"
+	}
+	for held, err := range v.ScanFrom(AddressesSubject, record.MailboxAddresses, from) {
+		if err != nil {
+			return nil, err
+		}
+		var a Address
+		if err := decode(held.Body, &a); err != nil {
+			return nil, err
+		}
+		if all = append(all, a); len(all) == maxListed {
+			break
+		}
+	}
+	return all, nil
+}
+
+// MayTravel says why a message of a workflow may not go from one mailbox to another.
+func MayTravel(workflow string, from, to Mailbox) error {
+	switch {
+	case to.Strict && !slices.Contains(to.Receives, workflow) && !slices.Contains(to.Receives, "*"):
+		return &Issue{Status: 417, Event: eventSend, Code: "17", Text: "The recipient is not registered for this workflow"}
+	case from.Strict && !slices.Contains(from.Sends, workflow) && !slices.Contains(from.Sends, "*"):
+		return &Issue{Status: 417, Event: eventSend, Code: "16", Text: "The sender may not send this workflow"}
+	}
+	return nil
+}

@@ -1,0 +1,212 @@
+package operations
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	"vertebra/storage/record"
+)
+
+// errNoReader: a message to a service that this build does not have.
+var errNoReader = errors.New("mailboxes: no service reads the mailbox")
+
+// Tasks implements service.Worker: a report is delivered to the sender of a message, or a message handed to the service whose
+// mailbox it came to.
+func (s *Server) Tasks() map[record.Table]service.Task {
+	return map[record.Table]service.Task{
+		record.MailboxErrands: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+			errand, err := mailboxes.FindErrand(r, key)
+			if err != nil {
+				return nil, err
+			}
+			return func(ctx context.Context) service.Timer {
+				var rest time.Duration
+				err := s.run(ctx, errand, func(after time.Duration) { rest = max(after, time.Millisecond) })
+				return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+					if err != nil {
+						return record.Mutation{}, err
+					}
+					if rest > 0 {
+						return mailboxes.PostponeErrand(r, key, now.Add(rest))
+					}
+					return mailboxes.FinishErrand(r, key, now)
+				}
+			}, nil
+		},
+	}
+}
+
+func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(time.Duration)) error {
+	m := errand.Message
+	sender, registered, err := s.Mailbox(ctx, m.From)
+	if err != nil || errand.Report != nil && !registered {
+		return err
+	}
+	if errand.Report != nil {
+		now := s.edge.Now()
+		return s.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) {
+			return mailboxes.Deliver(r, now, *errand.Report)
+		})
+	}
+	inbox, found := s.node.Inbox(m.To)
+	if !found {
+		return fmt.Errorf("%w", errNoReader)
+	}
+	inChunks := func(ctx context.Context, workflow string, chunks int, chunk func(int) io.Reader) (bool, error) {
+		if !registered {
+			return true, nil
+		}
+		return s.sendNext(ctx, mailboxes.Message{
+			ID: mailboxes.MessageID(m.From, "reply:"+m.ID), From: m.To, To: m.From, Workflow: workflow, Chunks: chunks,
+			LocalID: m.LocalID, Subject: m.Subject, FileName: m.FileName, ContentType: m.ContentType,
+		}, chunk)
+	}
+	return inbox.Receive(ctx, service.Letter{
+		ID: m.ID, From: access.Caller{Mode: "mailbox", Application: m.From, Organisation: sender.ODS},
+		Workflow: m.Workflow, Subject: m.Subject, LocalID: m.LocalID, Arrived: time.UnixMicro(m.Arrived),
+		Body: &unpacked{ctx: ctx, on: s, message: m}, Later: later, ReplyInChunks: inChunks,
+		Stored: func(offset int64) io.Reader { return &stored{ctx: ctx, on: s, message: m, skip: offset} },
+		Ahead: func(ctx context.Context, running string) (n int, err error) {
+			err = s.edge.Within(0)(ctx, mailboxes.Subject(m.To), func(r record.Reader) (err error) {
+				n, err = mailboxes.Ahead(r, m, running)
+				return err
+			})
+			return n, err
+		},
+		Reply: func(ctx context.Context, body io.Reader) error {
+			_, err := inChunks(ctx, m.Workflow, 1, func(int) io.Reader { return body })
+			return err
+		},
+	})
+}
+
+// sendNext sends the first chunk that a message of a service's own lacks, and reports whether the message is whole.
+func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(int) io.Reader) (whole bool, err error) {
+	var begun mailboxes.Message
+	var found bool
+	err = s.edge.Within(0)(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (err error) {
+		begun, found, err = mailboxes.FindOwn(r, m.ID)
+		return err
+	})
+	switch {
+	case err != nil:
+		return false, err
+	case !found:
+		return m.Chunks == 1, s.Send(ctx, m, chunk(1))
+	case begun.State != mailboxes.Uploading:
+		return true, nil
+	}
+	content := s.content(chunk(begun.Here+1), func() {}, func() {})
+	defer content.close()
+	if err := content.next(); err != nil {
+		return false, err
+	}
+	begun, err = s.upload(ctx, begun, begun.Here+1, content, func(mailboxes.Sum) string { return begun.ID })
+	return begun.State != mailboxes.Uploading, err
+}
+
+// Send sends a message of a service's own, whose ID was made by mailboxes.MessageID: the same one again changes nothing.
+// Of a message with several Chunks, body is the first.
+func (s *Server) Send(ctx context.Context, m mailboxes.Message, body io.Reader) error {
+	to, found, err := s.Mailbox(ctx, m.To)
+	if err != nil {
+		return err
+	}
+	if !found {
+		return mailboxes.UnknownRecipient()
+	}
+	m.Chunks, m.Notify = max(1, m.Chunks), to.Service
+	content := s.content(body, func() {}, func() {})
+	defer content.close()
+	if err := content.next(); err != nil {
+		return err
+	}
+	_, err = s.take(ctx, m, content, func(mailboxes.Sum) string { return m.ID })
+	return err
+}
+
+// unpacked reads one chunk of a message after the other.
+type unpacked struct {
+	ctx     context.Context
+	on      *Server
+	message mailboxes.Message
+	chunks  int // opened
+	chunk   io.Reader
+}
+
+// Read implements io.Reader.
+func (u *unpacked) Read(b []byte) (int, error) {
+	for {
+		if u.chunk != nil {
+			n, err := u.chunk.Read(b)
+			if !errors.Is(err, io.EOF) {
+				return n, err
+			}
+			u.chunk = nil
+			if n > 0 {
+				return n, nil
+			}
+		}
+		if u.chunks == u.message.Chunks {
+			return 0, io.EOF
+		}
+		u.chunks++
+		d, err := u.on.open(u.ctx, u.message.To, u.message.ID, u.chunks)
+		if err != nil {
+			return 0, err
+		}
+		if u.chunk = d; u.message.Gzip {
+			u.chunk, err = gzip.NewReader(d)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+// stored reads the chunks of a message as they are, but for the first bytes. It fetches no piece that lies before them.
+type stored struct {
+	ctx     context.Context
+	on      *Server
+	message mailboxes.Message
+	skip    int64
+	chunks  int // opened
+	chunk   *download
+}
+
+// Read implements io.Reader.
+func (s *stored) Read(b []byte) (int, error) {
+	for {
+		if s.chunk != nil {
+			if n, err := s.chunk.Read(b); err != io.EOF {
+				return n, err
+			}
+		}
+		if s.chunks == s.message.Chunks {
+			return 0, io.EOF
+		}
+		d, err := s.on.open(s.ctx, s.message.To, s.message.ID, s.chunks+1)
+		if err != nil {
+			return 0, err
+		}
+		if s.chunks, s.chunk = s.chunks+1, nil; s.skip >= d.bytes {
+			s.skip -= d.bytes
+			continue
+		}
+		d.next = int(s.skip / mailboxes.MaxInline) // all pieces but a chunk's last are full
+		if d.message.Content == "" {
+			d.next = 0
+		}
+		if _, err := io.CopyN(io.Discard, d, s.skip-int64(d.next)*mailboxes.MaxInline); err != nil {
+			return 0, err
+		}
+		s.skip, s.chunk = 0, d
+	}
+}

@@ -1,0 +1,86 @@
+package operations
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	"vertebra/storage/record"
+)
+
+// track answers how a message that the caller sent stands.
+func (c *call) track(ctx context.Context) error {
+	query := c.Query()
+	id, localID := query.Get("messageID"), query.Get("localID")
+	if id == "" {
+		id = query.Get("message_id")
+	}
+	if localID == "" {
+		localID = query.Get("local_id")
+	}
+	if named := c.Arguments(); len(named) > 1 {
+		id, localID = "", named[1]
+	}
+	if id == "" && localID == "" {
+		return mailboxes.BadParameter("messageID")
+	}
+	current := c.on.edge.Within(0)
+	var m mailboxes.Message
+	err := current(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		if id != "" {
+			m, err = mailboxes.FindSent(r, c.mailbox.ID, id)
+		} else {
+			m, err = mailboxes.FindSentLocal(r, c.mailbox.ID, localID)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = current(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (err error) {
+		m, err = mailboxes.Follow(r, m)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	to, _, err := c.on.Mailbox(ctx, m.To)
+	if err != nil {
+		return err
+	}
+	c.write(200, c.format.Tracking(m, c.mailbox, to))
+	return nil
+}
+
+// lookup answers which mailboxes of an organisation receive a workflow.
+func (c *call) lookup(ctx context.Context) error {
+	return c.find(ctx, c.format, func(r record.Reader) ([]mailboxes.Address, error) {
+		return mailboxes.Lookup(r, c.Arguments()[0], c.Arguments()[1])
+	})
+}
+
+// searchWorkflow answers which mailboxes receive a workflow. The interface has one form of it.
+func (c *call) searchWorkflow(ctx context.Context) error {
+	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, error) {
+		return mailboxes.Search(r, c.Arguments()[0])
+	})
+}
+
+// find answers with addresses of the registry.
+func (c *call) find(ctx context.Context, format mailboxes.Format, look func(record.Reader) ([]mailboxes.Address, error)) error {
+	id, err := service.NewUUID(c.on.edge.Random())
+	if err != nil {
+		return err
+	}
+	var found []mailboxes.Address
+	err = c.on.edge.Within(time.Second)(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
+		found, err = look(r)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.write(200, format.Addresses(found, id))
+	return nil
+}

@@ -1,0 +1,48 @@
+package operations
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	"vertebra/storage/record"
+)
+
+// Post implements service.Post.
+type Post struct{}
+
+// Subject implements service.Post.
+func (Post) Subject(mailbox string) record.Subject { return mailboxes.Subject(mailbox) }
+
+// Registration implements service.Post.
+func (Post) Registration(mailbox string) record.Subject { return mailboxes.RegistrySubject(mailbox) }
+
+// Addressee implements service.Post.
+func (Post) Addressee(registration []byte) service.Addressee {
+	a, _ := mailboxes.ReadAddress(registration)
+	return service.Addressee{Mailbox: a.ID, Organisation: a.ODS, Takes: a.Takes}
+}
+
+// Owner implements service.Post.
+func (Post) Owner(ctx context.Context, in people.Shards, mailbox string) (string, error) {
+	return mailboxes.Owner(ctx, in, mailbox)
+}
+
+// Deliver implements service.Post.
+func (Post) Deliver(r record.Reader, now time.Time, messages []service.Message) (record.Mutation, error) {
+	drafts := make([]mailboxes.Draft, len(messages))
+	for i, m := range messages {
+		drafts[i] = mailboxes.Draft{Message: Notification(m), Body: m.Body}
+	}
+	return mailboxes.Deliver(r, now, drafts...)
+}
+
+// Notification is a message of the services as mailboxes keep it.
+func Notification(m service.Message) mailboxes.Message {
+	return mailboxes.Message{
+		ID: mailboxes.MessageID(m.Mailbox, m.ID), From: mailboxes.Notifier, To: m.Mailbox,
+		Workflow: m.Workflow, PartnerID: m.Partner, ContentType: m.ContentType, About: m.About, LocalID: m.LocalID, Subject: m.Subject,
+	}
+}

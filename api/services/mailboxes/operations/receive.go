@@ -1,0 +1,298 @@
+package operations
+
+import (
+	"compress/gzip"
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"strings"
+
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	"vertebra/storage/record"
+)
+
+// maxUnpacked is the most that a chunk is unpacked to for a client that cannot do so
+// itself: behind it the answer is cut off. A few kilobytes can be packed from gigabytes.
+const maxUnpacked = 512 << 20
+
+// handshake says that the mailbox is there and the caller let in.
+func (c *call) handshake(context.Context) error {
+	for _, name := range [...]string{"Mex-Clientversion", "Mex-Osname", "Mex-Osversion"} {
+		if c.Header(name) == "" {
+			return mailboxes.MissingHeader(strings.ToLower(name))
+		}
+	}
+	if err := mailboxes.CheckHeaders(c.Headers()); err != nil {
+		return err
+	}
+	c.write(200, c.format.Handshake(c.mailbox.ID))
+	return nil
+}
+
+// list answers a page of the inbox.
+func (c *call) list(ctx context.Context) error {
+	query := c.Query()
+	l, err := mailboxes.ParseListing(query.Get("max_results"), query.Get("continue_from"), query.Get("workflow_filter"))
+	if err != nil {
+		return err
+	}
+	var page mailboxes.Page
+	var count int
+	err = c.on.edge.Within(0)(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		page, err = mailboxes.List(r, c.mailbox.ID, l)
+		if count = len(page.IDs); err == nil && !page.Whole && c.format == mailboxes.FormatV2 {
+			count, err = c.on.tallies.Count(r, c.mailbox.ID)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.write(200, c.format.Inbox(page, count, c.Path(), query))
+	return nil
+}
+
+// count answers how many messages wait.
+func (c *call) count(ctx context.Context) error {
+	id, err := service.NewUUID(c.on.edge.Random())
+	if err != nil {
+		return err
+	}
+	var count int
+	var all bool
+	err = c.on.edge.Within(0)(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		count, all, err = mailboxes.Count(r, c.mailbox.ID, mailboxes.MostCounted)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.write(200, c.format.Count(count, all, id))
+	return nil
+}
+
+// acknowledge takes a message out of the inbox.
+func (c *call) acknowledge(ctx context.Context) error {
+	mailbox, id := c.mailbox.ID, c.Arguments()[1]
+	now, places := c.on.edge.Now(), c.on.node.Places()
+	err := c.on.persist(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (record.Mutation, error) {
+		return mailboxes.Acknowledge(r, mailbox, id, now, places)
+	})
+	if err != nil {
+		return err
+	}
+	c.write(200, c.format.Acknowledged(id))
+	return nil
+}
+
+// download answers a message's first chunk, or the one that is asked for: with 206 while
+// there are more. Of a question about a message (HEAD) there is only the head.
+func (c *call) download(ctx context.Context) error {
+	id, n := c.Arguments()[1], 1
+	if named := c.Arguments(); len(named) > 2 {
+		var ok bool
+		if n, ok = mailboxes.ParseChunk(named[2]); !ok {
+			return mailboxes.NoSuchMessage(id)
+		}
+	}
+	if c.Method() == "HEAD" {
+		return c.describe(ctx, id, n)
+	}
+	done, err := c.Download()
+	if err != nil {
+		return err
+	}
+	defer done()
+	d, err := c.on.open(ctx, c.mailbox.ID, id, n)
+	if err != nil {
+		return err
+	}
+	c.discloses(d.message)
+	status := 200
+	if n < d.message.Chunks {
+		status = 206
+	}
+	out, unpack := c.head(status, d.message, n, d.bytes)
+	d.moving = c.Moving
+	return c.stream(out, d, unpack)
+}
+
+// discloses notes whom a message tells of. A notice of another service is an access to that service's records.
+func (c *call) discloses(m mailboxes.Message) {
+	for _, person := range m.About {
+		c.About(record.Subject(person))
+	}
+	if m.From != mailboxes.Notifier {
+		return
+	}
+	if service := c.on.node.Notifier(m.Workflow); service != "" {
+		c.Shows(service)
+	}
+}
+
+// describe answers with the headers that a message is downloaded with.
+func (c *call) describe(ctx context.Context, id string, n int) error {
+	ctx, cancel := context.WithTimeout(ctx, c.on.node.Wait)
+	defer cancel()
+	var m mailboxes.Message
+	bytes := unknownLength
+	err := c.on.edge.Within(0)(ctx, mailboxes.Whose(id, c.mailbox.ID), func(r record.Reader) (err error) {
+		if m, err = mailboxes.FindHead(r, c.mailbox.ID, id); err != nil {
+			return err
+		}
+		if n > m.Chunks {
+			return mailboxes.NoSuchMessage(id)
+		}
+		if m.State != mailboxes.Accepted {
+			return nil
+		}
+		if bytes = m.Size; m.Content != "" {
+			part, err := mailboxes.FindPart(r, m, n)
+			bytes = part.Bytes()
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	c.discloses(m)
+	c.head(200, m, n, bytes)
+	return nil
+}
+
+// unknownLength is of content that is not here, or not yet.
+const unknownLength int64 = -1
+
+// head begins the answer. It returns whether the content, of so many bytes, has to be
+// unpacked for the client.
+func (c *call) head(status int, m mailboxes.Message, n int, bytes int64) (out io.Writer, unpack bool) {
+	for name, value := range mailboxes.DownloadHeaders(m, n) {
+		c.Set(name, value)
+	}
+	c.Set("X-Content-Type-Options", "nosniff")
+	if m.Gzip {
+		c.Set("Vary", "Accept-Encoding")
+	}
+	if unpack = m.Gzip && !acceptsGzip(c.Headers()["Accept-Encoding"]); !unpack && bytes != unknownLength {
+		c.Set("Content-Length", strconv.FormatInt(bytes, 10))
+	}
+	if m.Gzip && !unpack {
+		c.Set("Content-Encoding", "gzip")
+		c.Set(mailboxes.HeaderCompressed, "Y")
+	}
+	return c.Begin(status), unpack
+}
+
+// stream writes the content.
+func (c *call) stream(out io.Writer, d *download, unpack bool) error {
+	if !unpack {
+		_, err := io.Copy(out, d)
+		return c.transferred(err)
+	}
+	unpacked, err := gzip.NewReader(d)
+	if err != nil {
+		return mailboxes.BadEncoding()
+	}
+	n, err := io.Copy(out, io.LimitReader(unpacked, maxUnpacked+1))
+	if err == nil && n > maxUnpacked {
+		err = mailboxes.TooLarge()
+	}
+	return c.transferred(err)
+}
+
+// transferred is the error of a transfer that did not come to its end: the client's, unless
+// it is one of ours.
+func (c *call) transferred(err error) error {
+	var issue *mailboxes.Issue
+	if err == nil || errors.As(err, &issue) || c.on.edge.Unchanged(err) {
+		return err
+	}
+	return context.Canceled
+}
+
+// acceptsGzip reads Accept-Encoding: without one a client takes what there is.
+func acceptsGzip(values []string) bool {
+	if len(values) == 0 {
+		return true
+	}
+	for _, value := range values {
+		for offer := range strings.SplitSeq(strings.ToLower(value), ",") {
+			name, weight, _ := strings.Cut(strings.TrimSpace(offer), ";")
+			switch strings.TrimSpace(name) {
+			case "gzip", "x-gzip", "*":
+				return strings.Trim(strings.TrimPrefix(strings.TrimSpace(weight), "q="), "0.") != "" || weight == ""
+			}
+		}
+	}
+	return false
+}
+
+// download reads one chunk of a message, piece by piece.
+type download struct {
+	ctx     context.Context
+	on      *Server
+	message mailboxes.Message
+	bytes   int64
+	// part is the chunk, unless the message is small; then piece has been all of it.
+	part  mailboxes.Part
+	next  int
+	piece []byte
+	// shards are read wherever they are as new as the message: pieces do not change.
+	shards people.Shards
+	moving func()
+}
+
+// open finds a chunk of a message that waits in a mailbox.
+func (s *Server) open(ctx context.Context, mailbox, id string, n int) (*download, error) {
+	d := &download{ctx: ctx, on: s, moving: func() {}}
+	ctx, cancel := context.WithTimeout(ctx, s.node.Wait)
+	defer cancel()
+	err := s.edge.Within(0)(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (err error) {
+		d.shards = s.edge.Since(r)
+		if d.message, d.piece, err = mailboxes.FindMessage(r, mailbox, id); err != nil {
+			return err
+		}
+		if d.message.Content != "" {
+			d.part, err = mailboxes.FindPart(r, d.message, n)
+			d.bytes = d.part.Bytes()
+			return err
+		}
+		if d.bytes = int64(len(d.piece)); n != 1 {
+			return mailboxes.NoSuchMessage(id)
+		}
+		return nil
+	})
+	return d, err
+}
+
+// Read implements io.Reader.
+func (d *download) Read(b []byte) (int, error) {
+	for len(d.piece) == 0 {
+		if d.next == d.part.Pieces() {
+			return 0, io.EOF
+		}
+		if err := d.fetch(); err != nil {
+			return 0, err
+		}
+	}
+	d.moving()
+	n := copy(b, d.piece)
+	d.piece = d.piece[n:]
+	return n, nil
+}
+
+// fetch reads the next piece.
+func (d *download) fetch() error {
+	ctx, cancel := context.WithTimeout(d.ctx, d.on.node.Wait)
+	defer cancel()
+	err := d.shards(ctx, d.message.ContentSubject(), func(r record.Reader) (err error) {
+		d.piece, err = d.part.Piece(r, d.next)
+		return err
+	})
+	d.next++
+	return err
+}

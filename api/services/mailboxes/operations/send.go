@@ -1,0 +1,279 @@
+package operations
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"hash"
+	"io"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	"vertebra/storage/record"
+)
+
+// send takes a message, or the first chunk of one.
+func (c *call) send(ctx context.Context) error {
+	m, err := mailboxes.ParseSend(c.mailbox.ID, c.Headers())
+	if err != nil {
+		return err
+	}
+	if !c.on.node.Places() {
+		m = m.OfOneType()
+	}
+	to, found, err := c.on.Mailbox(ctx, m.To)
+	if err != nil {
+		return err
+	}
+	if !found {
+		return mailboxes.UnknownRecipient()
+	}
+	if err := mailboxes.MayTravel(m.Workflow, c.mailbox, to); err != nil {
+		return err
+	}
+	body, err := c.begin(m.Gzip)
+	if err != nil {
+		return err
+	}
+	defer body.close()
+	name, err := c.naming(m)
+	if err != nil {
+		return err
+	}
+	m.Notify = to.Service
+	if m, err = c.on.take(ctx, m, body, name); err != nil {
+		return err
+	}
+	// The sender keeps a record of the message.
+	now := c.on.edge.Now()
+	if err := c.on.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) { return mailboxes.Note(r, m, now) }); err != nil {
+		return err
+	}
+	c.write(202, c.format.Sent(m.ID))
+	return nil
+}
+
+// naming makes a message's id once the hash of what was sent is known.
+type naming func(mailboxes.Sum) string
+
+// naming names what is sent: in a request that names itself the same each time, so that it
+// makes one message however often it is sent. m is what the request's headers say.
+func (c *call) naming(m mailboxes.Message) (naming, error) {
+	request := c.Header(headerRequestID)
+	if request == "" {
+		var err error
+		if request, err = service.NewUUID(c.on.edge.Random()); err != nil {
+			return nil, err
+		}
+	}
+	return func(sum mailboxes.Sum) string { return mailboxes.MessageID(m.To, m.Seed(request, sum)) }, nil
+}
+
+// sendChunk takes a further chunk of a message.
+func (c *call) sendChunk(ctx context.Context) error {
+	var m mailboxes.Message
+	err := c.on.edge.Within(0)(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		m, err = mailboxes.FindSent(r, c.mailbox.ID, c.Arguments()[1])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	headers := c.Headers()
+	n, ok := mailboxes.ParseChunk(c.Arguments()[2])
+	if !ok {
+		return mailboxes.BadChunkRange()
+	}
+	if err := mailboxes.CheckHeaders(headers); err != nil {
+		return err
+	}
+	if err := mailboxes.CheckChunk(m, n, headers); err != nil {
+		return err
+	}
+	if gzip, err := mailboxes.ParseEncoding(headers); err != nil || gzip != m.Gzip {
+		return mailboxes.BadEncoding()
+	}
+	body, err := c.begin(m.Gzip)
+	if err != nil {
+		return err
+	}
+	defer body.close()
+	if _, err := c.on.upload(ctx, m, n, body, func(mailboxes.Sum) string { return m.ID }); err != nil {
+		return err
+	}
+	c.write(202, c.format.SentChunk(m.ID, n))
+	return nil
+}
+
+// content is what is being sent, a piece at a time.
+type content struct {
+	server *Server
+	from   io.Reader
+	// moving is called as the client sends.
+	moving func()
+	buffer *[]byte
+	// piece is the piece at hand, in buffer; last: nothing is behind it.
+	piece []byte
+	last  bool
+	// read is the hash of all pieces so far.
+	read hash.Hash
+	// leave gives the upload's place back.
+	leave func()
+}
+
+// begin takes a place for an upload and reads the first piece, which says whether the body
+// is what it should be.
+func (c *call) begin(gzip bool) (*content, error) {
+	from, done, err := c.Upload(mailboxes.MaxChunkBytes, mailboxes.TooLarge())
+	if err != nil {
+		return nil, err
+	}
+	body := c.on.content(from, c.Moving, done)
+	err = body.next()
+	switch {
+	case err != nil:
+	case len(body.piece) == 0:
+		err = mailboxes.EmptyBody()
+	case gzip && !mailboxes.IsGzip(body.piece):
+		err = mailboxes.BadEncoding()
+	}
+	if err != nil {
+		body.close()
+		return nil, err
+	}
+	return body, nil
+}
+
+// content makes pieces of what is read.
+func (s *Server) content(from io.Reader, moving, leave func()) *content {
+	return &content{server: s, from: from, moving: moving, buffer: s.buffers.Get().(*[]byte), read: sha256.New(), leave: leave}
+}
+
+// next reads the next piece; an empty one is the end.
+func (b *content) next() error {
+	if b.last {
+		b.piece = nil
+		return nil
+	}
+	b.moving()
+	n := 0
+	for n < len(*b.buffer) {
+		read, err := b.from.Read((*b.buffer)[n:])
+		n += read
+		if err == nil {
+			continue
+		}
+		if !errors.Is(err, io.EOF) {
+			return err
+		}
+		b.last = true
+		break
+	}
+	b.piece = (*b.buffer)[:n]
+	b.read.Write(b.piece)
+	return nil
+}
+
+// sum is the hash of the body, all of which has been read.
+func (b *content) sum() mailboxes.Sum { return mailboxes.Sum(b.read.Sum(nil)) }
+
+func (b *content) close() {
+	b.server.buffers.Put(b.buffer)
+	b.leave()
+}
+
+// take takes a whole message, or its first chunk, whose first piece is read. What is small
+// and alone is kept with the message. Anything else is uploaded under an id of its own:
+// which message it is, and whether it was sent before, is known when all of it is here.
+func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, name naming) (mailboxes.Message, error) {
+	now := s.edge.Now()
+	if m.Chunks == 1 && body.last {
+		id := name(body.sum())
+		err := s.persist(ctx, mailboxes.Whose(id, m.To), func(r record.Reader) (change record.Mutation, err error) {
+			if m.ID, err = mailboxes.SentAgain(r, id); err != nil {
+				return change, err
+			}
+			return mailboxes.Deliver(r, now, mailboxes.Draft{Message: m, Body: body.piece})
+		})
+		return m, err
+	}
+	own, err := service.NewUUID(s.edge.Random())
+	if err != nil {
+		return m, err
+	}
+	m.ID = mailboxes.MessageID(m.To, own)
+	m = m.Place()
+	err = s.persist(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (record.Mutation, error) { return mailboxes.Begin(r, m, now) })
+	if err != nil {
+		return m, err
+	}
+	return s.upload(ctx, m, 1, body, name)
+}
+
+// discardTime is how long an upload that failed may take to clean up behind itself. What it
+// leaves goes with the message.
+const discardTime = 5 * time.Second
+
+// upload writes one chunk of a message, and returns the message as it stands then.
+func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *content, name naming) (mailboxes.Message, error) {
+	var attempt [8]byte
+	if _, err := io.ReadFull(s.edge.Random(), attempt[:]); err != nil {
+		return m, err
+	}
+	u := mailboxes.Upload{Message: m, Chunk: n, Attempt: binary.BigEndian.Uint64(attempt[:])}
+	m, err := s.uploadBody(ctx, u, body, name)
+	if err != nil {
+		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTime)
+		defer cancel()
+		_ = s.persist(clean, u.Message.ContentSubject(), func(r record.Reader) (record.Mutation, error) { return u.Discard(r) })
+	}
+	return m, err
+}
+
+// uploadBody writes the pieces of a body. Once the chunk is there, by another try, the rest
+// is only read: Commit compares. Were it left unread, the connection would be closed and
+// take the answer with it.
+func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *content, name naming) (m mailboxes.Message, err error) {
+	var all mailboxes.Uploaded
+	done, err := s.uploadStep(ctx, u, u.Open)
+	for ; err == nil && len(body.piece) > 0; all.Pieces++ {
+		if !done {
+			done, err = s.uploadPiece(ctx, u, all.Pieces, body.piece)
+		}
+		if all.Bytes += int64(len(body.piece)); err == nil {
+			err = body.next()
+		}
+	}
+	if err != nil {
+		return m, err
+	}
+	all.Sum = body.sum()
+	now := s.edge.Now()
+	err = s.persist(ctx, u.Message.ContentSubject(), func(r record.Reader) (change record.Mutation, err error) {
+		change, m, err = u.Commit(r, name(all.Sum), all, now)
+		return change, err
+	})
+	return m, err
+}
+
+// uploadStep decides one step of an upload; done says that the chunk is there already.
+func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(record.Reader) (record.Mutation, bool, error)) (done bool, err error) {
+	err = s.persist(ctx, u.Message.ContentSubject(), func(r record.Reader) (change record.Mutation, err error) {
+		change, done, err = step(r)
+		return change, err
+	})
+	return done, err
+}
+
+// uploadPiece writes one piece when it is its turn on this node.
+func (s *Server) uploadPiece(ctx context.Context, u mailboxes.Upload, piece int, body []byte) (bool, error) {
+	select {
+	case s.pieces <- struct{}{}:
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	defer func() { <-s.pieces }()
+	return s.uploadStep(ctx, u, func(r record.Reader) (record.Mutation, bool, error) { return u.Piece(r, piece, body) })
+}

@@ -1,0 +1,116 @@
+package pointers
+
+import (
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/storage/record"
+)
+
+// ParseLoad reads a pointer of a bulk load: complete, with its id, by whomever it
+// was made. Its custodian is the requester, who may everything; what it relates to
+// was settled when it was made, and is kept without a look.
+func ParseLoad(body []byte) (Draft, Requester, error) {
+	document, sent, err := parseDocument(body)
+	if err != nil {
+		return Draft{}, Requester{}, err
+	}
+	d, err := newDraft(document, sent, nil)
+	if err != nil {
+		return Draft{}, Requester{}, err
+	}
+	d.relations = nil
+	ods, extension, _ := strings.Cut(d.ID.Producer(), ".")
+	q := Requester{Application: "load", ODS: ods, Extension: extension, Types: KnownTypes(), KeepDates: true}
+	return d, q, d.authorise(q)
+}
+
+// Load makes the pointer that a load has, or replaces it. It is a Procedure. A
+// pointer that is stored just so already is not written again, so that a load may be
+// started again; one whose id is about another person is refused.
+type Load struct {
+	ending
+	draft  Draft
+	begun  time.Time
+	person record.Subject
+	making *Placement
+	// there: the id has its pointer, about this person. replaced: it was there still.
+	there, replaced bool
+}
+
+// NewLoad returns the procedure that loads a draft of ParseLoad; making is its
+// placement, should there be no such pointer yet.
+func NewLoad(d Draft, making *Placement, now time.Time) *Load {
+	return &Load{draft: d, person: d.Person, making: making, begun: now}
+}
+
+// Next implements Procedure.
+func (l *Load) Next(now time.Time) (Step, bool) {
+	switch {
+	case l.done:
+		return l.after.Next(now)
+	case l.there:
+		return Step{Subject: l.person, Rule: l.replace}, true
+	}
+	return l.making.Next(now)
+}
+
+// replace is the rule for a pointer that is there already.
+func (l *Load) replace(r record.Reader) (m record.Mutation, err error) {
+	old, found, err := load(r, l.person, l.draft.ID)
+	if l.replaced = found; err != nil || !found {
+		return m, err
+	}
+	stored, err := fhir.ParseJSON(old.record.Body)
+	if err != nil {
+		return m, ErrCorruptPointer
+	}
+	next := l.draft.stamped(l.draft.ID, l.begun, true)
+	meta := stored.Get("meta").Get("lastUpdated")
+	if l.draft.document.Get("date") == nil && stored.Get("date") != nil {
+		next.Set("date", stored.Get("date"))
+	}
+	same := next.Clone()
+	if same.Get("meta").Set("lastUpdated", meta); fhir.Equal(same, stored) {
+		return m, nil
+	}
+	a := old.attributes
+	a.category, a.kind = l.draft.category, l.draft.kind
+	return record.Mutation{
+		Subject: l.person,
+		Reads:   []record.Read{{Key: old.record.Key, Version: old.record.Version}},
+		Writes:  []record.Write{{Key: old.record.Key, Version: old.record.Version + 1, Attributes: a.encode(), Body: next.JSON()}},
+	}, nil
+}
+
+// Heard implements Procedure.
+func (l *Load) Heard(replay *record.Outcome, err error) {
+	switch {
+	case l.done:
+		l.after.Heard(replay, err)
+	case l.there && err != nil:
+		l.end(fhir.Answer{}, err)
+	case l.there && l.replaced:
+		l.end(updated.answer(l.draft.ID), nil)
+	case l.there: // deleted meanwhile, whole
+		l.end(fhir.Answer{}, alias.ErrContended)
+	default:
+		l.hear(replay, err)
+	}
+}
+
+// hear tells the making how its step ended. A taken id leads to the pointer to replace.
+func (l *Load) hear(replay *record.Outcome, err error) {
+	l.making.Heard(replay, err)
+	if !l.making.done {
+		return
+	}
+	if taken := l.making.taken; taken != nil && taken.Person == l.person {
+		l.there = true
+		return
+	}
+	l.after.Add(l.making)
+	l.end(l.making.Answer())
+}

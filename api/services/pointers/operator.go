@@ -1,0 +1,31 @@
+package pointers
+
+import (
+	"context"
+	"io"
+	"net/url"
+
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// Operate implements service.Operated:
+//
+//	POST /admin/v1/permissions {"appId", "odsCode", "pointerTypes": [...], "permissions": [...]}
+func (s *producer) Operate() []service.OperatorCall {
+	return []service.OperatorCall{{Pattern: "POST /admin/v1/permissions", Answer: s.grant}}
+}
+
+// grant sets what an organisation may see of pointers through an application.
+func (s *producer) grant(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+	var p Permission
+	if err := service.DecodeOperation(body, &p); err != nil {
+		return nil, err
+	}
+	service.LineOf(ctx).Concerns(append([]string{p.Application, "for", p.Organisation}, p.Types...)...)
+	err := s.edge.Change(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(r record.Reader) (record.Mutation, error) {
+		d, err := Grant(r, p)
+		return d.Mutation, err
+	})
+	return struct{}{}, service.RefusedBy(err, ErrBadPermission)
+}

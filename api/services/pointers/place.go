@@ -1,0 +1,185 @@
+package pointers
+
+import (
+	"errors"
+	"io"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/storage/record"
+)
+
+// Placement makes a pointer, and deletes those that it supersedes. It is a Procedure:
+// an alias.Placement, before which, for an id of the client's, the pointers to be
+// superseded are checked so that no id is reserved for nothing, and which is left for
+// a look at superseded pointers among other people's where that is needed.
+type Placement struct {
+	ending
+	draft     Draft
+	requester Requester
+	request   record.RequestID
+	begun     time.Time
+	making    *alias.Placement
+
+	phase, resume phase
+	// known says of superseded ids whether another person has their pointer.
+	known   map[ID]bool
+	looking ID
+	found   record.Subject
+	targets targets
+	// taken is how the making ended where the id has its pointer.
+	taken *alias.TakenError
+}
+
+type phase uint8
+
+const (
+	phaseMake phase = iota
+	phaseCheck
+	phaseLook
+	phaseFind
+)
+
+// NewPlacement returns the procedure that makes a draft's pointer. The request is
+// what a retry is recognised by; zero where the client cannot be told from others,
+// and then nobody's retry is. Random makes ids and attempts, now is the time of the
+// call.
+func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Reader, now time.Time) (*Placement, error) {
+	p := &Placement{draft: d, requester: q, request: request, begun: now, known: map[ID]bool{}}
+	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: exists, Make: p.place}
+	if d.ID == "" {
+		making.Draw = func() (alias.Name, error) {
+			id, err := NewID(random, q.Organisation(), d.Person)
+			return id.name(), err
+		}
+	} else if len(d.relations) > 0 {
+		p.phase = phaseCheck
+	}
+	var err error
+	p.making, err = alias.NewPlacement(making, random, now)
+	return p, err
+}
+
+// Join is alias.Placement.Join, for an id of the client's.
+func (p *Placement) Join(together func(a, b record.Subject) bool) { p.making.Join(together) }
+
+// exists is an alias.Exists.
+func exists(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
+	p, found, err := load(r, person, ID(n.ID))
+	m.Reads = append(m.Reads, record.Read{Key: pointerKey(person, ID(n.ID)), Version: p.record.Version})
+	return found, err
+}
+
+// Next implements Procedure.
+func (p *Placement) Next(now time.Time) (Step, bool) {
+	switch {
+	case p.done:
+		return p.after.Next(now)
+	case p.phase == phaseCheck:
+		return Step{Subject: p.draft.Person, Request: p.request, Rule: p.check}, true
+	case p.phase == phaseLook:
+		return Step{Subject: AliasSubject(p.looking), Rule: p.look}, true
+	case p.phase == phaseFind:
+		return Step{Subject: p.found, Rule: p.find}, true
+	}
+	return p.making.Next(now)
+}
+
+func (p *Placement) check(r record.Reader) (m record.Mutation, err error) {
+	_, err = p.draft.targets(r, p.requester, p.known)
+	return m, err
+}
+
+func (p *Placement) look(r record.Reader) (m record.Mutation, err error) {
+	found, _, err := alias.Locate(r, p.looking.name())
+	p.found = found.Person
+	return m, err
+}
+
+func (p *Placement) find(r record.Reader) (m record.Mutation, err error) {
+	_, p.known[p.looking], err = load(r, p.found, p.looking)
+	return m, err
+}
+
+// place is the rule that makes the pointer.
+func (p *Placement) place(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
+	p.targets, err = p.draft.targets(r, p.requester, p.known)
+	if err != nil {
+		return m, err
+	}
+	id := ID(n.ID)
+	m.Reads, m.Outcome = p.targets.reads, outcome(p.targets.result(), p.draft.Person, id)
+	for _, target := range p.targets.replaced {
+		if err := remove(r, &m, target); err != nil {
+			return m, err
+		}
+	}
+	d := p.draft
+	a := attributes{attempt: attempt, created: p.begun, organisation: d.custodian, category: d.category, kind: d.kind}
+	m.Writes = append(m.Writes, record.Write{
+		Key: pointerKey(d.Person, id), Version: attempt.Version(),
+		Attributes: a.encode(), Body: d.stamped(id, p.begun, p.requester.KeepDates).JSON(),
+	})
+	return m, nil
+}
+
+// Heard implements Procedure.
+func (p *Placement) Heard(replay *record.Outcome, err error) {
+	var unknown *unknownTargetError
+	switch {
+	case p.done:
+		p.after.Heard(replay, err)
+	case errors.As(err, &unknown):
+		p.resume, p.phase, p.looking = p.phase, phaseLook, unknown.id
+	case p.phase == phaseMake:
+		if p.making.Heard(replay, err); p.making.Ended() {
+			p.made(p.making.Result())
+		}
+	case replay != nil:
+		p.end(replayed(replay))
+	case err != nil:
+		p.end(fhir.Answer{}, err)
+	default:
+		switch p.phase {
+		case phaseCheck:
+			p.phase = phaseMake
+		case phaseLook:
+			p.phase = phaseFind
+			if p.found == "" {
+				p.known[p.looking], p.phase = false, p.resume
+			}
+		case phaseFind:
+			p.phase = p.resume
+		}
+	}
+}
+
+// made ends the procedure as the making of the pointer ended.
+func (p *Placement) made(replay *record.Outcome, err error) {
+	p.after.Add(p.making) // what it has left to tidy
+	switch {
+	case replay != nil:
+		p.end(replayed(replay))
+	case errors.As(err, &p.taken):
+		// The id is taken. There are no diagnostics (contract 2.6).
+		p.end(fhir.Answer{}, refuse(409, "conflict", CodeDuplicateRejected, ""))
+	case err != nil:
+		p.end(fhir.Answer{}, err)
+	default:
+		id := ID(p.making.Name().ID)
+		p.end(p.targets.result().answer(id), nil)
+		for _, target := range p.targets.replaced {
+			if old := ID(target.record.Key.Rest); !old.name().AtHome(p.draft.Person) {
+				p.after.Add(alias.NewForgetting(old.name(), target.alias()))
+			}
+		}
+		for _, old := range p.targets.elsewhere {
+			// Only supersede-ignore-delete-fail lets one through that is another person's, and says
+			// with its name that this may fail: it is not one transaction with what supersedes it.
+			if old != id {
+				p.after.Add(NewDeletion(old, record.RequestID{}))
+			}
+		}
+	}
+}

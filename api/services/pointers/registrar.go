@@ -1,0 +1,56 @@
+package pointers
+
+import (
+	"io"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// Registrar implements service.Pointers. What it makes is a pointer like any other of its custodian.
+type Registrar struct{}
+
+// NewID implements service.Pointers.
+func (Registrar) NewID(random io.Reader, custodian string, person record.Subject) (string, error) {
+	id, err := NewID(random, custodian, person)
+	return string(id), err
+}
+
+// Add implements service.Pointers.
+func (Registrar) Add(r record.Reader, m *record.Mutation, p service.Pointer, now time.Time) error {
+	d := Draft{Person: record.Subject(p.Person), custodian: p.Custodian, kind: snomed + "|" + p.Type}
+	var category, display string
+	for _, t := range knownTypes {
+		if t.Key() == d.kind {
+			category, display = t.Category, t.Display
+		}
+	}
+	concept := func(code, display string) *fhir.Value {
+		return fhir.Object("coding", fhir.Array(fhir.Object("system", snomed, "code", code, "display", display)))
+	}
+	custodian := fhir.Object("identifier", fhir.Object("system", odsSystem, "value", p.Custodian))
+	d.category = snomed + "|" + category
+	d.document = fhir.Object("resourceType", "DocumentReference", "id", p.ID, "status", "current",
+		"type", concept(p.Type, display), "category", fhir.Array(concept(category, categoryDisplay(category))),
+		"subject", fhir.Object("identifier", fhir.Object("system", numberSystem, "value", string(p.Person))),
+		"author", fhir.Array(custodian), "custodian", custodian,
+		"content", fhir.Array(fhir.Object("attachment", fhir.Object("contentType", p.ContentType, "url", p.URL),
+			"format", fhir.Object("system", p.Format.System, "code", p.Format.Code))))
+	a := attributes{created: now, organisation: d.custodian, category: d.category, kind: d.kind}
+	write := record.Write{Key: pointerKey(d.Person, ID(p.ID)), Version: a.attempt.Version(), Attributes: a.encode(), Body: d.stamped(ID(p.ID), now, false).JSON()}
+	m.Reads, m.Writes = append(m.Reads, record.Read{Key: write.Key}), append(m.Writes, write)
+	return alias.Add(r, m, ID(p.ID).name(), d.Person)
+}
+
+// Remove implements service.Pointers.
+func (Registrar) Remove(r record.Reader, m *record.Mutation, person record.Subject, id string) error {
+	p, found, err := load(r, person, ID(id))
+	if err != nil || !found {
+		return err
+	}
+	m.Reads = append(m.Reads, record.Read{Key: p.record.Key, Version: p.record.Version})
+	return remove(r, m, p)
+}

@@ -1,0 +1,277 @@
+package pointers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// Service declares the interface of one audience.
+func Service(a Audience) service.Service {
+	s := service.Service{
+		Name: "pointers", Prefix: "/record-locator/consumer/FHIR/R4", Uncorrelated: true, Access: table, PlainStatus: true,
+		Capability: capability.Details{Description: "Record locator, consumer"},
+		Say:        func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
+		Unrouted: func(_, path string, allowed []string, _ func() (access.Caller, error)) error {
+			if len(allowed) == 0 || strings.HasSuffix(path, "/") { // behind which there is no id
+				return UnknownPath()
+			}
+			return MethodNotAllowed()
+		},
+	}
+	if a == Producer {
+		s.Capability.Description = "Record locator, producer"
+		s.Prefix, s.Seed = "/record-locator/producer/FHIR/R4", seedPermissions
+		s.Protections = map[record.Table]service.Protection{record.PointerPermissions: service.Narrowed(narrowPermission)}
+		s.Errors = []service.Row{
+			service.Refusal[*Refusal]("pointers.Refusal"),
+			service.Fault("pointers.ErrNoID", ErrNoID),
+			service.Fault("pointers.ErrBadPermission", ErrBadPermission),
+			service.Corrupt("pointers.ErrCorruptPermission", ErrCorruptPermission),
+			service.Corrupt("pointers.ErrCorruptPointer", ErrCorruptPointer),
+		}
+	}
+	return s
+}
+
+// server is what both interfaces have.
+type server struct{ edge service.Edge }
+
+// serve has a call answered with what its organisation may see through its application.
+func (s server) serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call, Requester) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+	var q Requester
+	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (known access.Caller, err error) {
+		// Where tokens identify callers, headers that a gateway would set say nothing.
+		if s.edge.Strict() || IsExternal(header) {
+			q, err = ParseExternal(header, func() (access.Caller, error) {
+				known, err = identify()
+				return known, err
+			})
+			return known, err
+		}
+		q, err = ParseRequester(header)
+		return access.Caller{Mode: access.Application, Application: q.Application, Organisation: q.ODS}, err // as the gateway has found
+	}
+	return s.edge.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		c.OnBehalfOf(q.Organisation())
+		q, err := s.permitted(ctx, c, q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return answer(ctx, c, q)
+	})
+}
+
+// permissionAge is how long after a change of an organisation's permission a node may go by the old one. Every node follows
+// the control group, so that no call waits for its leader.
+const permissionAge = time.Second
+
+// permitted looks up what the requester may do. The access log has the organisation that an application names only once the
+// application is known to act for it: a refused call identifies no organisation.
+func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Requester, error) {
+	err := s.edge.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
+		q, err = Permitted(r, q)
+		return err
+	})
+	if err == nil {
+		c.ActFor(q.ODS)
+	}
+	return q, err
+}
+
+// find answers a search that was read without error.
+func (s server) find(ctx context.Context, c service.Call, search Search, err error) (fhir.Answer, error) {
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	var found Found
+	err = people.Shards(c.Look).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
+		c.Conceal(pointerRule, of)
+		found, err = search.Collect(r, record.Subject(of.Number), found)
+		return err
+	})
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return search.Answer(found, s.edge.Links()), nil
+}
+
+// searchBody answers a search whose parameters are a body.
+func (s server) searchBody(ctx context.Context, name string, a Audience, body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		if err := sentJSON(c, body); err != nil {
+			return fhir.Answer{}, err
+		}
+		search, err := ParseSearchBody(a, body.GetData(), q)
+		return s.find(ctx, c, search, err)
+	})
+}
+
+// read reads the pointer of an id: on the view of its alias where the person is in the same slot, and otherwise on a view of
+// the person's shard. An alias that leads nowhere is put in order.
+func (s server) read(ctx context.Context, c service.Call, id ID, rule func(record.Reader, record.Subject) (fhir.Answer, error)) (fhir.Answer, error) {
+	var person record.Subject
+	home := AliasSubject(id)
+	read := func(r record.Reader) (fhir.Answer, error) {
+		a, err := rule(r, person)
+		if err == nil {
+			var holder people.Holder
+			holder, err = people.Shards(c.Look).Having(r, fhir.Number(person)).Retained(ctx, fhir.Number(person))
+			c.Conceal(pointerRule, holder)
+		}
+		return a, err
+	}
+	var half bool // the alias is there, and has been for longer than making a pointer takes
+	var tidy alias.Procedure
+	answer, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Answer, err error) {
+		tidy, half = Repair(r, id, s.edge.Now())
+		if person, err = Locate(r, id); err == nil && person.Slot() == home.Slot() {
+			a, err = read(r)
+		}
+		return a, err
+	})
+	if err == nil && person.Slot() != home.Slot() {
+		answer, err = c.Read(ctx, person, read)
+	}
+	var refusal *Refusal
+	if half && errors.As(err, &refusal) && refusal.Status() == 404 {
+		_ = c.Walk(ctx, tidy) // what fails is tried by the next reader
+	}
+	return answer, err
+}
+
+// carryOut runs a procedure to its end.
+func carryOut(ctx context.Context, c service.Call, p Procedure) (fhir.Answer, error) {
+	if err := c.Walk(ctx, p); err != nil {
+		return fhir.Answer{}, err
+	}
+	return p.Answer()
+}
+
+// sentJSON reports, as an error, that a body is in something else. Over gRPC the body says so itself.
+func sentJSON(c service.Call, body *httpbody.HttpBody) error {
+	if len(body.GetData()) == 0 {
+		return nil
+	}
+	return CheckContentType(cmp.Or(body.GetContentType(), c.Header("Content-Type")))
+}
+
+// ServeConsumer returns the operations of the consumer's interface.
+func ServeConsumer(e service.Edge) vertebrav1.PointerConsumerServer {
+	return &consumer{server: server{e}}
+}
+
+type consumer struct {
+	vertebrav1.UnsafePointerConsumerServer
+	server
+}
+
+// SearchPointers implements vertebrav1.PointerConsumerServer.
+func (s *consumer) SearchPointers(ctx context.Context, r *vertebrav1.SearchPointersRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "SearchPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		search, err := ParseSearch(Consumer, service.Parameters(r), q)
+		return s.find(ctx, c, search, err)
+	})
+}
+
+// SearchPointersByBody implements vertebrav1.PointerConsumerServer.
+func (s *consumer) SearchPointersByBody(ctx context.Context, r *vertebrav1.SearchByBodyRequest) (*httpbody.HttpBody, error) {
+	return s.searchBody(ctx, "SearchPointersByBody", Consumer, r.GetBody())
+}
+
+// CountPointers implements vertebrav1.PointerConsumerServer.
+func (s *consumer) CountPointers(ctx context.Context, r *vertebrav1.CountPointersRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "CountPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		search, err := ParseSearch(Count, service.Parameters(r), q)
+		return s.find(ctx, c, search, err)
+	})
+}
+
+// ReadPointer implements vertebrav1.PointerConsumerServer.
+func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ReadPointer"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		id, err := ConsumerPath(r.GetId())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.read(ctx, c, id, func(r record.Reader, person record.Subject) (fhir.Answer, error) { return ReadAny(r, person, id, q) })
+	})
+}
+
+// Held implements service.Holder. Pointers are read as a consumer's search finds them: those of the types that the caller's
+// application may see on behalf of its organisation.
+func (s *consumer) Held() []service.Held {
+	return []service.Held{{
+		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
+		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
+			q, err := s.requester(ctx, c)
+			if err != nil {
+				return service.Reading{}, err
+			}
+			var found Found
+			var under []fhir.Number
+			collect := func(r record.Reader, n fhir.Number) (err error) {
+				found, err = About(n, q).Collect(r, record.Subject(n), found)
+				under = append(under, n)
+				return err
+			}
+			return service.Reading{Collect: collect, Answer: func(r record.Reader, n fhir.Number) (fhir.Answer, error) {
+				err := people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
+					if slices.Contains(under, of.Number) {
+						return nil
+					}
+					return collect(r, of.Number)
+				})
+				if err != nil {
+					return fhir.Answer{}, err
+				}
+				return About(n, q).Answer(found, s.edge.Links()), nil
+			}}, nil
+		},
+		Load: func(resource []byte) (service.Loading, error) {
+			draft, q, err := ParseLoad(resource)
+			return service.Loading{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+				now := s.edge.Now()
+				making, err := NewPlacement(draft, q, c.Request(nil), s.edge.Random(), now)
+				if err != nil {
+					return fhir.Answer{}, err
+				}
+				making.Join(s.edge.Together)
+				return carryOut(ctx, c, NewLoad(draft, making, now))
+			}}, err
+		},
+	}}
+}
+
+// requester is the organisation for which a locator's caller asks for pointers: the one that the call's headers name, as over
+// HTTP (contract 2.2), since applications serve many. Without one it is the caller's own.
+func (s *consumer) requester(ctx context.Context, c service.Call) (Requester, error) {
+	ods, extension := c.Header(headerOrganisation), c.Header(headerExtension)
+	if ods == "" {
+		ods, extension = c.Caller().Organisation, ""
+	}
+	q, err := OfCaller(c.Caller(), ods, extension)
+	if err != nil {
+		return Requester{}, err
+	}
+	return s.permitted(ctx, c, q)
+}
+
+// Sections implements service.Sectioned.
+func (s *consumer) Sections() []service.Section {
+	return []service.Section{s.Held()[0].Section("pointers")}
+}

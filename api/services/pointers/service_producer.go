@@ -1,0 +1,104 @@
+package pointers
+
+import (
+	"context"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// ServeProducer returns the operations of the producer's interface.
+func ServeProducer(e service.Edge) vertebrav1.PointerProducerServer {
+	return &producer{server: server{e}}
+}
+
+type producer struct {
+	vertebrav1.UnsafePointerProducerServer
+	server
+}
+
+// CreatePointer implements vertebrav1.PointerProducerServer.
+func (s *producer) CreatePointer(ctx context.Context, r *vertebrav1.CreatePointerRequest) (*httpbody.HttpBody, error) {
+	return s.place(ctx, "CreatePointer", ParseCreate, r.GetBody())
+}
+
+// UpsertPointer implements vertebrav1.PointerProducerServer.
+func (s *producer) UpsertPointer(ctx context.Context, r *vertebrav1.UpsertPointerRequest) (*httpbody.HttpBody, error) {
+	return s.place(ctx, "UpsertPointer", ParseUpsert, r.GetBody())
+}
+
+// place makes the pointer of a body.
+func (s *producer) place(ctx context.Context, name string, parse func([]byte, Requester) (Draft, error), body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: name, Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		if err := sentJSON(c, body); err != nil {
+			return fhir.Answer{}, err
+		}
+		draft, err := parse(body.GetData(), q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if err := c.Assigned(ctx, fhir.Number(draft.Person), NumberInvalidated()); err != nil {
+			return fhir.Answer{}, err
+		}
+		p, err := NewPlacement(draft, q, c.Request(body.GetData()), s.edge.Random(), s.edge.Now())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		p.Join(s.edge.Together)
+		return carryOut(ctx, c, p)
+	})
+}
+
+// UpdatePointer implements vertebrav1.PointerProducerServer.
+func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointerRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "UpdatePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		body := r.GetBody().GetData()
+		if err := sentJSON(c, r.GetBody()); err != nil {
+			return fhir.Answer{}, err
+		}
+		draft, err := ParseUpdate(r.GetId(), body, q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return carryOut(ctx, c, NewUpdate(draft, c.Request(body), s.edge.Now()))
+	})
+}
+
+// DeletePointer implements vertebrav1.PointerProducerServer.
+func (s *producer) DeletePointer(ctx context.Context, r *vertebrav1.DeletePointerRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "DeletePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		id, err := ProducerPath(r.GetId(), "deleted", q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return carryOut(ctx, c, NewDeletion(id, c.RequestOn(r.GetId(), nil)))
+	})
+}
+
+// ReadOwnPointer implements vertebrav1.PointerProducerServer.
+func (s *producer) ReadOwnPointer(ctx context.Context, r *vertebrav1.ReadPointerRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ReadOwnPointer"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		id, err := ProducerPath(r.GetId(), "read", q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.read(ctx, c, id, func(r record.Reader, person record.Subject) (fhir.Answer, error) { return ReadOwn(r, person, id) })
+	})
+}
+
+// SearchOwnPointers implements vertebrav1.PointerProducerServer.
+func (s *producer) SearchOwnPointers(ctx context.Context, r *vertebrav1.SearchOwnPointersRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "SearchOwnPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+		search, err := ParseSearch(Producer, service.Parameters(r), q)
+		return s.find(ctx, c, search, err)
+	})
+}
+
+// SearchOwnPointersByBody implements vertebrav1.PointerProducerServer.
+func (s *producer) SearchOwnPointersByBody(ctx context.Context, r *vertebrav1.SearchByBodyRequest) (*httpbody.HttpBody, error) {
+	return s.searchBody(ctx, "SearchOwnPointersByBody", Producer, r.GetBody())
+}

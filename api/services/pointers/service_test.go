@@ -1,0 +1,237 @@
+package pointers_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/services/pointers"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+// service is the two interfaces over records in memory: routes, headers, rules. It
+// decides as a cluster does, and holds every mutation to one slot, which is what
+// makes it one mutation wherever shards begin and end.
+type service struct {
+	*recordtest.Shelf
+	now    time.Time
+	random *rand.ChaCha8
+}
+
+func newService() *service {
+	s := &service{recordtest.New(), time.Date(2024, 5, 6, 12, 0, 0, 0, time.UTC), rand.NewChaCha8([32]byte{1})}
+	s.Strict = true
+	return s
+}
+
+// decide takes one step.
+func (s *service) decide(step pointers.Step) (*record.Outcome, error) {
+	return s.Decide(step.Subject, step.Request, step.Rule)
+}
+
+// run runs a procedure to its end.
+func (s *service) run(p pointers.Procedure) (fhir.Answer, error) {
+	for {
+		step, ok := p.Next(s.now)
+		if !ok {
+			return p.Answer()
+		}
+		s.now = s.now.Add(step.Wait)
+		p.Heard(s.decide(step))
+	}
+}
+
+// request is one call.
+type request struct {
+	audience     pointers.Audience
+	method, path string
+	header       map[string]string
+	body         string
+}
+
+// answer is a call's answer as a client sees it.
+type answer struct {
+	status   int
+	location string
+	body     *fhir.Value
+	text     string
+}
+
+// call answers a request as the edge does.
+func (s *service) call(t failing, r request) answer {
+	t.Helper()
+	a, err := s.route(r)
+	var refusal *pointers.Refusal
+	if errors.As(err, &refusal) {
+		a = fhir.Answer{Status: refusal.Status(), Body: refusal.JSON()}
+	} else if err != nil {
+		t.Fatalf("%s %s: %v", r.method, r.path, err)
+	}
+	body, err := fhir.ParseJSON(a.Body)
+	if err != nil {
+		t.Fatalf("%s %s answered %q: %v", r.method, r.path, a.Body, err)
+	}
+	s.now = s.now.Add(time.Second)
+	return answer{a.Status, a.Header["Location"], body, string(a.Body)}
+}
+
+func (s *service) route(r request) (fhir.Answer, error) {
+	header := access.Headers(func(name string) (string, bool) {
+		for have, value := range r.header {
+			if strings.EqualFold(have, name) {
+				return value, true
+			}
+		}
+		return "", false
+	})
+	q, err := pointers.ParseRequester(header)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	if q, err = pointers.Permitted(s, q); err != nil {
+		return fhir.Answer{}, err
+	}
+	path, query, _ := strings.Cut(r.path, "?")
+	rest := strings.TrimPrefix(path, "/DocumentReference")
+	if id, ok := strings.CutPrefix(rest, "/"); ok && !strings.HasPrefix(id, "_") {
+		if id, err = url.PathUnescape(id); err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.routeID(r, q, id)
+	}
+	return s.routeType(r, q, rest, query)
+}
+
+func (s *service) routeID(r request, q pointers.Requester, path string) (fhir.Answer, error) {
+	verb := map[string]string{"GET": "read", "DELETE": "deleted"}[r.method]
+	switch {
+	case r.method == "PUT":
+		d, err := pointers.ParseUpdate(path, []byte(r.body), q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.run(pointers.NewUpdate(d, requestID(r), s.now))
+	case r.audience == pointers.Consumer:
+		return s.read(q, r.audience, path)
+	case verb == "read":
+		return s.read(q, r.audience, path)
+	}
+	id, err := pointers.ProducerPath(path, verb, q)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return s.run(pointers.NewDeletion(id, requestID(r)))
+}
+
+func (s *service) read(q pointers.Requester, a pointers.Audience, path string) (fhir.Answer, error) {
+	id, err := pointers.ConsumerPath(path)
+	if a == pointers.Producer {
+		id, err = pointers.ProducerPath(path, "read", q)
+	}
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	person, err := pointers.Locate(s, id)
+	switch {
+	case err != nil:
+		return fhir.Answer{}, err
+	case a == pointers.Producer:
+		return pointers.ReadOwn(s, person, id)
+	}
+	return pointers.ReadAny(s, person, id, q)
+}
+
+func (s *service) routeType(r request, q pointers.Requester, rest, query string) (fhir.Answer, error) {
+	if r.method == "PUT" || r.method == "POST" && rest == "" {
+		parse := pointers.ParseCreate
+		if r.method == "PUT" {
+			parse = pointers.ParseUpsert
+		}
+		d, err := parse([]byte(r.body), q)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		p, err := pointers.NewPlacement(d, q, requestID(r), s.random, s.now)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.run(p)
+	}
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	search, err := pointers.ParseSearch(r.audience, values, q)
+	switch {
+	case r.method == "POST":
+		search, err = pointers.ParseSearchBody(r.audience, []byte(r.body), q)
+	case rest == "/_count":
+		search, err = pointers.ParseSearch(pointers.Count, values, q)
+	}
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	found, err := search.Collect(s, search.Person, pointers.Found{})
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return search.Answer(found, "https://sandbox.api.service.nhs.uk"), nil
+}
+
+// requestID remembers requests whose id is a UUID.
+func requestID(r request) (id record.RequestID) {
+	if sent := r.header["X-Request-Id"]; len(sent) == 36 {
+		copy(id[:], fmt.Sprintf("%.16s%x", sent, len(r.method)+len(r.path)+len(r.body)))
+	}
+	return id
+}
+
+// grant stores a permission.
+func (s *service) grant(t testing.TB, application, organisation string, types ...string) {
+	t.Helper()
+	d, err := pointers.Grant(s, pointers.Permission{Application: application, Organisation: organisation, Types: types})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Put(t, d.Mutation)
+}
+
+// at returns the text at a dotted path of an answer, "" where there is none.
+func (a answer) at(path string) string {
+	v := a.body
+	for part := range strings.SplitSeq(path, ".") {
+		if v == nil {
+			return ""
+		}
+		if v.Kind == fhir.KindArray {
+			var n int
+			if _, err := fmt.Sscan(part, &n); err != nil {
+				return ""
+			}
+			v = v.At(n)
+			continue
+		}
+		v = v.Get(part)
+	}
+	if v == nil {
+		return ""
+	}
+	if v.Kind == fhir.KindArray || v.Kind == fhir.KindObject {
+		return string(v.JSON())
+	}
+	return v.Text
+}
+
+// failing is a *testing.T, *testing.F or *rapid.T.
+type failing interface {
+	Helper()
+	Fatal(...any)
+	Fatalf(string, ...any)
+}

@@ -1,0 +1,102 @@
+package pointers
+
+import (
+	"fmt"
+	"slices"
+
+	"vertebra/api/framework/alias"
+	"vertebra/storage/record"
+)
+
+// unknownTargetError asks for a look elsewhere: the person has no such pointer, and
+// which of two things the client is told depends on whether somebody else has.
+type unknownTargetError struct{ id ID }
+
+// Error implements error.
+func (*unknownTargetError) Error() string { return "pointers: target is not this person's" }
+
+// targets are the pointers that a draft replaces.
+type targets struct {
+	// replaced are those of the person, each once.
+	replaced []stored
+	// elsewhere are ids that the person has no pointer of, where that is no fault.
+	elsewhere []ID
+	// reads are all of the person's pointers that were looked for, with the version each had.
+	reads []record.Read
+	// any: there is an entry that replaces.
+	any bool
+}
+
+// targets checks relatesTo, entry by entry (contract 2.7). known says of ids that
+// the person has no pointer of whether another person has one.
+func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targets, err error) {
+	for i, related := range d.relations {
+		id := ID(related.target)
+		p, found, err := d.target(r, id, q, fmt.Sprintf("relatesTo[%d].target.identifier.value", i), known)
+		if err != nil {
+			return targets{}, err
+		}
+		t.any = t.any || related.code == "replaces"
+		if _, valid := ParseID(related.target); !valid {
+			continue // no pointer has such an id, and no key room for it
+		}
+		t.reads = append(t.reads, record.Read{Key: pointerKey(d.Person, id), Version: p.record.Version})
+		switch {
+		case related.code != "replaces":
+		case !found:
+			t.elsewhere = append(t.elsewhere, id)
+		case !slices.ContainsFunc(t.replaced, func(p stored) bool { return p.record.Key.Rest == string(id) }):
+			t.replaced = append(t.replaced, p)
+		}
+	}
+	return t, nil
+}
+
+// result is what the draft's placement is answered with.
+func (t targets) result() result {
+	if t.any {
+		return superseded
+	}
+	return created
+}
+
+// target checks one entry.
+func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[ID]bool) (p stored, found bool, err error) {
+	switch {
+	case id == "":
+		return p, false, badRequest("No identifier value provided for relatesTo target", at)
+	case id.Producer() != q.Organisation():
+		return p, false, badRequest("The relatesTo target identifier value does not include the expected ODS code for this organisation", at)
+	}
+	if _, valid := ParseID(string(id)); valid {
+		p, found, err = load(r, d.Person, id)
+	} else {
+		known = map[ID]bool{id: false} // no pointer has such an id
+	}
+	if err != nil || q.IgnoreMissing {
+		return p, found, err
+	}
+	elsewhere, looked := known[id]
+	switch {
+	case !found && !looked:
+		return p, false, &unknownTargetError{id}
+	case !found && elsewhere:
+		return p, false, badRequest("The relatesTo target document NHS number does not match the NHS number in the request", at)
+	case !found:
+		return p, false, badRequest("The relatesTo target document does not exist", at)
+	case p.kind != d.kind:
+		return p, false, badRequest("The relatesTo target document type does not match the type in the request", at)
+	}
+	return p, true, nil
+}
+
+// remove adds to a mutation that a pointer is deleted, which the mutation says to have
+// read: with its alias, where that is in the same slot.
+func remove(r record.Reader, m *record.Mutation, p stored) error {
+	id := ID(p.record.Key.Rest)
+	m.Writes = append(m.Writes, record.Write{Key: p.record.Key})
+	if !id.name().AtHome(p.record.Key.Subject) {
+		return nil
+	}
+	return alias.Remove(r, m, id.name(), p.attempt)
+}

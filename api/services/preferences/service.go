@@ -1,0 +1,196 @@
+package preferences
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// Service declares the national data opt-out.
+func Service() service.Service {
+	return service.Service{
+		Name: "preferences", Prefix: prefix, Words: words, Access: table, Allow: Allow,
+		Types:  []string{"application/fhir+json", "application/json+fhir"}, // the second is what STU3 servers of the time took
+		Stored: service.Stored{Protections: map[record.Table]service.Protection{record.Preferences: optOutAgain}},
+		Errors: []service.Row{
+			service.Corrupt("preferences.ErrCorruptConsent", ErrCorruptConsent),
+			service.Fault("preferences.ErrInvalidRows", ErrInvalidRows),
+		},
+	}
+}
+
+// Serve returns the service's operations.
+func Serve(e service.Edge) vertebrav1.PreferencesServer { return &server{edge: e} }
+
+type server struct {
+	vertebrav1.UnsafePreferencesServer
+	edge service.Edge
+}
+
+// FindConsent implements vertebrav1.PreferencesServer. It answers with the preference that counts: what is recorded under the
+// number that was asked for, unless the person has opted out under another only.
+func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Answer, err error) {
+		search, err := ParseSearch(service.Parameters(r))
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		bundleID, err := service.NewUUID(s.edge.Random())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if search.id != "" {
+			return read(ctx, c, search.Subject(), func(r record.Reader) (fhir.Answer, error) { return Find(r, search, bundleID) })
+		}
+		optedOut := false
+		err = people.Shards(c.Look).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
+			c.Conceal(consentRule, of)
+			gone, err := OptedOut(r, of.Number)
+			if err != nil || optedOut || of.Number != search.person && !gone {
+				return err
+			}
+			optedOut = gone
+			found, err = Find(r, search.Under(of.Number), bundleID)
+			return err
+		})
+		return found, err
+	})
+}
+
+// ReadConsent implements vertebrav1.PreferencesServer.
+func (s *server) ReadConsent(ctx context.Context, r *vertebrav1.ReadConsentRequest) (*httpbody.HttpBody, error) {
+	return s.readID(ctx, "ReadConsent", r.GetId(), Read)
+}
+
+// ReadConsentHistory implements vertebrav1.PreferencesServer.
+func (s *server) ReadConsentHistory(ctx context.Context, r *vertebrav1.ReadConsentRequest) (*httpbody.HttpBody, error) {
+	return s.readID(ctx, "ReadConsentHistory", r.GetId(), func(r record.Reader, id ID) (fhir.Answer, error) {
+		bundleID, err := service.NewUUID(s.edge.Random())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return History(r, id, bundleID)
+	})
+}
+
+// ReadConsentVersion implements vertebrav1.PreferencesServer.
+func (s *server) ReadConsentVersion(ctx context.Context, r *vertebrav1.ReadConsentVersionRequest) (*httpbody.HttpBody, error) {
+	return s.readID(ctx, "ReadConsentVersion", r.GetId(), func(v record.Reader, id ID) (fhir.Answer, error) { return ReadVersion(v, id, r.GetVersion()) })
+}
+
+// readID answers what is asked for by id.
+func (s *server) readID(ctx context.Context, name, path string, rule func(record.Reader, ID) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		id, err := ParseID(path)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return read(ctx, c, id.Subject(), func(r record.Reader) (fhir.Answer, error) { return rule(r, id) })
+	})
+}
+
+func read(ctx context.Context, c service.Call, subject record.Subject, rule func(record.Reader) (fhir.Answer, error)) (fhir.Answer, error) {
+	return c.Read(ctx, subject, func(r record.Reader) (fhir.Answer, error) {
+		answer, err := rule(r)
+		if err == nil {
+			err = conceal(ctx, c, r, subject)
+		}
+		return answer, err
+	})
+}
+
+// conceal notes what an answer must not tell about the person of a preference. Its text may be anything.
+func conceal(ctx context.Context, c service.Call, r record.Reader, subject record.Subject) error {
+	person := fhir.Number(subject)
+	if strings.HasPrefix(string(subject), idPrefix) { // a preference's id
+		alias, _, err := r.Get(record.Key{Subject: subject, Table: record.PreferenceIDs})
+		if person = fhir.Number(alias.Body); err != nil {
+			return err
+		}
+	}
+	if person == "" {
+		return nil
+	}
+	holder, err := people.Shards(c.Look).Having(r, person).Retained(ctx, person)
+	c.Conceal(consentRule, holder)
+	return err
+}
+
+// CreateConsent implements vertebrav1.PreferencesServer.
+func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentRequest) (*httpbody.HttpBody, error) {
+	create := service.Operation{Name: "CreateConsent", Writes: true, Body: service.Body(r.GetBody())}
+	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		creation, err := ParseCreate(r.GetBody().GetData())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		id, err := NewID(s.edge.Random(), creation.Subject())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		elsewhere := false
+		if creation.Shares() {
+			if elsewhere, err = hasOptedOut(ctx, s.edge.Within(0), creation.person); err != nil {
+				return fhir.Answer{}, err
+			}
+		}
+		request := c.Request(r.GetBody().GetData())
+		return s.change(ctx, c, creation.form, creation.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
+			return Create(r, creation, elsewhere, id, request, s.edge.Now())
+		})
+	})
+}
+
+// UpdateConsent implements vertebrav1.PreferencesServer.
+func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentRequest) (*httpbody.HttpBody, error) {
+	replace := service.Operation{Name: "UpdateConsent", Writes: true, Body: service.Body(r.GetBody())}
+	return s.edge.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		update, err := ParseUpdate(r.GetId(), c.Header("If-Match"), r.GetBody().GetData())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		request := c.Request(r.GetBody().GetData())
+		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
+			return Change(r, update, request, s.edge.Now())
+		})
+		if err == nil && update.Shares() {
+			// Opt-outs under the person's other numbers would count whatever the person says now, so they are ended. If this is cut
+			// off they still count, and a retry goes on.
+			var others []fhir.Number
+			var made int64
+			err = s.edge.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
+				if of.Number == update.person {
+					made, err = update.Made(r, answer.Version)
+					return err
+				}
+				others = append(others, of.Number)
+				return nil
+			})
+			for i := 0; i < len(others) && err == nil; i++ {
+				_, err = c.Decide(ctx, record.Subject(others[i]), record.RequestID{}, func(r record.Reader) (fhir.Decision, error) {
+					m, err := Lift(r, update, others[i], made, s.edge.Now())
+					return fhir.Decision{Mutation: m}, err
+				}, nil)
+			}
+		}
+		return answer, err
+	})
+}
+
+// change decides about a person's preference, and answers with it.
+func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
+	person := record.Subject(f.person)
+	err := s.edge.Within(time.Second)(ctx, person, func(r record.Reader) error { return conceal(ctx, c, r, person) })
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return c.Decide(ctx, subject, request, rule, Replay)
+}

@@ -1,0 +1,140 @@
+package message
+
+import (
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/services/prescriptions"
+)
+
+// cancelWords are the answers to a cancellation that have a Bundle, and what the item is
+// called in it.
+var cancelWords = map[prescriptions.Answer]struct{ display, status string }{
+	prescriptions.AnswerCancelled:   {"Prescription/item was cancelled", "cancelled"},
+	prescriptions.AnswerMarked:      {"Prescription/item was not cancelled. With dispenser. Marked for cancellation", "active"},
+	prescriptions.AnswerActive:      {"Prescription/item was not cancelled. With dispenser active. Marked for cancellation", "active"},
+	prescriptions.AnswerDispensed:   {"Prescription/item was not cancelled. Prescription has been dispensed", "completed"},
+	prescriptions.AnswerExpired:     {"Prescription item was not cancelled. Prescription has expired", "stopped"},
+	prescriptions.AnswerAlready:     {"Prescription/item had already been cancelled", "cancelled"},
+	prescriptions.AnswerOther:       {"Prescription/item cancellation requested by another prescriber", "active"},
+	prescriptions.AnswerNotDispense: {"Prescription/item was not cancelled. Prescription has been not dispensed", "stopped"},
+}
+
+// Cancelled is the answer to a cancellation: its code says how it ended, and all but one
+// are refusals by their status.
+func Cancelled(c prescriptions.Cancel, r prescriptions.Result, now time.Time) (fhir.Answer, error) {
+	if r.Answer == prescriptions.AnswerUnknown {
+		return fhir.Answer{}, NothingToCancel()
+	}
+	if !r.At.IsZero() { // it may come again, and is answered as it was
+		now = r.At
+	}
+	status := statusBadRequest
+	if r.Answer == prescriptions.AnswerCancelled {
+		status = statusOK
+	}
+	return fhir.Answer{Status: status, Body: cancelBundle(c, r, now).JSON(), ContentType: ContentType}, nil
+}
+
+// LaterWorkflow is the workflow of the messages that say what became of an item that was
+// only marked for cancellation. The mailboxes of the organisation that asked which receive
+// it are sent them.
+const LaterWorkflow = "EPS_CANCEL_RESPONSE"
+
+// maxLater is the most that the message may have: what carries it takes 64 KiB.
+const maxLater = 48 << 10
+
+// CancelledLater is the message to who asked: the answer that would have been given, had
+// the item not been with a dispenser. Where so much was sent about the patient and others
+// that a message cannot hold it, it is about the item alone.
+func CancelledLater(c prescriptions.Cancel, r prescriptions.Result) []byte {
+	body := cancelBundle(c, r, r.At).JSON()
+	if len(body) > maxLater {
+		c.Body = nil
+		body = cancelBundle(c, r, r.At).JSON()
+	}
+	return body
+}
+
+// cancelBundle is the request turned round: who asked, about whom, and of the item how
+// it ended.
+func cancelBundle(c prescriptions.Cancel, r prescriptions.Result, now time.Time) *fhir.Value {
+	request := stored(c.Body)
+	if request == nil {
+		request = object()
+	}
+	asked := &Bundle{root: request}
+	id := nameUUID("cancelled", string(c.Message), r.Answer.Code())
+	item := nameUUID("item", id)
+	sender := text(asked.resource("MessageHeader"), "sender", "identifier", "value")
+	if sender == "" {
+		sender = c.By.Organisation
+	}
+	header := object(str("resourceType", "MessageHeader"),
+		list("extension", extend(extMessageID, field("valueIdentifier", identified(uuidSystem, id)))),
+		field("eventCoding", coding(codeSystems+"message-event", "prescription-order-response", "Prescription Order Response")),
+		list("destination", object(str("endpoint", "urn:nhs-uk:addressing:ods:"+sender), field("receiver", identifiedBy(organisationCode, sender, "")))),
+		field("sender", identifiedBy(organisationCode, "X2601", "NHS Digital Spine")),
+		field("source", object(str("name", "NHS Spine"), str("endpoint", "https://directory.spineservices.nhs.uk/STU3/Organization/X2601"))),
+		field("response", object(str("identifier", string(c.Message)), str("code", "ok"))),
+		list("focus", reference(item)))
+	entries := []*fhir.Value{entry(nameUUID("header", id), header), entry(item, cancelledItem(asked, c, r, now))}
+	for _, e := range request.Get("entry").List() {
+		switch kind(e.Get("resource")) {
+		case "Patient", "Practitioner", "PractitionerRole", "Organization", "HealthcareService", "Location":
+			entries = append(entries, e)
+		}
+	}
+	if r.Answer == prescriptions.AnswerMarked {
+		entries = append(entries, holderEntries(r.Holder)...)
+	}
+	return object(str("resourceType", "Bundle"), str("id", id), field("identifier", identified(uuidSystem, id)),
+		str("type", "message"), when("timestamp", now), list("entry", entries...))
+}
+
+// cancelledItem is the MedicationRequest of the request with how it ended.
+func cancelledItem(asked *Bundle, c prescriptions.Cancel, r prescriptions.Result, now time.Time) *fhir.Value {
+	request := asked.resource("MedicationRequest")
+	if request == nil {
+		request = object(str("resourceType", "MedicationRequest"), list("identifier", identified(itemNumberSystem, c.Item)))
+	}
+	words := cancelWords[r.Answer]
+	request.Set("status", fhir.NewString(words.status))
+	history := extend(extStatusHistory, list("extension",
+		extend("status", field("valueCoding", coding(statusCodes, r.Answer.Code(), words.display))),
+		extend("statusDate", when("valueDateTime", now))))
+	addExtension(request, history)
+	if all := request.Get("extension").Items; len(all) > 1 { // clients look for it in the first place
+		request.Set("extension", fhir.NewArray(append([]*fhir.Value{history}, all[:len(all)-1]...)...))
+	}
+	if r.Answer == prescriptions.AnswerMarked {
+		dispense := request.Get("dispenseRequest")
+		if dispense == nil {
+			dispense = object()
+			request.Set("dispenseRequest", dispense)
+		}
+		dispense.Set("performer", object(
+			list("extension", extend(extDispensingPerformer, field("valueReference", reference(holderRole(r.Holder))))),
+			field("identifier", identified(organisationCode, r.Holder.Organisation)), str("display", r.Holder.OrganisationName)))
+	}
+	return request
+}
+
+func holderRole(h prescriptions.Holder) string {
+	return nameUUID("agent", h.Organisation, h.Role, h.User)
+}
+
+// holderEntries are the PractitionerRole and Organization of who has it.
+func holderEntries(h prescriptions.Holder) []*fhir.Value {
+	organisation := stored(h.Owner)
+	if organisation == nil {
+		organisation = object(str("resourceType", "Organization"), list("identifier", identified(organisationCode, h.Organisation)), str("name", h.OrganisationName))
+	}
+	role := stored(h.Agent)
+	if role == nil {
+		role = object(str("resourceType", "PractitionerRole"), list("identifier", identified(roleSystem, h.Role)))
+	}
+	place := nameUUID("owner", h.Organisation)
+	role.Set("organization", reference(place))
+	return []*fhir.Value{entry(holderRole(h), role), entry(place, organisation)}
+}

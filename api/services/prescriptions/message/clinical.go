@@ -1,0 +1,380 @@
+package message
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/services/prescriptions"
+)
+
+// Shown is a prescription with the order that it came with, and what was dispensed of the issue
+// that is shown.
+type Shown struct {
+	*prescriptions.Prescription
+	Order         []byte
+	Notifications map[prescriptions.MessageID][]byte
+}
+
+const participantReference = "http://hl7.org/fhir/5.0/StructureDefinition/extension-RequestOrchestration.action.participant.typeReference"
+
+// clinicalYears is how far back the clinical tracker looks.
+const clinicalYears = 2
+
+// Recent reports whether the clinical tracker shows a prescription among a patient's.
+func Recent(p *prescriptions.Prescription, now time.Time) bool {
+	return !p.Written.Before(now.AddDate(-clinicalYears, 0, 0))
+}
+
+// RequestGroups is the answer to GET /RequestGroup: a RequestGroup for each issue of each
+// prescription, behind the patient. What was ordered before a merge is of another number.
+func RequestGroups(found []Shown) []byte {
+	var entries []*fhir.Value
+	total := 0
+	for i, p := range found {
+		patient := nameUUID("patient", string(p.Person))
+		if i == 0 || p.Person != found[i-1].Person {
+			entries = append(entries, included(patient, patientOf(p, false)))
+		}
+		for place := range p.Issues {
+			number := place + 1
+			group := requestGroup(p, number, patient)
+			group.Set("extension", fhir.NewArray(groupExtensions(p, number, true)...))
+			entries = append(entries, matched(nameUUID("group", string(p.ID), strconv.Itoa(number)), group))
+			total++
+		}
+	}
+	return object(str("resourceType", "Bundle"), str("type", "searchset"), count("total", total), field("entry", fhir.NewArray(entries...))).JSON()
+}
+
+func included(id string, resource *fhir.Value) *fhir.Value {
+	return object(str("fullUrl", "urn:uuid:"+id), field("search", object(str("mode", "include"))), field("resource", resource))
+}
+
+// patientOf is the Patient of the order; of a list the name only.
+func patientOf(p Shown, whole bool) *fhir.Value {
+	patient := object(str("resourceType", "Patient"), list("identifier", identified(nhsNumberSystem, string(p.Person))))
+	sent := (&Bundle{root: stored(p.Order)}).resource("Patient")
+	members := []string{"name"}
+	if whole {
+		members = []string{"name", "gender", "birthDate", "address"}
+	}
+	for _, name := range members {
+		if v := sent.Get(name); v != nil {
+			patient.Set(name, v)
+		}
+	}
+	return patient
+}
+
+// groupIntents are what the clinical tracker calls the courses.
+var groupIntents = map[prescriptions.Course]string{
+	prescriptions.Acute: "order", prescriptions.Repeat: "instance-order", prescriptions.RepeatDispensing: "reflex-order",
+}
+
+func requestGroup(p Shown, number int, patient string) *fhir.Value {
+	return object(str("resourceType", "RequestGroup"),
+		list("identifier", identified(orderNumberSystem, p.ID.String())),
+		field("subject", reference(patient)), str("status", "active"), str("intent", groupIntents[p.Course]),
+		when("authoredOn", p.Written))
+}
+
+// groupExtensions are the status of an issue, which one it is, and whether it is to be
+// cancelled: of a list also whether an item is, and else why it ended as it did.
+func groupExtensions(p Shown, number int, listed bool) []*fhir.Value {
+	issue := p.IssueAt(number)
+	status := statusHistory(extend("status", field("valueCoding", coding(businessStatusSystem, issue.Status.Code(), issue.Status.Display()))))
+	extensions := status[:1:1] // clients look for it in the first place
+	if !listed && p.Type != "" {
+		extensions = append(extensions, extend(extPrescriptionType, field("valueCoding", coding(codeSystems+"prescription-type", p.Type, ""))))
+	}
+	if p.Course != prescriptions.Acute {
+		extensions = append(extensions, extend(extRepeat, list("extension",
+			extend("numberOfRepeatsIssued", count("valueInteger", number)),
+			extend("numberOfRepeatsAllowed", count("valueInteger", p.Total())))))
+	}
+	some, all := pending(issue)
+	parts := []*fhir.Value{extend("prescriptionPendingCancellation", truth("valueBoolean", all))}
+	if listed {
+		parts = append(parts, extend("lineItemPendingCancellation", truth("valueBoolean", some)))
+	}
+	extensions = append(extensions, extend(extPending, list("extension", parts...)), status[1])
+	if !listed {
+		extensions = append(extensions, groupReasons(issue, all)...)
+	}
+	return extensions
+}
+
+// statusHistory says something of how an issue came to be, under today's name of the extension and under that of
+// earlier versions of the tracker.
+func statusHistory(what *fhir.Value) []*fhir.Value {
+	return []*fhir.Value{extend(extStatusHistory, list("extension", what)), extend(extHistory, list("extension", what))}
+}
+
+// groupReasons are why a whole issue was cancelled, or is going to be, or was not
+// dispensed: items have reasons of their own, of which the first is given.
+func groupReasons(issue *prescriptions.Issue, pending bool) []*fhir.Value {
+	for i := range issue.Items {
+		item := &issue.Items[i]
+		switch c := &item.Cancellation; {
+		case c.Asked() && (pending || issue.Status == prescriptions.Cancelled):
+			return statusHistory(extend("cancellationReason", field("valueCoding", coding(cancelReasonSystem, c.Reason, c.ReasonDisplay))))
+		case item.Reason != "" && issue.Status == prescriptions.NotDispensed:
+			return []*fhir.Value{extend(extNonDispensing, field("valueCoding", coding(dispenseReasonSystem, item.Reason, nonDispensingReasons[item.Reason])))}
+		}
+	}
+	return nil
+}
+
+// pending reports whether some item of an issue is marked for cancellation, and whether
+// all are of which anything may still be dispensed.
+func pending(issue *prescriptions.Issue) (some, all bool) {
+	all = true
+	for i := range issue.Items {
+		item := &issue.Items[i]
+		marked := item.Pending()
+		some = some || marked
+		all = all && (marked || item.Status == prescriptions.ItemCancelled || item.Status == prescriptions.ItemExpired)
+	}
+	return some, some && all
+}
+
+// ClinicalView is the answer to GET /RequestGroup/{id}: one issue with its items, what
+// was dispensed of them, and its history. number 0 is the current issue; false when
+// there is no such issue.
+func ClinicalView(p Shown, number int) ([]byte, bool) {
+	if number == 0 {
+		number = p.IssueNumber()
+	}
+	issue := p.IssueAt(number)
+	if issue == nil {
+		return nil, false
+	}
+	v := &clinicalView{Shown: p, issue: issue, number: number, order: &Bundle{root: stored(p.Order)},
+		patient: nameUUID("patient", string(p.Person)), prescriber: nameUUID("prescriber", string(p.ID))}
+	patient := patientOf(p, true)
+	patient.Set("id", fhir.NewString(v.patient))
+	entries := []*fhir.Value{
+		included(v.patient, patient),
+		included(v.prescriber, organisationRole(v.prescriber, p.Prescriber.Organisation)),
+	}
+	var items []*fhir.Value
+	for place := range p.Items {
+		id := v.itemID(place)
+		entries = append(entries, included(id, v.item(place)))
+		items = append(items, object(field("resource", reference(id))))
+	}
+	dispenses, dispensed := v.dispensed()
+	entries = append(entries, dispenses...)
+	// The issue itself: what it is, its items, its history.
+	group := requestGroup(v.Shown, v.number, v.patient)
+	group.Set("id", fhir.NewString(v.groupID()))
+	if author := identifiedBy(organisationCode, v.Prescriber.Organisation, ""); author != nil {
+		group.Set("author", author)
+	}
+	group.Set("extension", fhir.NewArray(groupExtensions(v.Shown, v.number, false)...))
+	supply := object(field("repeat", object(count("frequency", 1), count("period", v.SupplyDays), str("periodUnit", "d"))))
+	actions := []*fhir.Value{
+		v.action(items, str("title", "Prescription Line Items(Medications)"), field("timingTiming", supply)),
+		v.action(v.history(dispensed), str("title", "Prescription status transitions")),
+	}
+	group.Set("action", fhir.NewArray(actions...))
+	entries = append(entries, matched(group.Get("id").Str(), group))
+	return object(str("resourceType", "Bundle"), str("type", "searchset"), count("total", 1), list("entry", entries...)).JSON(), true
+}
+
+// clinicalView is one issue on its way to a Bundle.
+type clinicalView struct {
+	Shown
+	issue               *prescriptions.Issue
+	number              int
+	order               *Bundle
+	patient, prescriber string
+}
+
+func organisationRole(id, ods string) *fhir.Value {
+	return object(str("resourceType", "PractitionerRole"), str("id", id), field("organization", identifiedBy(organisationCode, ods, "")))
+}
+
+func (v *clinicalView) itemID(place int) string {
+	return nameUUID("item", string(v.ID), strconv.Itoa(v.number), v.Items[place].ID)
+}
+
+// sent is the MedicationRequest of an item as it was ordered.
+func (v *clinicalView) sent(place int) *fhir.Value {
+	for _, r := range v.order.resources("MedicationRequest") {
+		if upper(identifier(r, itemNumberSystem)) == v.Items[place].ID {
+			return r
+		}
+	}
+	return nil
+}
+
+func (v *clinicalView) item(place int) *fhir.Value {
+	item, state, sent := v.Items[place], v.issue.Items[place], v.sent(place)
+	parts := []*fhir.Value{extend("dispenseStatus", field("valueCoding", itemStatus(state.Status)))}
+	if state.Update.Status != "" {
+		parts = append(parts, extend("statusUpdate", str("valueString", state.Update.Status)), extend("statusUpdateTime", when("valueDateTime", state.Update.At)))
+	}
+	dispense := object(field("quantity", at(sent, "dispenseRequest", "quantity")), field("performer", identifiedBy(organisationCode, v.Nominated, "")))
+	if v.SiteType != "" {
+		dispense.Set("extension", fhir.NewArray(extend(extSiteType, field("valueCoding", coding(codeSystems+"dispensing-site-preference", v.SiteType, "")))))
+	}
+	request := object(str("resourceType", "MedicationRequest"), str("id", v.itemID(place)),
+		list("identifier", identified(itemNumberSystem, item.ID)),
+		field("subject", reference(v.patient)), str("status", state.Status.RequestStatus()), str("intent", groupIntents[v.Course]),
+		field("requester", reference(v.prescriber)),
+		field("groupIdentifier", identified(orderNumberSystem, v.ID.String())),
+		field("medicationCodeableConcept", medication(item.Medication)),
+		field("courseOfTherapyType", object(list("coding", courseOf(v.Course)))),
+		field("dispenseRequest", dispense),
+		field("dosageInstruction", sent.Get("dosageInstruction")), field("substitution", sent.Get("substitution")),
+		list("extension", extend(extDispensing, list("extension", parts...)),
+			extend(extPending, list("extension", extend("lineItemPendingCancellation", truth("valueBoolean", state.Pending()))))))
+	if c := state.Cancellation; c.Asked() && (state.Pending() || state.Status == prescriptions.ItemCancelled) {
+		request.Set("statusReason", concept(cancelReasonSystem, c.Reason, c.ReasonDisplay))
+	}
+	return request
+}
+
+// medication is a medicine by its name. The tracker has SNOMED CT's root beside it, which says no more.
+func medication(name string) *fhir.Value {
+	return object(list("coding", coding("http://snomed.info/sct", "138875005", "")), str("text", name))
+}
+
+// itemStatus is the status of an item as the clinical tracker displays it.
+func itemStatus(s prescriptions.ItemStatus) *fhir.Value {
+	if s == prescriptions.ItemCancelled {
+		return coding(dispenseTypeSystem, s.Code(), "Item Cancelled")
+	}
+	return coding(dispenseTypeSystem, s.Code(), s.Display())
+}
+
+// dispensed are what was said of each item by each notification that stands, behind
+// where that was, and by notification the references to them.
+func (v *clinicalView) dispensed() (entries []*fhir.Value, by map[prescriptions.MessageID][]*fhir.Value) {
+	by = map[prescriptions.MessageID][]*fhir.Value{}
+	performer := nameUUID("performer", string(v.ID), strconv.Itoa(v.number))
+	for _, c := range v.Changes {
+		stands := slices.ContainsFunc(v.issue.Notifications, func(n prescriptions.Notified) bool { return n.Message == c.Message })
+		if !stands || c.Event != prescriptions.EventNotify && c.Event != prescriptions.EventAmend {
+			continue
+		}
+		packs := packsOf(v.Notifications[c.Message])
+		for _, step := range c.Steps {
+			if step.Issue+1 != v.number || step.Event != c.Event {
+				continue
+			}
+			for place, moved := range step.Items {
+				for _, pack := range packs.of(v.Items[place].ID) {
+					id := nameUUID(append([]string{"dispense", string(c.Message), v.Items[place].ID}, pack.name...)...)
+					entries = append(entries, included(id, pack.on(v.dispense(id, place, moved.To, step.To, performer))))
+					by[c.Message] = append(by[c.Message], object(field("resource", reference(id))))
+				}
+			}
+		}
+	}
+	if len(entries) > 0 {
+		role := included(performer, organisationRole(performer, v.issue.Dispenser.Organisation))
+		entries = append([]*fhir.Value{role}, entries...)
+	}
+	return entries, by
+}
+
+func (v *clinicalView) dispense(id string, place int, status prescriptions.ItemStatus, becomes prescriptions.Status, performer string) *fhir.Value {
+	state, sent := v.issue.Items[place], v.sent(place)
+	d := object(str("resourceType", "MedicationDispense"), str("id", id),
+		list("identifier", identified(itemNumberSystem, v.Items[place].ID)),
+		field("subject", reference(v.patient)), str("status", "in-progress"),
+		list("performer", object(field("actor", reference(performer)))),
+		field("type", object(list("coding", itemStatus(status)))),
+		list("authorizingPrescription", reference(v.itemID(place))),
+		field("medicationCodeableConcept", medication(v.Items[place].Medication)),
+		field("quantity", at(sent, "dispenseRequest", "quantity")), field("dosageInstruction", sent.Get("dosageInstruction")),
+		list("extension", extend(extBusinessStatus, field("valueCoding", coding(businessStatusSystem, becomes.Code(), becomes.Display())))))
+	if status == prescriptions.ItemNotDispensed && state.Reason != "" {
+		d.Set("statusReasonCodeableConcept", concept(dispenseReasonSystem, state.Reason, nonDispensingReasons[state.Reason]))
+	}
+	return d
+}
+
+func (v *clinicalView) groupID() string {
+	return nameUUID("group", string(v.ID), strconv.Itoa(v.number))
+}
+
+// action is an action with those that it is made of. FHIR wants a resource in one that is made of none (rqg-1): the
+// group itself, for want of any other.
+func (v *clinicalView) action(of []*fhir.Value, members ...fhir.Property) *fhir.Value {
+	action := object(members...)
+	if len(of) > 0 {
+		action.Set("action", fhir.NewArray(of...))
+	} else {
+		action.Set("resource", reference(v.groupID()))
+	}
+	return action
+}
+
+// titles say what a change was.
+var titles = map[prescriptions.Event]string{
+	prescriptions.EventOrder: "Prescription upload successful", prescriptions.EventRelease: "Release Request successful",
+	prescriptions.EventNotify: "Dispense notification successful", prescriptions.EventAmend: "Dispense amendment successful",
+	prescriptions.EventClaim: "Dispense claim successful", prescriptions.EventAmendClaim: "Dispense claim amendment successful",
+	prescriptions.EventReturn: "Dispense return successful", prescriptions.EventWithdraw: "Dispense withdrawal successful",
+	prescriptions.EventExpire: "Prescription expired", prescriptions.EventNoClaim: "Prescription not claimed for",
+	prescriptions.EventStart: "Prescription start date reached", prescriptions.EventCurrent: "Prescription issue became current",
+	prescriptions.EventDeath: "Prescription cancelled after the patient's death",
+}
+
+func (v *clinicalView) history(dispensed map[prescriptions.MessageID][]*fhir.Value) (actions []*fhir.Value) {
+	for _, c := range v.Changes {
+		status, concerned := v.became(c)
+		title := titles[c.Event]
+		if c.Event == prescriptions.EventCancel {
+			title = cancelWords[c.Answer].display
+		}
+		if !concerned || title == "" {
+			continue
+		}
+		codes := []*fhir.Value{concept(businessStatusSystem, status.Code(), status.Display())}
+		if refs := dispensed[c.Message]; len(refs) > 0 {
+			codes = append(codes, concept(uuidSystem, string(c.Message), ""))
+		}
+		var participants []*fhir.Value
+		if who := identifiedBy(organisationCode, c.By.Organisation, ""); who != nil {
+			participants = append(participants, object(list("extension", extend(participantReference, field("valueReference", who)))))
+		}
+		actions = append(actions, v.action(dispensed[c.Message], str("title", title), when("timingDateTime", c.At),
+			list("code", codes...), list("participant", participants...)))
+	}
+	return actions
+}
+
+// became is the status in which a change left the issue shown; false for one that did
+// not concern it. A change without steps concerned the issue that it names.
+func (v *clinicalView) became(c prescriptions.Change) (s prescriptions.Status, concerned bool) {
+	for _, step := range c.Steps {
+		if step.Issue+1 == v.number {
+			s, concerned = step.To, true
+		}
+	}
+	if !concerned && c.Issue == v.number && c.Answer != prescriptions.NoAnswer {
+		return v.statusAt(c.Sequence), true
+	}
+	return s, concerned
+}
+
+// statusAt is the status of the issue shown after the change of a sequence number.
+func (v *clinicalView) statusAt(sequence int) (s prescriptions.Status) {
+	for _, c := range v.Changes {
+		if c.Sequence > sequence {
+			break
+		}
+		for _, step := range c.Steps {
+			if step.Issue+1 == v.number {
+				s = step.To
+			}
+		}
+	}
+	return s
+}

@@ -1,0 +1,77 @@
+package message
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/prescriptions"
+	"vertebra/storage/record"
+)
+
+// Exported declares that exports have a MedicationRequest for each item of a prescription, and a MedicationDispense for
+// each item and issue that was handed over.
+func Exported() service.Exported {
+	return service.Exported{Table: record.Prescriptions, Types: []string{"MedicationRequest", "MedicationDispense"},
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
+			p, ordered, err := prescriptions.Stored(rec)
+			if !ordered {
+				return nil, err
+			}
+			return exportedOf(p), nil
+		}}
+}
+
+// exportedOf returns the resources of a prescription. A resource that was withdrawn or deleted has no body.
+func exportedOf(p *prescriptions.Prescription) (all []service.Resource) {
+	organisation := func(a prescriptions.Actor) *fhir.Value {
+		return identifiedBy(organisationCode, a.Organisation, a.OrganisationName)
+	}
+	subject := field("subject", object(str("reference", "Patient/"+string(p.Person)), field("identifier", identified(nhsNumberSystem, string(p.Person)))))
+	add := func(kind, id string, there bool, members ...fhir.Property) {
+		one := service.Resource{Type: kind, ID: id}
+		if there && p.Deleted.IsZero() {
+			one.Body = object(append([]fhir.Property{str("resourceType", kind), str("id", id)}, members...)...).JSON()
+		}
+		all = append(all, one)
+	}
+	for k, item := range p.Items {
+		request, status := nameUUID("request", string(p.ID), strconv.Itoa(k)), "unknown"
+		medicine := field("medicationCodeableConcept", concept("http://snomed.info/sct", item.Code, item.Medication))
+		if items := p.CurrentIssue().Items; k < len(items) && items[k].Status.RequestStatus() != "" {
+			status = items[k].Status.RequestStatus()
+		}
+		add("MedicationRequest", request, true, list("identifier", identified(itemNumberSystem, strings.ToLower(item.ID))),
+			str("status", status), str("intent", "order"), medicine, subject, when("authoredOn", p.Written), field("requester", organisation(p.Prescriber)),
+			field("groupIdentifier", identified(orderNumberSystem, p.ID.String())), field("courseOfTherapyType", object(list("coding", courseOf(p.Course)))))
+		for place, issue := range p.Issues {
+			there := k < len(issue.Items) && !issue.Items[k].Dispensed.IsZero()
+			if !there && !wasHandedOver(p, place, k) {
+				continue
+			}
+			var members []fhir.Property
+			if there {
+				state := issue.Items[k]
+				members = []fhir.Property{str("status", "completed"), medicine, subject,
+					list("authorizingPrescription", object(str("reference", "MedicationRequest/"+request))),
+					field("type", concept(dispenseTypeSystem, state.Status.Code(), state.Status.Display())), when("whenHandedOver", state.Dispensed)}
+				if actor := organisation(issue.Dispenser); actor != nil {
+					members = append(members, list("performer", object(field("actor", actor))))
+				}
+			}
+			add("MedicationDispense", nameUUID("dispense", string(p.ID), strconv.Itoa(k), strconv.Itoa(place)), there, members...)
+		}
+	}
+	return all
+}
+
+// wasHandedOver reports whether an item of an issue ever was, so that one that is not now has been withdrawn.
+func wasHandedOver(p *prescriptions.Prescription, issue, item int) bool {
+	return slices.ContainsFunc(p.Changes, func(c prescriptions.Change) bool {
+		return slices.ContainsFunc(c.Steps, func(s prescriptions.Step) bool {
+			return s.Issue == issue && item < len(s.Items) && (s.Items[item].To == prescriptions.ItemDispensed || s.Items[item].To == prescriptions.ItemPartial)
+		})
+	})
+}

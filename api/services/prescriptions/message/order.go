@@ -1,0 +1,431 @@
+package message
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/services/prescriptions"
+	"vertebra/storage/record"
+)
+
+// The limits of an order (contract 2.4).
+const (
+	mostItems        = 4
+	mostRepeats      = 99
+	mostSupplyDays   = 366
+	usualSupplyDays  = 28
+	mostWindowMonths = 12
+)
+
+// ParseOrder parses and validates a prescription-order. now is the default for authoredOn, and signatures says how the
+// signature is checked.
+func ParseOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.Order, error) {
+	order, err := readOrder(b, signatures, now)
+	return order, checkContent(b, err, (*contentCheck).order)
+}
+
+// readOrder extracts an order from its message, and checks the fields that it reads.
+func readOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.Order, error) {
+	requests := b.resources("MedicationRequest")
+	if err := checkOrder(b, requests); err != nil {
+		return prescriptions.Order{}, err
+	}
+	o := prescriptions.Order{Written: now, SupplyDays: usualSupplyDays, Issues: 1}
+	for _, read := range [...]func(*Bundle, *prescriptions.Order, []*fhir.Value) error{
+		readNames, readCourse, readDates, readItems,
+	} {
+		if err := read(b, &o, requests); err != nil {
+			return prescriptions.Order{}, err
+		}
+	}
+	var err error
+	if o.SignatureFails, err = signatures.check(b, now); err != nil {
+		return prescriptions.Order{}, err
+	}
+	if o.ID, err = shortForm("MedicationRequest", "groupIdentifier", requests[0].Get("groupIdentifier")); err != nil {
+		return prescriptions.Order{}, err
+	}
+	o.Body = b.json()
+	o.Same = b.sameBy(said)
+	return o, nil
+}
+
+// sameBy is what reports whether the body of another message says the same as this one.
+func (b *Bundle) sameBy(said func(*Bundle) []string) func(body []byte) bool {
+	return func(body []byte) bool {
+		other, err := ReadBundle(body)
+		return err == nil && slices.Equal(said(other), said(b))
+	}
+}
+
+// names are how the resources of one message are called, which says nothing of what is given.
+var names = regexp.MustCompile(`<id>[^<]*</id>|<reference>(urn:|#)[^<]*</reference>|<lastUpdated>[^<]*</lastUpdated>`)
+
+// said is what is signed of an order, in one form also for who put it together anew to send it again.
+func said(b *Bundle) []string {
+	parts := strings.SplitAfter(names.ReplaceAllString(string(fragments(b)), ""), "</Fragment>")
+	slices.Sort(parts) // the items have no order
+	return parts
+}
+
+// checkOrder looks at the shape and at what the items must have in common.
+func checkOrder(b *Bundle, requests []*fhir.Value) error {
+	if err := checkIntent(requests); err != nil {
+		return err
+	}
+	if err := few(requests, "MedicationRequest", 1, mostItems); err != nil {
+		return err
+	}
+	for _, needed := range [...]string{"Patient", "PractitionerRole", "Practitioner", "Organization"} {
+		if b.resource(needed) == nil {
+			return few(nil, needed, 1, 1)
+		}
+	}
+	for _, r := range requests {
+		if text(r, "status") != "active" {
+			return badValue("MedicationRequest.status must be active.")
+		}
+	}
+	if err := agreeAll(requests, common[:]); err != nil {
+		return err
+	}
+	// No two items have one id.
+	seen := map[string]bool{}
+	for _, r := range requests {
+		id := strings.ToUpper(identifier(r, itemNumberSystem))
+		if id == "" {
+			return missingField("MedicationRequest", "identifier")
+		}
+		if !fhir.IsUUID(id) {
+			return invalidValue("MedicationRequest.identifier")
+		}
+		if seen[id] {
+			return badValue("Expected all MedicationRequests to have a different value for identifier.")
+		}
+		seen[id] = true
+	}
+	for _, r := range requests {
+		reference, concept := r.Get("medicationReference"), r.Get("medicationCodeableConcept")
+		switch {
+		case reference != nil && concept != nil:
+			return badValue("Expected a single value from MedicationRequest.medicationReference, MedicationRequest.medicationCodeableConcept.")
+		case reference == nil && concept == nil:
+			return missingField("MedicationRequest", "medicationCodeableConcept")
+		case reference != nil && kind(b.resolve(reference, r)) != "Medication":
+			return badValue("MedicationRequest.medicationReference must refer to a Medication of the Bundle.")
+		}
+		dosage := r.Get("dosageInstruction").List()
+		for _, d := range dosage {
+			if len(dosage) > 1 && d.Get("sequence") == nil {
+				return badValue("Expected MedicationRequest.dosageInstruction to have a value for sequence where there are several.")
+			}
+		}
+	}
+	return checkPractitioner(b, requests[0])
+}
+
+func checkIntent(requests []*fhir.Value) error {
+	for _, r := range requests {
+		switch text(r, "intent") {
+		case "order", "original-order", "instance-order":
+		default:
+			return badValue("MedicationRequest.intent must be order, original-order or instance-order.")
+		}
+	}
+	return nil
+}
+
+// path is an element that must be the same in every item.
+type path struct {
+	name string
+	of   func(*fhir.Value) *fhir.Value
+}
+
+func member(names ...string) path {
+	return path{strings.Join(names, "."), func(v *fhir.Value) *fhir.Value {
+		for _, name := range names {
+			v = v.Get(name)
+		}
+		return v
+	}}
+}
+
+func extended(prefix, url string, of func(*fhir.Value) *fhir.Value) path {
+	return path{prefix + `extension("` + url + `")`, func(v *fhir.Value) *fhir.Value { return extension(of(v), url) }}
+}
+
+func itself(v *fhir.Value) *fhir.Value          { return v }
+func dispenseRequest(v *fhir.Value) *fhir.Value { return v.Get("dispenseRequest") }
+
+// common and commonOfRepeats are what all items of an order agree on; the second of
+// repeat dispensing, which needs all of it.
+var (
+	common = [...]path{
+		member("groupIdentifier"), member("category"), member("authoredOn"), member("subject"), member("requester"),
+		member("dispenseRequest", "performer"), member("dispenseRequest", "validityPeriod"), member("dispenseRequest", "expectedSupplyDuration"),
+		extended("dispenseRequest.", extSiteType, dispenseRequest),
+		extended("", extPrescriptionType, itself), extended("", extResponsible, itself),
+	}
+	commonOfRepeats = [...]path{
+		member("dispenseRequest", "numberOfRepeatsAllowed"), member("dispenseRequest", "validityPeriod"),
+		member("dispenseRequest", "expectedSupplyDuration"),
+	}
+	// reviewed is when the prescriber looks at the prescription again. Not all say so.
+	reviewed = extended("", extRepeatInformation, itself)
+)
+
+func agreeAll(requests []*fhir.Value, paths []path) error {
+	for _, p := range paths {
+		if err := agree("MedicationRequest", requests, p.name, p.of); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPractitioner looks at who prescribes and for whom.
+func checkPractitioner(b *Bundle, r *fhir.Value) error {
+	role := b.resolve(r.Get("requester"), r)
+	if r.Get("requester") == nil || kind(role) != "PractitionerRole" {
+		return missingField("MedicationRequest", "requester")
+	}
+	organisation := b.resolve(role.Get("organization"), role)
+	primary := strings.HasPrefix(text(extension(r, extPrescriptionType), "valueCoding", "code"), "01")
+	switch {
+	case primary && role.Get("healthcareService") != nil:
+		return badValue("Unexpected field of practitionerRole.healthcareService.")
+	case primary && organisation.Get("partOf") == nil:
+		return requiredField("organization.partOf")
+	}
+	return nil
+}
+
+// readNames reads whom the prescription is for and who prescribes it, and its ids but
+// for the short one.
+func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err error) {
+	r := requests[0]
+	if o.Message, err = b.messageID(); err != nil {
+		return err
+	}
+	if o.Person, err = b.person(r.Get("subject"), r); err != nil {
+		return err
+	}
+	o.LongID = strings.ToLower(text(extension(r.Get("groupIdentifier"), extLongID), "valueIdentifier", "value"))
+	if o.LongID != "" && !fhir.IsUUID(o.LongID) {
+		return invalidValue("MedicationRequest.groupIdentifier.extension")
+	}
+	o.By = b.actor(b.resolve(r.Get("requester"), r))
+	if err = checkActor(o.By); err != nil {
+		return err
+	}
+	o.Type = text(extension(r, extPrescriptionType), "valueCoding", "code")
+	if err = checkLengths(keptText{`MedicationRequest.extension("` + extPrescriptionType + `")`, o.Type}); err != nil {
+		return err
+	}
+	// Which site is to dispense. Of a kind of site one is named.
+	o.SiteType = text(extension(r.Get("dispenseRequest"), extSiteType), "valueCoding", "code")
+	switch o.SiteType {
+	case noNomination:
+		return nil
+	case "", "P1", "P2", "P3": // a pharmacy, an appliance contractor, a dispensing doctor
+	default:
+		return invalidValue(`MedicationRequest.dispenseRequest.extension("` + extSiteType + `")`)
+	}
+	performer := at(r, "dispenseRequest", "performer")
+	if performer == nil && o.SiteType == "" {
+		return nil
+	}
+	if o.Nominated = odsCode(b.resolve(performer, r)); !isODS(o.Nominated) {
+		return invalidValue("MedicationRequest.dispenseRequest.performer")
+	}
+	return nil
+}
+
+// noNomination is the site type of a prescription that is nobody's in particular.
+const noNomination = "0004"
+
+// person returns the NHS number of a resource's subject, which is a reference to the Patient or an identifier.
+func (b *Bundle) person(reference, resource *fhir.Value) (record.Subject, error) {
+	subject, path := b.resolve(reference, resource), "Patient.identifier"
+	if kind(subject) != "Patient" {
+		path = kind(resource) + ".subject"
+	}
+	n := identifier(subject, nhsNumberSystem)
+	if n == "" {
+		return "", locate(missingField("Patient", "identifier"), path)
+	}
+	person, err := personOf(n)
+	return person, locate(err, path)
+}
+
+func personOf(n string) (record.Subject, error) {
+	parsed, ok := fhir.ParseNumber(n)
+	if !ok {
+		return "", coded("value", spineSystem, "INVALID_VALUE", "The NHS number is invalid")
+	}
+	return record.Subject(parsed), nil
+}
+
+// shortForm parses the prescription's id from an Identifier. resource and field name it in errors.
+func shortForm(resource, field string, id *fhir.Value) (prescriptions.ID, error) {
+	value := id.Get("value").Str()
+	switch {
+	case value == "":
+		return "", missingField(resource, field)
+	case id.Get("system").Str() != orderNumberSystem && id.Get("system").Str() != oldOrderNumberSystem:
+		return "", invalidValue(resource + "." + field + ".system")
+	}
+	parsed, err := parseID(value)
+	if err != nil {
+		return "", locate(err, resource+"."+field)
+	}
+	return parsed, nil
+}
+
+func parseID(value string) (prescriptions.ID, error) {
+	id, err := prescriptions.ParseID(value)
+	switch {
+	case errors.Is(err, prescriptions.ErrIDCheck):
+		return "", unprocessable("prescriptionID has invalid checksum")
+	case err != nil:
+		return "", unprocessable("prescriptionID has invalid format")
+	}
+	return id, nil
+}
+
+func unprocessable(why string) error {
+	return coded("processing", spineSystem, codeUnprocessable, "Unable to process message. Information missing or invalid - "+why)
+}
+
+// readCourse reads the course of therapy and, for repeat dispensing, the number of issues.
+func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err error) {
+	const repeatsPath = "MedicationRequest.dispenseRequest.numberOfRepeatsAllowed"
+	// All items are of one course, or of acute and continuous, which counts as acute.
+	var course prescriptions.Course
+	for _, r := range requests {
+		c := itemCourse(r)
+		switch {
+		case c == 0:
+			return invalidValue("MedicationRequest.courseOfTherapyType")
+		case course == 0 || course == c:
+			course = c
+		case course == prescriptions.RepeatDispensing || c == prescriptions.RepeatDispensing:
+			issue := coded("invalid", spineSystem, "INVALID_VALUE", "Course of therapy type fields do not match.")
+			issue.Severity, issue.Expression = "fatal", []string{"MedicationRequest.courseOfTherapyType"}
+			return issue
+		default:
+			course = prescriptions.Acute
+		}
+	}
+	o.Course = course
+	if o.Course == prescriptions.RepeatDispensing {
+		r := requests[0]
+		for _, p := range commonOfRepeats {
+			if p.of(r) == nil {
+				return badValue("Expected MedicationRequest to have a value for " + p.name + ".")
+			}
+		}
+		if err := agreeAll(requests, commonOfRepeats[:]); err != nil {
+			return err
+		}
+		if len(reviewed.of(r).Get("extension").List()) > 0 {
+			if err := agreeAll(requests, []path{reviewed}); err != nil {
+				return err
+			}
+		}
+		allowed, ok := number(at(r, "dispenseRequest", "numberOfRepeatsAllowed"))
+		if !ok || allowed < 1 || allowed > mostRepeats {
+			return locate(coded("value", epsSystem, codeRepeatCount, "The number of repeats must be between 1 and 99"), repeatsPath)
+		}
+		o.Issues = spineCount(allowed)
+		return nil
+	}
+	for _, r := range requests { // repeat prescribing has one issue a message, however many there may be
+		if n, ok := number(at(r, "dispenseRequest", "numberOfRepeatsAllowed")); itemCourse(r) == prescriptions.Acute && ok && n != 0 {
+			return locate(coded("value", epsSystem, codeRepeatCount, "Acute prescriptions have no repeats"), repeatsPath)
+		}
+	}
+	return nil
+}
+
+// itemCourse is the course of one item; zero for what is none.
+func itemCourse(r *fhir.Value) prescriptions.Course {
+	return courses[text(r, "courseOfTherapyType", "coding", "code")]
+}
+
+var courses = map[string]prescriptions.Course{
+	"acute": prescriptions.Acute, "continuous": prescriptions.Repeat, "continuous-repeat-dispensing": prescriptions.RepeatDispensing,
+}
+
+// readDates reads when the prescription was written, from when to when it holds, and
+// for how long an issue lasts.
+func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error {
+	r := requests[0]
+	period := at(r, "dispenseRequest", "validityPeriod")
+	for _, d := range [...]struct {
+		to   *time.Time
+		v    *fhir.Value
+		name string
+	}{{&o.Written, r.Get("authoredOn"), "authoredOn"}, {&o.Start, period.Get("start"), "validityPeriod.start"}, {&o.End, period.Get("end"), "validityPeriod.end"}} {
+		if d.v == nil {
+			continue
+		}
+		t, ok := moment(d.v)
+		if !ok || t.Unix() <= 0 { // timers know no time before 1970, and its first moment is kept as none
+			return coded("value", epsSystem, "INVALID_DATE_FORMAT", "Invalid date in MedicationRequest."+d.name)
+		}
+		*d.to = t
+	}
+	if from := cmp.Or(o.Start, o.Written); !o.End.IsZero() && (o.End.Before(from.Truncate(24*time.Hour)) || o.End.After(from.AddDate(0, mostWindowMonths, 0))) {
+		return invalidValue("MedicationRequest.dispenseRequest.validityPeriod: at most 12 months")
+	}
+	duration := at(r, "dispenseRequest", "expectedSupplyDuration")
+	if duration == nil {
+		return nil
+	}
+	days, ok := number(duration.Get("value"))
+	if !ok || days < 1 || days > mostSupplyDays || duration.Get("code").Str() != "d" {
+		return invalidValue("MedicationRequest.dispenseRequest.expectedSupplyDuration: 1 to 366 days, code d")
+	}
+	o.SupplyDays = days
+	return nil
+}
+
+// readItems reads the lines of the order.
+func readItems(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) error {
+	for _, r := range requests {
+		concept := b.medication(r)
+		item := prescriptions.OrderItem{
+			ID:         strings.ToUpper(identifier(r, itemNumberSystem)),
+			Code:       text(concept, "coding", "code"),
+			Medication: nameOf(concept),
+			Issues:     o.Issues,
+		}
+		allowed, _ := repeats(at(r, "basedOn"))
+		if own := spineCount(allowed); own >= 1 && own < o.Issues { // as many as its own repeat information allows, or all
+			item.Issues = own
+		}
+		if err := checkLengths(keptText{"MedicationRequest.medication", item.Code}, keptText{"MedicationRequest.medication", item.Medication}); err != nil {
+			return err
+		}
+		o.Items = append(o.Items, item)
+	}
+	return nil
+}
+
+// medication is the CodeableConcept of what an item or a line is of, in it or referred to.
+func (b *Bundle) medication(v *fhir.Value) *fhir.Value {
+	if concept := v.Get("medicationCodeableConcept"); concept != nil {
+		return concept
+	}
+	return b.resolve(v.Get("medicationReference"), v).Get("code")
+}
+
+func nameOf(concept *fhir.Value) string {
+	return cmp.Or(text(concept, "coding", "display"), concept.Get("text").Str())
+}

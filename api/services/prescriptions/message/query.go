@@ -1,0 +1,185 @@
+package message
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/services/prescriptions"
+	"vertebra/storage/record"
+)
+
+// Query is a GET /Task that was found right. ID and Person are empty where they are not
+// asked for; one of them is not.
+type Query struct {
+	ID     prescriptions.ID
+	Person record.Subject
+	// Status is NoStatus for any.
+	Status prescriptions.Status
+	// From and Until bound when the prescription was written, inclusive; zero for no bound.
+	From, Until time.Time
+}
+
+const authoredOn = "authored-on"
+
+// taskParameters are the parameters of GET /Task with the system that their value has.
+var taskParameters = []struct{ name, system string }{
+	{"identifier", orderNumberSystem}, {"focus:identifier", orderNumberSystem}, {"patient:identifier", nhsNumberSystem},
+	{"business-status", businessStatusSystem}, {authoredOn, ""},
+}
+
+// ParseQuery reads the parameters of GET /Task. At least one of the first three is
+// needed: they say whom, or what, it is about.
+func ParseQuery(parameters map[string][]string) (q Query, err error) {
+	given := map[string]string{}
+	for _, p := range taskParameters {
+		values := parameters[p.name]
+		if len(values) > 1 && p.name != authoredOn {
+			return q, inWords("error", "invalid", "Invalid combination of query parameters.")
+		}
+		if len(values) == 0 {
+			continue
+		}
+		value, system, found := strings.Cut(values[0], "|")
+		if found {
+			value, system = system, value
+		} else {
+			value, system = values[0], ""
+		}
+		if system != "" && p.system != "" && system != p.system {
+			return q, inWords("error", "invalid", "Query parameter "+p.name+" must have system "+p.system+" if specified.")
+		}
+		given[p.name] = value
+	}
+	if err := q.isolate(given); err != nil {
+		return q, err
+	}
+	if s, asked := given["business-status"]; asked {
+		if q.Status = prescriptions.ParseStatus(s); q.Status == prescriptions.NoStatus {
+			return q, inWords("error", "invalid", "Invalid value of query parameter business-status.")
+		}
+	}
+	return q, q.dates(parameters[authoredOn])
+}
+
+// isolate reads what the query is about. Two ids that differ name nothing.
+func (q *Query) isolate(given map[string]string) error {
+	task, byTask := given["identifier"]
+	focus, byFocus := given["focus:identifier"]
+	patient, byPatient := given["patient:identifier"]
+	if !byTask && !byFocus && !byPatient {
+		return inWords("error", "invalid", "At least one of the following query parameters must be provided: focus:identifier, identifier, patient:identifier.")
+	}
+	if byTask && byFocus && !strings.EqualFold(task, focus) {
+		return inWords("error", "invalid", "Invalid combination of query parameters.")
+	}
+	if !byFocus {
+		focus, byFocus = task, byTask
+	}
+	if byFocus {
+		var err error
+		if plain, spaced := strings.CutSuffix(focus, " "); spaced {
+			focus = plain + "+" // an unescaped plus of a URL arrives as a space
+		}
+		if q.ID, err = parseID(focus); err != nil {
+			return err
+		}
+	}
+	if byPatient {
+		person, err := personOf(patient)
+		if err != nil {
+			return inWords("error", "invalid", "Invalid value of query parameter patient:identifier.")
+		}
+		q.Person = person
+	}
+	return nil
+}
+
+// dates reads authored-on, each of which bounds the time or names a day.
+func (q *Query) dates(values []string) error {
+	for _, value := range values {
+		prefix, day := "eq", value
+		if len(value) > 2 && slices.Contains([]string{"eq", "le", "ge"}, value[:2]) {
+			prefix, day = value[:2], value[2:]
+		}
+		from, end, ok := span(day)
+		if !ok {
+			return inWords("error", "invalid", "Invalid value of query parameter authored-on.")
+		}
+		until := end.Add(-1)
+		if prefix != "le" && (q.From.IsZero() || from.After(q.From)) {
+			q.From = from
+		}
+		if prefix != "ge" && (q.Until.IsZero() || until.Before(q.Until)) {
+			q.Until = until
+		}
+	}
+	return nil
+}
+
+// span is the time that a date or dateTime covers: from its first moment to before the
+// first that it does not.
+func span(s string) (from, end time.Time, ok bool) {
+	for _, form := range [...]struct {
+		layout              string
+		years, months, days int
+		clock               time.Duration
+	}{
+		{"2006-01-02", 0, 0, 1, 0}, {"2006-01", 0, 1, 0, 0}, {"2006", 1, 0, 0, 0},
+		{time.RFC3339, 0, 0, 0, time.Second}, {"2006-01-02T15:04:05", 0, 0, 0, time.Second}, {"2006-01-02T15:04Z07:00", 0, 0, 0, time.Minute},
+	} {
+		if t, err := time.Parse(form.layout, s); err == nil {
+			from = t.UTC()
+			return from, from.AddDate(form.years, form.months, form.days).Add(form.clock), true
+		}
+	}
+	return time.Time{}, time.Time{}, false
+}
+
+// Wants reports whether a prescription that was found by id or person has the status and the
+// date that the query asks for.
+func (q Query) Wants(p *prescriptions.Prescription) bool {
+	return (q.Status == prescriptions.NoStatus || p.CurrentIssue().Status == q.Status) &&
+		(q.From.IsZero() || !p.Written.Before(q.From)) &&
+		(q.Until.IsZero() || !p.Written.After(q.Until))
+}
+
+// ClinicalQuery is a GET /RequestGroup that was found right: one of both is given.
+type ClinicalQuery struct {
+	ID     prescriptions.ID
+	Person record.Subject
+}
+
+// ParseClinicalQuery reads the parameters of GET /RequestGroup.
+func ParseClinicalQuery(parameters map[string][]string) (q ClinicalQuery, err error) {
+	id, number := strings.Join(parameters["prescriptionId"], ","), strings.Join(parameters["nhsNumber"], ",")
+	switch {
+	case id != "" && number != "":
+		return q, badValue("Invalid query string parameters; only prescriptionId or nhsNumber must be provided, not both.")
+	case id == "" && number == "":
+		return q, badValue("Missing required query string parameter; either prescriptionId or nhsNumber must be included.")
+	case id != "":
+		q.ID, err = ParseClinicalID(id)
+		return q, err
+	}
+	if q.Person, err = personOf(number); err != nil {
+		return q, badValue("nhsNumber does not match required format.")
+	}
+	return q, nil
+}
+
+// ParseClinicalID reads a prescription's id as the clinical tracker is asked for it.
+func ParseClinicalID(text string) (prescriptions.ID, error) {
+	if len(text) > 0 && text[len(text)-1] == ' ' {
+		text = text[:len(text)-1] + "+"
+	}
+	id, err := prescriptions.ParseID(text)
+	switch {
+	case errors.Is(err, prescriptions.ErrIDCheck):
+		return "", badValue("prescriptionId checksum is invalid.")
+	case err != nil:
+		return "", badValue("prescriptionId does not match required format.")
+	}
+	return id, nil
+}

@@ -1,0 +1,149 @@
+package message
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/services/prescriptions"
+)
+
+// progress is how far an item may be, in the words of the contract (2.12).
+var progress = []string{
+	"With Pharmacy", "With Pharmacy - Preparing Remainder", "Ready to Collect", "Ready to Collect - Partial",
+	"Ready to Dispatch", "Ready to Dispatch - Partial", "Collected", "Not Dispensed", "Dispatched",
+}
+
+const (
+	progressSystem = codeSystems + "task-businessStatus-nppt"
+	// mostUpdates bounds the entries of one message.
+	mostUpdates = 100
+)
+
+// UpdateEntry is one entry of a status update: an update, or why it is none.
+type UpdateEntry struct {
+	FullURL string
+	Update  prescriptions.Update
+	Err     error
+	// Done: it was taken.
+	Done bool
+}
+
+// ParseUpdates parses and validates the status updates of a pharmacy's app, which are a transaction of Tasks.
+func ParseUpdates(body []byte) ([]UpdateEntry, error) {
+	root, err := parse(body)
+	if err != nil {
+		return nil, err
+	}
+	entries := root.Get("entry").List()
+	switch {
+	case kind(root) != "Bundle":
+		return nil, wrongType("Bundle")
+	case root.Get("type").Str() != "transaction":
+		return nil, badValue("Bundle.type must be one of: 'transaction'.")
+	case len(entries) > mostUpdates:
+		return nil, badValue("Bundle contains too many resources of type Task. Expected at most 100.")
+	}
+	updates := make([]UpdateEntry, len(entries))
+	for i, e := range entries {
+		updates[i].FullURL = e.Get("fullUrl").Str()
+		updates[i].Update, updates[i].Err = parseUpdate(e.Get("resource"))
+		said := func(other UpdateEntry) bool {
+			return other.Update.Task == updates[i].Update.Task && other.Update.ID == updates[i].Update.ID
+		}
+		if updates[i].Err == nil && slices.ContainsFunc(updates[:i], said) {
+			updates[i].Err = prescriptions.Duplicate
+		}
+	}
+	if slices.ContainsFunc(updates, func(e UpdateEntry) bool { return e.Err != nil }) {
+		return updates, nil // the errors of the entries take precedence, and nothing is stored
+	}
+	return updates, checkContent(&Bundle{root: root}, nil, nil)
+}
+
+func parseUpdate(task *fhir.Value) (u prescriptions.Update, err error) {
+	if kind(task) != "Task" {
+		return u, wrongType("Task")
+	}
+	if u.Task = task.Get("id").Str(); u.Task == "" || len(u.Task) > 64 {
+		return u, missingTask("Task ID")
+	}
+	if u.ID, err = prescriptions.ParseID(text(task, "basedOn", "identifier", "value")); err != nil {
+		return u, badValue("Prescription ID is invalid.")
+	}
+	if u.Person, err = personOf(identifier(task.Get("for"), nhsNumberSystem)); err != nil {
+		return u, badValue("NHS number is invalid.")
+	}
+	if u.Item = upper(identifier(task.Get("focus"), itemNumberSystem)); !fhir.IsUUID(u.Item) {
+		return u, badValue("Line item ID is invalid.")
+	}
+	if u.By.Organisation = odsCode(task.Get("owner")); u.By.Organisation == "" {
+		return u, missingTask("Pharmacy ODS code")
+	}
+	if err = checkActor(u.By); err != nil {
+		return u, err
+	}
+	var ok bool
+	if u.At, ok = moment(task.Get("lastModified")); !ok {
+		return u, badValue("Date provided is not valid.")
+	}
+	return u, readProgress(&u, task)
+}
+
+func missingTask(what string) error { return badValue("Missing required field(s) - " + what + ".") }
+
+// readProgress reads how far the item is. Its words are compared whatever their case, as
+// the public examples have them in either.
+func readProgress(u *prescriptions.Update, task *fhir.Value) error {
+	words := codingOf(task.Get("businessStatus"), progressSystem).Get("code").Str()
+	i := slices.IndexFunc(progress, func(known string) bool { return strings.EqualFold(known, words) })
+	if i < 0 {
+		return badValue("Unsupported Task.businessStatus.")
+	}
+	u.Status = progress[i]
+	switch task.Get("status").Str() {
+	case "in-progress":
+	case "completed":
+		u.Terminal = true
+	default:
+		return badValue("Unsupported Task.status.")
+	}
+	over := slices.Contains([]string{"Collected", "Not Dispensed", "Dispatched"}, u.Status)
+	if over && !u.Terminal {
+		return badValue("Completed state expected for the business status.")
+	}
+	return nil
+}
+
+// Updated is the answer to a status update: each entry's outcome, under the status of the
+// first that failed, or 201. Where one has failed the others were not done either.
+func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
+	status := statusCreated
+	if len(entries) == 0 {
+		status = statusOK // nothing was made
+	}
+	answers := make([]*fhir.Value, len(entries))
+	for i, e := range entries {
+		line, outcome := "201 Created", object(str("severity", "information"), str("code", "informational"), str("diagnostics", "No issues detected during validation."))
+		if !e.Done {
+			line, outcome = "200 OK", object(str("severity", "information"), str("code", "informational"), str("diagnostics", "Data not committed due to issues in other entries."))
+		}
+		if e.Err != nil {
+			issue := updateIssue(e.Err)
+			if status == statusCreated {
+				status = issue.Status
+			}
+			line = map[int]string{400: "400 Bad Request", 403: "403 Forbidden", 404: "404 Not Found", 409: "409 Conflict"}[issue.Status]
+			var details *fhir.Value
+			if c := issue.Coding; c.Code != "" {
+				details = object(list("coding", coding(c.System, c.Code, c.Display)))
+			}
+			outcome = object(str("severity", "error"), str("code", issue.Type), field("details", details), str("diagnostics", issue.Diagnostics))
+		}
+		answers[i] = object(str("fullUrl", e.FullURL), field("response", object(str("status", line),
+			field("outcome", object(str("resourceType", "OperationOutcome"), field("meta", object(when("lastUpdated", now))), list("issue", outcome))))))
+	}
+	body := object(str("resourceType", "Bundle"), str("type", "transaction-response"), list("entry", answers...))
+	return fhir.Answer{Status: status, Body: body.JSON(), ContentType: ContentType}
+}

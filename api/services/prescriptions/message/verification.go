@@ -1,0 +1,116 @@
+package message
+
+import (
+	"bytes"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/services/prescriptions"
+)
+
+// Originals finds the stored order of a prescription: as it was signed, and as it is given out, which is without what a
+// restricted patient conceals. Both are nil where there is none.
+type Originals func(prescriptions.ID) (signed, disclosed []byte, err error)
+
+// Verification is the answer to $verify-signature: of each order in the body whether its signature holds.
+//
+// A copy that was released is not what was signed: it says what has become of the items, and may lack the address. Where
+// it is otherwise the stored order, that one is judged.
+func (s Signatures) Verification(body []byte, originals Originals) ([]byte, error) {
+	root, err := parse(body)
+	if err != nil {
+		return nil, err
+	}
+	if kind(root) != "Bundle" {
+		return nil, wrongType("Bundle")
+	}
+	orders := []*fhir.Value{root}
+	if t := root.Get("type").Str(); t == "searchset" || t == "collection" {
+		if orders = (&Bundle{root: root}).resources("Bundle"); len(orders) == 0 {
+			return nil, missingField("Bundle", "entry")
+		}
+	}
+	var results []*fhir.Value
+	for i, order := range orders {
+		result, err := s.verification(order, originals)
+		if err != nil {
+			return nil, err
+		}
+		results = append(results, object(str("name", decimal(i)), list("part",
+			object(str("name", "messageIdentifier"), field("valueIdentifier", order.Get("identifier"))),
+			object(str("name", "result"), field("resource", result)))))
+	}
+	return object(str("resourceType", "Parameters"), list("parameter", results...)).JSON(), nil
+}
+
+// verification is what is said of one order.
+func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.Value, error) {
+	b, err := bundleOf(order)
+	if err != nil {
+		return nil, err
+	}
+	if len(b.resources("MedicationRequest")) == 0 {
+		return nil, few(nil, "MedicationRequest", 1, mostItems)
+	}
+	why := signatureOfOther
+	_, unsigned := (Signatures{}).check(b, time.Time{})
+	if unsigned == nil {
+		why = s.verify(b, signatureData(b), time.Time{})
+	}
+	if why == signatureOfOther {
+		original, err := originalOf(b, originals)
+		switch {
+		case err != nil:
+			return nil, err
+		case original != nil:
+			why = s.verify(original, signatureData(original), time.Time{})
+		case unsigned != nil:
+			return nil, unsigned
+		}
+	}
+	issue := object(str("severity", "information"), str("code", "informational"))
+	if why != "" {
+		issue = object(str("severity", "error"), str("code", "invalid"),
+			field("details", object(list("coding", coding(spineSystem, "INVALID_VALUE", why)))),
+			list("expression", fhir.NewString("Provenance.signature.data")))
+	}
+	return object(str("resourceType", "OperationOutcome"), list("issue", issue)), nil
+}
+
+// originalOf returns the stored order that a copy was made of, nil where there is none or the copy says something else.
+// The signature has to be the same, too: or any address could be tried on an order until it is found to be the right one.
+func originalOf(b *Bundle, originals Originals) (*Bundle, error) {
+	id, err := shortForm("MedicationRequest", "groupIdentifier", b.resources("MedicationRequest")[0].Get("groupIdentifier"))
+	if err != nil || originals == nil {
+		return nil, nil // of no prescription that could be stored
+	}
+	signed, disclosed, err := originals(id)
+	if err != nil || signed == nil {
+		return nil, err
+	}
+	copied, data := unreleased(b), signatureData(b)
+	for _, form := range [...][]byte{signed, disclosed} {
+		one, err := bundleOf(stored(form))
+		if err == nil && len(one.resources("MedicationRequest")) > 0 && signatureData(one) == data && bytes.Equal(unreleased(one), copied) {
+			return bundleOf(stored(signed))
+		}
+	}
+	return nil, nil
+}
+
+// unreleased is what is signed of an order, less what a release writes into it.
+func unreleased(b *Bundle) []byte {
+	for _, request := range b.resources("MedicationRequest") {
+		for _, name := range [...]string{"status", "intent", "basedOn"} {
+			request.Delete(name)
+		}
+		kept := fhir.NewArray()
+		for _, e := range request.Get("extension").List() {
+			if e.Get("url").Str() != extDispensing {
+				kept.Items = append(kept.Items, e)
+			}
+		}
+		request.Set("extension", kept)
+	}
+	return fragments(b)
+}

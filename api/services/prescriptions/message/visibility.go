@@ -1,0 +1,54 @@
+package message
+
+import (
+	"vertebra/api/fhir"
+	"vertebra/api/framework/visibility"
+)
+
+// PrescriptionRule returns the visibility rule of whole prescriptions, as the trackers show them.
+func PrescriptionRule() visibility.Rule {
+	const paths = visibility.Read | visibility.RecordSearch
+	return visibility.Rule{Type: "RequestGroup", Unrestricted: paths, Restricted: paths, VeryRestricted: paths}
+}
+
+// Visibility returns the visibility rules of prescriptions, their items and their dispenses. An exported item of
+// a restricted patient names neither the practice nor the pharmacy.
+func Visibility() []visibility.Rule {
+	return []visibility.Rule{PrescriptionRule(), {
+		Type:         "MedicationRequest",
+		Unrestricted: visibility.Export | visibility.PseudonymisedExport,
+		Restricted:   visibility.Export,
+		Redact:       func(item *fhir.Value) { item.Delete("requester") },
+		Subject:      "subject",
+		Pseudonymised: visibility.Projection{
+			Mandatory: []string{"_status", "_intent", "medicationCodeableConcept"},
+			Elements: visibility.Elements{
+				"status": visibility.OneOf("active", "on-hold", "cancelled", "completed", "entered-in-error", "stopped", "draft",
+					"unknown"),
+				"intent":                    visibility.OneOf("order"),
+				"medicationCodeableConcept": visibility.Concept,
+				"authoredOn":                visibility.DateTime,
+				"requester":                 visibility.Organisation,
+				"courseOfTherapyType":       visibility.Concept,
+			},
+		},
+	}, {
+		Type:           "MedicationDispense",
+		Unrestricted:   visibility.Export | visibility.PseudonymisedExport | visibility.Recall,
+		Restricted:     visibility.Export | visibility.Recall,
+		VeryRestricted: visibility.Recall,
+		Redact:         func(dispense *fhir.Value) { dispense.Delete("performer") },
+		Subject:        "subject",
+		Pseudonymised: visibility.Projection{
+			Mandatory: []string{"_status", "medicationCodeableConcept"},
+			Elements: visibility.Elements{
+				"status":                    visibility.OneOf("completed"),
+				"medicationCodeableConcept": visibility.Concept,
+				"type":                      visibility.Concept,
+				"quantity":                  visibility.Quantity,
+				"whenHandedOver":            visibility.DateTime,
+				"performer":                 visibility.Performers,
+			},
+		},
+	}}
+}

@@ -1,0 +1,44 @@
+package operations
+
+import (
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/services/prescriptions/message"
+)
+
+// Today's systems prescribe and dispense under a path each, earlier ones under one for both. Whatever the path, the prescriptions
+// are the same, and so are the calls.
+const (
+	prefix            = "/electronic-prescriptions/FHIR/R4"
+	prescribingPrefix = "/fhir-prescribing/FHIR/R4"
+	dispensingPrefix  = "/fhir-dispensing/FHIR/R4"
+	trackerPrefix     = "/clinical-prescription-tracker"
+)
+
+// paths says how the service answers under each of them.
+func paths() []service.Path {
+	reword := func(issue *fhir.Issue, own bool) *fhir.Issue {
+		if own {
+			return issue
+		}
+		return message.InOwnWords(issue)
+	}
+	var all []service.Path
+	for _, at := range []string{prefix, prescribingPrefix, dispensingPrefix} {
+		all = append(all, service.Path{Prefix: at, Methods: message.AllowedMethods, ContentType: message.ContentType, Reword: reword})
+	}
+	return append(all, service.Path{Prefix: trackerPrefix, Methods: message.AllowedClinicalMethods, ContentType: message.ContentType,
+		Reword: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.InTrackerWords(reword(issue, own)) }})
+}
+
+// unrouted refuses a path that the service does not have, then a caller that it does not admit, then the method.
+func unrouted(_, _ string, allowed []string, identify func() (access.Caller, error)) error {
+	if len(allowed) == 0 {
+		return message.UnknownPath()
+	}
+	if _, err := message.Admit(message.Headers{}, identify); err != nil {
+		return err
+	}
+	return message.MethodNotAllowed()
+}

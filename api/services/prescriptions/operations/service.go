@@ -1,0 +1,253 @@
+package operations
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/services/prescriptions"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// Service declares electronic prescriptions.
+func Service() service.Service {
+	return service.Service{
+		Name: "prescriptions", Prefix: prefix, Paths: paths(), Unrouted: unrouted, Access: message.Rules(), Capability: capabilities(),
+		Stored: service.Stored{
+			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
+			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
+		},
+		Timers: map[record.Table]service.Timer{
+			record.Prescriptions: prescriptions.Due, record.PrescriptionReleases: prescriptions.Due, record.PrescriptionUpdates: prescriptions.Due,
+		},
+		Told: told, Follow: prescriptions.StopAtDeath,
+		Errors: []service.Row{
+			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},      // answered in words of its own
+			{Name: "prescriptions.HeldError", Is: service.Is[*prescriptions.HeldError], Fault: true}, // as above
+			service.Fault("prescriptions.ErrIDFormat", prescriptions.ErrIDFormat),
+			service.Fault("prescriptions.ErrIDCheck", prescriptions.ErrIDCheck),
+			service.Corrupt("prescriptions.ErrCorrupt", prescriptions.ErrCorrupt),
+		},
+	}
+}
+
+// Serve returns the service's operations. signatures is what is asked of the signatures of prescriptions, and version that of
+// the build.
+func Serve(e service.Edge, signatures message.Signatures, version string) vertebrav1.PrescriptionsServer {
+	return &server{edge: e, signatures: signatures, version: version}
+}
+
+type server struct {
+	vertebrav1.UnsafePrescriptionsServer
+	edge       service.Edge
+	signatures message.Signatures
+	version    string
+}
+
+// ProcessMessage implements vertebrav1.PrescriptionsServer.
+func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessageRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ProcessMessage", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		b, unreadable := message.ReadBundle(p.body)
+		if err := message.Permit(b.Event.Use(), p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		if unreadable != nil {
+			return fhir.Answer{}, unreadable
+		}
+		switch b.Event {
+		case message.OrderEvent:
+			var result prescriptions.Result
+			order, err := message.ParseOrder(b, s.signatures, s.edge.Now())
+			if err == nil {
+				p.compare(ctx, order.By)
+				if err = p.Assigned(ctx, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
+					result, err = p.rules().Order(ctx, &order, p.request())
+				}
+			}
+			return p.done(result, err)
+		case message.UpdateEvent:
+			return p.cancel(ctx, b)
+		case message.DispenseEvent:
+			var result prescriptions.Result
+			notification, err := message.ParseDispense(b)
+			if err == nil {
+				p.compare(ctx, notification.By)
+				result, err = p.rules().Notify(ctx, &notification, p.request())
+			}
+			return p.done(result, err)
+		}
+		return fhir.Answer{}, b.UnknownEvent()
+	})
+}
+
+// PrepareOrder implements vertebrav1.PrescriptionsServer.
+func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "PrepareOrder"}, r.GetBody(), func(_ context.Context, p *prescribing) (fhir.Answer, error) {
+		if err := message.Permit(message.Preparing, p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		b, err := message.ReadBundle(p.body)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return spoken(message.Prepare(b, p.on.edge.Now()))
+	})
+}
+
+// VerifySignature implements vertebrav1.PrescriptionsServer.
+func (s *server) VerifySignature(ctx context.Context, r *vertebrav1.VerifySignatureRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "VerifySignature"}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		if err := message.Permit(message.Tracking, p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		return spoken(p.on.signatures.Verification(p.body, func(id prescriptions.ID) ([]byte, []byte, error) { return p.originals(ctx, id) }))
+	})
+}
+
+// ValidateMessage implements vertebrav1.PrescriptionsServer.
+func (s *server) ValidateMessage(ctx context.Context, r *vertebrav1.ValidateMessageRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(_ context.Context, p *prescribing) (fhir.Answer, error) {
+		return p.done(prescriptions.Result{}, message.Validate(p.body, p.on.edge.Now()))
+	})
+}
+
+// DescribePrescriptions implements vertebrav1.PrescriptionsServer.
+func (s *server) DescribePrescriptions(ctx context.Context, _ *vertebrav1.DescribePrescriptionsRequest) (*httpbody.HttpBody, error) {
+	anybody := func(access.Headers, func() (access.Caller, error)) (access.Caller, error) {
+		return access.Caller{}, nil
+	}
+	describe := service.Operation{Name: "DescribePrescriptions", Admit: admittingBy(anybody)}
+	return s.serve(ctx, describe, nil, func(_ context.Context, p *prescribing) (fhir.Answer, error) {
+		return spoken(s.metadata(), nil)
+	})
+}
+
+// SendTask implements vertebrav1.PrescriptionsServer.
+func (s *server) SendTask(ctx context.Context, r *vertebrav1.SendTaskRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "SendTask", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		if fhir.MemberText(p.body, "resourceType") == "Bundle" { // of status updates: apps send them here too
+			return p.report(ctx)
+		}
+		if err := message.Permit(message.Dispensing, p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		var result prescriptions.Result
+		back, withdrawal, err := message.ParseTask(p.body)
+		switch {
+		case err != nil:
+		case back != nil:
+			p.compare(ctx, back.By)
+			result, err = p.rules().Return(ctx, back, p.request())
+		default:
+			p.compare(ctx, withdrawal.By)
+			result, err = p.rules().Withdraw(ctx, withdrawal, p.request())
+		}
+		return p.done(result, err)
+	})
+}
+
+// SendClaim implements vertebrav1.PrescriptionsServer.
+func (s *server) SendClaim(ctx context.Context, r *vertebrav1.SendClaimRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "SendClaim", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		if err := message.Permit(message.Dispensing, p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		var result prescriptions.Result
+		claim, err := message.ParseClaim(p.body)
+		if err == nil {
+			p.compare(ctx, claim.By)
+			result, err = p.rules().Claim(ctx, &claim, p.request())
+		}
+		return p.done(result, err)
+	})
+}
+
+// prescribing is one call of the service.
+type prescribing struct {
+	service.Call
+	on        *server
+	operation string
+	body      []byte
+	steps     service.Steps
+	concealed concealed
+}
+
+// serve has a call answered for callers that the operation admits, all that Admit lets in where it says nothing of them.
+func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, answer func(context.Context, *prescribing) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+	if o.Admit == nil {
+		// Over gRPC the body says its own content type.
+		o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+			contentType := body.GetContentType()
+			if contentType == "" {
+				contentType = header.Get("Content-Type")
+			}
+			return message.Admit(message.Headers{
+				RequestID: header.Get(headerRequestID), CorrelationID: header.Get(headerCorrelationID),
+				SessionRole: header.Get("Nhsd-Session-Urid"), ContentType: contentType, HasBody: body != nil,
+			}, identify)
+		}
+	}
+	return s.edge.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return answer(ctx, &prescribing{Call: c, on: s, operation: o.Name, body: body.GetData(), steps: c.Steps()})
+	})
+}
+
+const (
+	headerRequestID     = "X-Request-Id"
+	headerCorrelationID = "X-Correlation-Id"
+)
+
+// admittingBy checks ids, and the caller in a way of its own.
+func admittingBy(by func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error)) service.Admission {
+	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+		ids := message.Headers{RequestID: header.Get(headerRequestID), CorrelationID: header.Get(headerCorrelationID)}
+		return message.Admit(ids, func() (access.Caller, error) { return by(header, identify) })
+	}
+}
+
+// rules are the service's rules over the cluster.
+func (p *prescribing) rules() prescriptions.Service {
+	return prescriptions.Service{Shards: shards{p.on.edge, p.steps}, Retained: p.retained}
+}
+
+// request is what a retry of the call is recognised by.
+func (p *prescribing) request() record.RequestID { return p.Request(p.body) }
+
+// done is the answer to what has no other: an OperationOutcome, of when it was done.
+func (p *prescribing) done(result prescriptions.Result, err error) (fhir.Answer, error) {
+	if err != nil {
+		return p.refused(err)
+	}
+	at := result.At
+	if at.IsZero() { // nothing was
+		at = p.on.edge.Now()
+	}
+	return spoken(message.Done(at), nil)
+}
+
+// refused is the answer to a refusal; any other error is returned.
+func (p *prescribing) refused(err error) (fhir.Answer, error) {
+	var held *prescriptions.HeldError
+	if errors.As(err, &held) {
+		return message.Held(held.Holder, p.on.edge.Now()), nil
+	}
+	if issue, ok := message.Refused(err); ok {
+		return fhir.Answer{}, issue
+	}
+	return fhir.Answer{}, err
+}
+
+// spoken is a good answer in the service's content type.
+func spoken(body []byte, err error) (fhir.Answer, error) {
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return fhir.Answer{Status: 200, Body: body, ContentType: message.ContentType}, nil
+}

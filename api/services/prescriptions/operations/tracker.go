@@ -1,0 +1,184 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/services/prescriptions"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/storage/record"
+)
+
+// TrackPrescriptions implements vertebrav1.PrescriptionsServer.
+func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPrescriptionsRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: "TrackPrescriptions"}, nil, func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		if err := message.Permit(message.Tracking, p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		query, err := message.ParseQuery(service.Parameters(r))
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		var found []*prescriptions.Prescription
+		err = p.each(ctx, query.ID, query.Person, func(_ record.Reader, one *prescriptions.Prescription) error {
+			if query.Wants(one) {
+				found = append(found, one)
+			}
+			return nil
+		})
+		if err == nil && len(found) > 0 { // A query names one prescription or one patient.
+			err = p.concealing(ctx, found[0].Person)
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		id, err := service.NewUUID(p.on.edge.Random())
+		return spoken(message.Tasks(found, id, p.on.edge.Now()), err)
+	})
+}
+
+// FindPrescriptions implements vertebrav1.PrescriptionsServer.
+func (s *server) FindPrescriptions(ctx context.Context, r *vertebrav1.FindPrescriptionsRequest) (*httpbody.HttpBody, error) {
+	return s.view(ctx, "FindPrescriptions", func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		query, err := message.ParseClinicalQuery(service.Parameters(r))
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		var found []message.Shown
+		now := p.on.edge.Now()
+		err = p.each(ctx, query.ID, query.Person, func(r record.Reader, one *prescriptions.Prescription) (err error) {
+			if query.ID == "" && !message.Recent(one, now) {
+				return nil
+			}
+			shown := message.Shown{Prescription: one}
+			if n := len(found); n == 0 || found[n-1].Person != one.Person { // what the list says of the patient is in the first
+				shown.Order, err = one.OrderBody(r)
+			}
+			found = append(found, shown)
+			return err
+		})
+		if err == nil && len(found) > 0 { // all are of one person
+			err = p.concealing(ctx, found[0].Person)
+		}
+		return spoken(message.RequestGroups(found), err)
+	})
+}
+
+// ViewPrescription implements vertebrav1.PrescriptionsServer.
+func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescriptionRequest) (*httpbody.HttpBody, error) {
+	return s.view(ctx, "ViewPrescription", func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		id, err := message.ParseClinicalID(r.GetId())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		number := 0
+		if asked := service.Parameters(r)["issueNumber"]; len(asked) > 0 { // several are no number
+			if number, err = strconv.Atoi(strings.Join(asked, ",")); err != nil || number < 1 {
+				return fhir.Answer{}, message.BadIssueNumber()
+			}
+		}
+		var shown message.Shown
+		err = p.rules().Look(ctx, id, "", func(r record.Reader, one *prescriptions.Prescription) (err error) {
+			shown.Prescription = one
+			if shown.Order, err = one.OrderBody(r); err == nil {
+				shown.Notifications, err = one.NotificationBodies(r, number)
+			}
+			return err
+		})
+		if err == nil {
+			err = p.concealing(ctx, shown.Person)
+		}
+		if errors.Is(err, prescriptions.NotFound) {
+			return fhir.Answer{}, message.NotTracked()
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		body, found := message.ClinicalView(shown, number)
+		if !found {
+			return fhir.Answer{}, message.NotTracked()
+		}
+		return spoken(body, nil)
+	})
+}
+
+// view serves the clinical tracker: users, who say in headers where they act and as what.
+func (s *server) view(ctx context.Context, name string, answer func(context.Context, *prescribing) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: name, Admit: admittingBy(viewer)}, nil, func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+		if err := message.Permit(message.Viewing, p.Caller()); err != nil {
+			return fhir.Answer{}, err
+		}
+		if err := message.CheckViewer(func(name string) (string, bool) { return p.Header(name), true }); err != nil {
+			return fhir.Answer{}, err
+		}
+		return answer(ctx, p)
+	})
+}
+
+// viewer takes the user and the role from the token. NHSD-Session-URID and NHSD-Identity-UUID are the
+// national gateway's to add, so what a client says there counts for nothing.
+func viewer(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+	caller, err := identify()
+	if err != nil {
+		return caller, err
+	}
+	return message.Acting(caller, header)
+}
+
+// each runs do over the prescription of an id, if there is one and it is that of the person,
+// where one is named too. Without an id it runs do over those of the person, under every number that
+// they have or had.
+func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person record.Subject, do func(record.Reader, *prescriptions.Prescription) error) error {
+	rules := p.rules()
+	if id != "" {
+		err := rules.Look(ctx, id, person, do)
+		if errors.Is(err, prescriptions.NotFound) {
+			return nil
+		}
+		return err
+	}
+	numbers, err := p.on.edge.Within(0).Numbers(ctx, fhir.Number(person))
+	for i := 0; i < len(numbers) && err == nil; i++ {
+		err = rules.Of(ctx, record.Subject(numbers[i]), do)
+	}
+	return err
+}
+
+// Sections implements service.Sectioned: each prescription as the clinical tracker shows its current issue.
+func (s *server) Sections() []service.Section {
+	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
+		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
+			return err
+		}
+		return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+			for one, err := range prescriptions.All(r, record.Subject(holder.Number)) {
+				shown := message.Shown{Prescription: one}
+				if err == nil {
+					shown.Order, err = one.OrderBody(r)
+				}
+				if err == nil {
+					shown.Notifications, err = one.NotificationBodies(r, 0)
+				}
+				if err == nil {
+					body, _ := message.ClinicalView(shown, 0) // the current issue is always there
+					err = found(service.Text{Type: "RequestGroup", ID: one.ID.String(), Date: one.Written.Format(time.RFC3339), JSON: body})
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return []service.Section{{Name: "prescriptions", Types: []string{"RequestGroup"}, Operation: "ViewPrescription", Read: read}}
+}

@@ -1,0 +1,212 @@
+package prescriptions
+
+import (
+	"time"
+
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// postDatedAfter is how far ahead a start makes a prescription post-dated.
+const postDatedAfter = 24 * time.Hour
+
+// maxPlaceholders bounds the items of a placeholder: whoever cancels what was never
+// ordered does not say how many items there are.
+const maxPlaceholders = 16
+
+// order is the rule that takes an order. version is that of the record's first
+// version where there is nothing yet.
+func order(r record.Reader, o *Order, version uint64, now time.Time) (Decision, error) {
+	key := o.ID.key(o.Person)
+	held, found, err := load(r, key)
+	if err != nil {
+		return Decision{}, err
+	}
+	if found {
+		if said := held.said(o.Message, EventOrder); said != nil {
+			return held.reordered(r, o, said)
+		}
+		if !held.placeholder() || held.Issues[0].Status != Placeholder { // one that has expired stays the last word
+			return Decision{}, Duplicate
+		}
+	}
+	death, err := deceased(r, o.Person)
+	if err != nil {
+		return Decision{}, err
+	}
+	if death.dead {
+		return Decision{}, Deceased
+	}
+	p := o.prescription()
+	d := p.begin(EventOrder, o.Message, o.By, 0, now)
+	if found {
+		p.version, p.Changes = held.version, held.Changes
+		// Cancellations that came before the order name items by their places in what was known then.
+		for i := range p.Changes {
+			if c := &p.Changes[i]; c.Item >= 0 && c.Item < len(held.Items) {
+				c.Item = p.itemPlace(held.Items[c.Item].ID)
+			}
+		}
+		d.change.Sequence = len(p.Changes) + 1
+		p.Issues[0].Status = Placeholder
+	} else {
+		p.version = version - 1
+	}
+	d.order(o)
+	if found {
+		d.applyEarly(held)
+	}
+	d.attach(documentOrder, o.Body)
+	m, err := d.finish()
+	if err != nil {
+		return Decision{}, err
+	}
+	if !found {
+		m.Reads[0].Version = 0
+	}
+	m.Reads = append(m.Reads, death.read)
+	return Decision{m, Result{At: now, Prescription: p, Issue: 1, Item: -1}}, nil
+}
+
+// reordered is the answer to an order whose message id is known. One that was corrected since is
+// no retry: who is told that it was taken believes that the correction is dispensed.
+func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Decision, error) {
+	same, err := p.sent(r, documentOrder, o.Same)
+	switch {
+	case err != nil:
+		return Decision{}, err
+	case !same:
+		return Decision{}, Duplicate
+	}
+	return p.replay(r, said)
+}
+
+// sent reports whether the document of a name says the same as a message that has the id of the one
+// that it was. What is not kept any more is taken to.
+func (p *Prescription) sent(r record.Reader, name string, same func(body []byte) bool) (bool, error) {
+	if same == nil {
+		return true, nil
+	}
+	body, err := p.document(r, name)
+	return err == nil && (body == nil || same(body)), err
+}
+
+// prescription is what an order says, with issues that have no status yet.
+func (o *Order) prescription() *Prescription {
+	p := &Prescription{
+		ID: o.ID, LongID: o.LongID, Person: o.Person, Course: o.Course, Type: o.Type,
+		Written: o.Written, Start: o.Start, End: o.End, SupplyDays: o.SupplyDays, SiteType: o.SiteType,
+		Prescriber: o.By, SignatureFails: o.SignatureFails, Nominated: o.Nominated,
+	}
+	issues := 1
+	if o.Course == RepeatDispensing {
+		issues = min(max(o.Issues, 1), MaxIssues)
+	}
+	for _, item := range o.Items {
+		own := issues
+		if item.Issues > 0 {
+			own = min(item.Issues, issues)
+		}
+		p.Items = append(p.Items, Item{ID: item.ID, Code: item.Code, Medication: item.Medication, Issues: own})
+	}
+	p.Issues = make([]Issue, issues)
+	for i := range p.Issues {
+		p.Issues[i].Items = make([]ItemState, len(p.Items))
+	}
+	return p
+}
+
+// order takes the order's own steps: the first issue is ready, unless it is for later;
+// the others wait for it. An item that is not part of an issue has expired there.
+func (d *draft) order(o *Order) {
+	first := ToBeDispensed
+	if o.Start.Sub(d.now) > postDatedAfter || o.Written.Sub(d.now) > postDatedAfter {
+		first = PostDated
+	}
+	for i := range d.Issues {
+		to := FutureIssue
+		if i == 0 {
+			to = first
+		} else {
+			d.Issues[i].Status = NoStatus
+		}
+		items := make([]ItemStatus, len(d.Items))
+		for k := range items {
+			if items[k] = ItemToBeDispensed; d.Items[k].Issues < i+1 {
+				items[k] = ItemExpired
+			}
+		}
+		d.take(i, EventOrder, to, items)
+	}
+}
+
+// applyEarly applies the cancellations that came before the order.
+func (d *draft) applyEarly(early *Prescription) {
+	asked := make([]Cancellation, len(d.Items))
+	for i, item := range early.Items {
+		if place := d.itemPlace(item.ID); place >= 0 {
+			asked[place] = early.Issues[0].Items[i].Cancellation
+		}
+	}
+	for i := range d.Issues {
+		d.cancelAllIn(i, asked)
+	}
+	d.advance()
+}
+
+// death is what is known of a person's.
+type death struct {
+	dead bool
+	// read is the condition that it is still so.
+	read record.Read
+}
+
+// deceased looks whether the person has died. Nobody need be known here to be
+// prescribed for.
+func deceased(r record.Reader, person record.Subject) (death, error) {
+	key := record.Key{Subject: person, Table: record.Demographics}
+	rec, found, err := r.Get(key)
+	if err != nil || !found {
+		return death{read: record.Read{Key: key}}, err
+	}
+	return death{people.DeathOf(rec.Body).Dead, record.Read{Key: key, Version: rec.Version}}, nil
+}
+
+// replay is the answer to a message that is known already: what it was answered then.
+func (p *Prescription) replay(r record.Reader, c *Change) (Decision, error) {
+	if c.Answer == AnswerUnknown { // it was not known then
+		return Decision{Result: Result{At: c.At, Item: -1, Answer: AnswerUnknown, Replayed: true}}, nil
+	}
+	result := Result{
+		At: c.At, Prescription: p, Issue: c.Issue, Item: c.Item, Answer: c.Answer, Replayed: true,
+	}
+	var err error
+	switch {
+	case c.Event == EventRelease:
+		for _, step := range c.Steps {
+			result.Failed = result.Failed || step.Event == EventReturn
+		}
+		result.Response, result.Holder.Actor, result.Items = c.Reference, c.By, c.leaves()
+		result.Body, err = p.OrderBody(r)
+	case c.Answer == AnswerMarked:
+		result.Holder, err = p.holderBefore(r, c)
+	case c.Event == EventReturn:
+		result.Response, result.Subsequent = c.Reference, p.toBeTold(c)
+	}
+	return Decision{Result: result}, err
+}
+
+// replayIf is replay of the same message. Another that goes by its id is refused: its sender
+// would be told that it had been done.
+func (p *Prescription) replayIf(r record.Reader, c *Change, same bool) (Decision, error) {
+	if !same {
+		return Decision{}, InvalidTransition
+	}
+	return p.replay(r, c)
+}
+
+// sameIssue reports whether a change was about the issue of a number, or may have been where
+// there is none.
+func (p *Prescription) sameIssue(c *Change, number int) bool {
+	return p.Course != RepeatDispensing || number == 0 || number == c.Issue
+}

@@ -1,0 +1,234 @@
+package quality
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+const (
+	// duplicateScore is from where on a person is another's possible duplicate. Scores are not symmetric, so those from
+	// candidateScore on are compared the other way round too.
+	duplicateScore, candidateScore = 0.90, 0.80
+	// maxDuplicates bounds those that are noted for one person.
+	maxDuplicates = 10
+	// A slot's queue of loaded people is worked off by queueBatch every queueInterval: 400 a second in a cluster.
+	queueBatch, queueInterval = 4, 40 * time.Second
+	// busyInterval stands for queueInterval while calls wait for the node's cores.
+	busyInterval = 10 * queueInterval
+)
+
+// Tasks implements service.Worker.
+func (s *server) Tasks() map[record.Table]service.Task {
+	return map[record.Table]service.Task{
+		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+			return func(ctx context.Context) service.Timer { return ended(s.check(ctx, fhir.Number(key.Subject))) }, nil
+		},
+		record.QualityQueues: s.workOff,
+		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.Job, error) {
+			return func(ctx context.Context) service.Timer {
+				_, err := s.count(ctx, true)
+				return ended(err)
+			}, nil
+		},
+	}
+}
+
+// ended is the timer of a job that has written its record itself, or has failed and is to be done again.
+func ended(err error) service.Timer {
+	return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }
+}
+
+// detailsOf are what a person's duplicates are looked for by.
+func detailsOf(patient []byte) matching.Details {
+	p := people.ParticularsOf(patient)
+	return matching.Details{Names: []matching.Name{{Family: p.Family, Given: p.FirstGiven()}}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
+}
+
+// check brings a person's possible duplicates up to date, and has those check theirs that are added or removed.
+func (s *server) check(ctx context.Context, n fhir.Number) error {
+	var read state
+	var own matching.Details // none for a number that is no person's own
+	err := s.edge.Within(0)(ctx, record.Subject(n), func(r record.Reader) error {
+		holder, err := people.HolderOf(r, n)
+		if err != nil {
+			return err
+		}
+		var patient record.Record
+		if read, patient, _, err = current(r, n); holder.Into == "" && !holder.Invalidated {
+			own = detailsOf(patient.Body)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	found, err := s.matcher.Candidates(ctx, own, maxDuplicates+1)
+	if err != nil {
+		return err
+	}
+	others := slices.Clone(read.Duplicates)
+	for _, c := range found {
+		if c.Number != n && c.Score >= candidateScore && !slices.Contains(others, c.Number) {
+			others = append(others, c.Number)
+		}
+	}
+	var duplicates []fhir.Number
+	for _, other := range others {
+		// Both people's checks ask the same of the same two records, so they agree.
+		forth, err := s.matcher.Score(ctx, other, own)
+		if err != nil {
+			return err
+		}
+		back, err := s.matcher.Score(ctx, n, detailsOf(forth.Patient))
+		if err != nil {
+			return err
+		}
+		is := forth.Number == other && back.Number == n && max(forth.Score, back.Score) >= duplicateScore && len(duplicates) < maxDuplicates
+		if is {
+			duplicates = append(duplicates, other)
+		}
+		if is == slices.Contains(read.Duplicates, other) {
+			continue
+		}
+		err = s.update(ctx, other, func(theirs *state) {
+			rest := slices.DeleteFunc(slices.Clone(theirs.Duplicates), func(d fhir.Number) bool { return d == n })
+			if is && len(rest) < maxDuplicates {
+				rest = append(rest, n)
+			}
+			if len(rest) != len(theirs.Duplicates) {
+				theirs.setDuplicates(rest, today(s.edge.Now()))
+				theirs.ask()
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.hasCome(today(s.edge.Now()))) {
+		return nil // as for nearly all loaded people
+	}
+	return s.update(ctx, n, func(mine *state) {
+		if mine.Asked != read.Asked || mine.Identity != read.Identity { // something has changed meanwhile
+			duplicates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(duplicates, mine.Duplicates))))
+			mine.Duplicates = duplicates[:min(len(duplicates), maxDuplicates)]
+			mine.ask()
+			return
+		}
+		mine.setDuplicates(duplicates, today(s.edge.Now()))
+		mine.Asked = 0
+	})
+}
+
+// update changes a person's state.
+func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
+	now := s.edge.Now()
+	return s.edge.Change(ctx, record.Subject(n), func(r record.Reader) (record.Mutation, error) {
+		state, patient, m, err := current(r, n)
+		if err != nil || patient.Version == 0 {
+			return m, err
+		}
+		change(&state)
+		err = state.write(&m, now, true, patient.Version)
+		return m, err
+	})
+}
+
+// queueSubjects has a subject in each slot.
+var queueSubjects = sync.OnceValue(func() *[record.Slots]record.Subject {
+	var all [record.Slots]record.Subject
+	for i, left := 0, record.Slots; left > 0; i++ {
+		if subject := record.Subject(fmt.Sprint("quality/", i)); all[subject.Slot()] == "" {
+			all[subject.Slot()], left = subject, left-1
+		}
+	}
+	return &all
+})
+
+// A queue is a head, which is due, and entries behind it. The body of the head says whether entries may be added without writing it.
+const (
+	entryRest    = "e"
+	queueOpen    = "open"
+	queueClosing = "closing"
+)
+
+// head is the write of a queue's head.
+func head(key record.Key, version uint64, body string, due time.Time) record.Write {
+	return record.Write{Key: key, Version: version, Body: []byte(body), Postings: []record.Posting{record.Due(due)}}
+}
+
+// enqueue adds a person to the queue of the person's slot. Loads into one slot do not conflict: only the first writes the head.
+func enqueue(r record.Reader, m *record.Mutation, person record.Subject, now time.Time) error {
+	slot := person.Slot()
+	key := record.Key{Subject: queueSubjects()[slot], Table: record.QualityQueues}
+	old, _, err := r.Get(key)
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
+	if string(old.Body) != queueOpen { // the slots take turns, so that their work is spread evenly
+		m.Writes = append(m.Writes, head(key, old.Version+1, queueOpen, now.Add(15*time.Second+queueInterval*time.Duration(slot)/record.Slots)))
+	}
+	key.Rest = entryRest
+	m.Appends = append(m.Appends, record.Append{Key: key, Body: []byte(person)})
+	return err
+}
+
+// workOff is the task of a queue's head. An entry may be added after a view that shows none, so an empty queue is closed in two
+// steps: once the head says closing, every load that saw it open conflicts, and the next view shows all entries.
+func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	var numbers []fhir.Number
+	var done []record.Write
+	for entry, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
+		if err != nil {
+			return nil, err
+		}
+		numbers = append(numbers, fhir.Number(entry.Body))
+		if done = append(done, record.Write{Key: record.Key{Subject: key.Subject, Table: key.Table, Rest: strings.Clone(entry.Key.Rest)}}); len(done) == queueBatch {
+			break
+		}
+	}
+	return func(ctx context.Context) service.Timer {
+		for _, n := range numbers {
+			if err := s.check(ctx, n); err != nil {
+				return ended(err)
+			}
+		}
+		return workedOff(done, s.edge.Busy())
+	}, nil
+}
+
+// workedOff removes some entries of a queue, and says when its next turn is.
+func workedOff(done []record.Write, busy bool) service.Timer {
+	return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+		old, _, err := r.Get(key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		left := 0
+		for _, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
+			if err != nil {
+				return record.Mutation{}, err
+			}
+			if left++; left > len(done) {
+				break
+			}
+		}
+		next := head(key, old.Version+1, queueOpen, now.Add(queueInterval))
+		switch {
+		case left == 0 && string(old.Body) == queueClosing:
+			next = record.Write{Key: key}
+		case left <= len(done):
+			next.Body = []byte(queueClosing)
+		case busy:
+			next = head(key, next.Version, queueOpen, now.Add(busyInterval))
+		}
+		return record.Mutation{Subject: key.Subject, Writes: append(slices.Clone(done), next)}, nil
+	}
+}

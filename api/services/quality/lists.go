@@ -1,0 +1,218 @@
+package quality
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// The fields of a state's search document. The numbers are on disk. People who are gone have no document.
+const (
+	fieldNumber index.Field = 1
+	// fieldPractice is absent for restricted people, who are so in no practice's list or count.
+	fieldPractice index.Field = 2
+	// fieldIssues is the stored issues, fieldTooOld and fieldStale the days on which two more come, each as a number in base 36.
+	fieldIssues index.Field = 3
+	fieldTooOld index.Field = 4
+	fieldStale  index.Field = 5
+)
+
+// profile has one posting for a person's practice, and not one for each issue: every person pays for postings at each load, and a
+// practice has few enough patients to look at them all.
+var profile = sync.OnceValue(func() *index.Profile {
+	return &index.Profile{Number: 110, Name: "quality", Composites: []index.Composite{
+		{Number: 11000, Parts: []index.Part{{Field: fieldPractice}, {Field: fieldNumber}}, Covers: true},
+		{Number: 11001, Parts: []index.Part{{Field: fieldNumber}}, Covers: true}, // the count of all people
+	}}
+})
+
+func (s state) document() index.Document {
+	if s.Gone {
+		return nil
+	}
+	stored, _ := s.issuesOn(0)
+	d := make(index.Document, 0, 48).With(fieldNumber, string(s.stored.Key.Subject))
+	if !s.Restricted {
+		d = d.With(fieldPractice, s.Practice)
+	}
+	return d.With(fieldIssues, strconv.FormatInt(int64(stored), 36)).
+		With(fieldTooOld, strconv.FormatInt(int64(s.TooOld), 36)).With(fieldStale, strconv.FormatInt(int64(s.stale()), 36))
+}
+
+const (
+	queryName = "quality/1"
+	// foundAtOnce bounds one search. lastNumber is above every NHS number.
+	foundAtOnce = 5000
+	lastNumber  = 9_999_999_999
+)
+
+// selection is the people of a practice, or all where that is empty, who on a day have one of some issues, or all where that is none.
+type selection struct {
+	practice string
+	having   issues
+	on       day
+}
+
+// query asks for those with numbers from low to high. A match is the number and the issues behind it; issuesOf reads it.
+func (s selection) query(low, high int64) *index.Query {
+	all := []index.Criterion{{Fields: []index.Field{fieldNumber}, Op: index.Range, Values: []string{fmt.Sprintf("%010d", low), fmt.Sprintf("%010d", high)}}}
+	if s.practice != "" {
+		all = append(all, index.Criterion{Fields: []index.Field{fieldPractice}, Op: index.Equal, Values: []string{s.practice}})
+	}
+	return &index.Query{
+		Profile: profile(), Limit: foundAtOnce, Any: [][]index.Criterion{all},
+		Name: queryName, Args: fmt.Appendf(nil, "%s|%d|%d|%d|%d", s.practice, s.having, int32(s.on), low, high),
+		Check: func(d index.Document) (index.Match, bool) {
+			number := func(f index.Field) int64 {
+				n, _ := strconv.ParseInt(d.First(f), 36, 32)
+				return n
+			}
+			has := issues(number(fieldIssues)).with(implausibleAge, day(number(fieldTooOld)).hasCome(s.on)).with(unconfirmed, day(number(fieldStale)).hasCome(s.on))
+			return index.Match{Of: d.First(fieldNumber) + " " + strconv.FormatInt(int64(has), 36), Score: 1}, s.having == 0 || has&s.having != 0
+		},
+	}
+}
+
+func issuesOf(m index.Match) (number string, has issues) {
+	number, text, _ := strings.Cut(m.Of, " ")
+	n, _ := strconv.ParseInt(text, 36, 32)
+	return number, issues(n)
+}
+
+// makeQuery is the index.QueryMaker of queryName.
+func makeQuery(args []byte) (*index.Query, error) {
+	var s selection
+	var low, high int64
+	var numbers string
+	s.practice, numbers, _ = strings.Cut(string(args), "|")
+	_, err := fmt.Sscanf(numbers, "%d|%d|%d|%d", &s.having, &s.on, &low, &high)
+	if q := s.query(low, high); err == nil && slices.Equal(q.Args, args) {
+		return q, nil
+	}
+	return nil, fmt.Errorf("%w: the arguments of a query", ErrCorrupt)
+}
+
+// tally is a count of people and their issues.
+type tally struct {
+	People int             `json:"people"`
+	Issues [issueKinds]int `json:"issues"`
+	AsOf   time.Time       `json:"asOf"`
+	// Partial: some people had no state yet, or the count has not ended.
+	Partial bool `json:"partial,omitempty"`
+	// Next is the first number that is not counted.
+	Next int64 `json:"next"`
+}
+
+// begin returns a tally of nothing, as of now.
+func (s *server) begin(ctx context.Context) (tally, error) {
+	whole := s.backfilled.Load()
+	if !whole {
+		var err error
+		if whole, err = s.edge.Backfilled(ctx, backfillName); err != nil {
+			return tally{}, err
+		}
+		s.backfilled.Store(whole)
+	}
+	return tally{AsOf: s.edge.Now().UTC().Truncate(time.Second), Partial: !whole}, nil
+}
+
+// add goes on counting the people of a practice, or all, to the last number or for about a time.
+func (t *tally) add(ctx context.Context, c service.Cluster, practice string, most time.Duration) error {
+	began := time.Now()
+	return service.Sweep(ctx, c, 0, t.Next, lastNumber, selection{practice: practice, on: today(t.AsOf)}.query, func(found []index.Match, upTo int64) bool {
+		for _, match := range found {
+			_, has := issuesOf(match)
+			for i := range issueKinds {
+				if has.has(i) {
+					t.Issues[i]++
+				}
+			}
+		}
+		t.People, t.Next = t.People+len(found), upTo+1
+		return time.Since(began) < most
+	})
+}
+
+// summary is a tally as it is answered.
+type summary struct {
+	Practice string             `json:"practice,omitempty"`
+	People   int                `json:"people"`
+	Issues   map[string]int     `json:"issues"`
+	Complete map[string]float64 `json:"complete"`
+	AsOf     time.Time          `json:"asOf"`
+	Partial  bool               `json:"partial,omitempty"`
+}
+
+func (t tally) summary(practice string) summary {
+	with := func(lack issue) float64 {
+		return math.Round(1000*float64(t.People-t.Issues[lack])/float64(max(t.People, 1))) / 1000
+	}
+	s := summary{practice, t.People, map[string]int{}, map[string]float64{"email": with(noEmail), "mobile": with(noMobile)}, t.AsOf, t.Partial || t.Next <= lastNumber}
+	for i, code := range codes {
+		s.Issues[code] = t.Issues[i]
+	}
+	return s
+}
+
+// countTime is how long the count of all people goes on at a time, and how long it rests then.
+const countTime = 2 * time.Second
+
+// count returns the last count of all people, or before the first has ended what it has so far. The first question begins counting.
+// From then on the record's timer does, with goOn set: once a day, and every ten minutes while people lack their states.
+func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
+	key := record.Key{Subject: "quality/summary", Table: record.QualitySummaries}
+	var stored struct {
+		Last    *tally `json:"last,omitempty"`
+		Running *tally `json:"running,omitempty"`
+	}
+	var version uint64
+	err := s.edge.Within(0)(ctx, key.Subject, func(r record.Reader) error {
+		rec, found, err := r.Get(key)
+		if version = rec.Version; err == nil && found && (json.Unmarshal(rec.Body, &stored) != nil || stored.Last == nil && stored.Running == nil) {
+			return ErrCorrupt
+		}
+		return err
+	})
+	if err != nil || version != 0 && !goOn {
+		return *cmp.Or(stored.Last, stored.Running, &tally{}), err
+	}
+	if stored.Running == nil {
+		begun, err := s.begin(ctx)
+		if err != nil {
+			return begun, err
+		}
+		stored.Running = &begun
+	}
+	t := stored.Running
+	if err := t.add(ctx, s.edge, "", countTime); err != nil {
+		return *t, err
+	}
+	rest := countTime
+	if t.Next > lastNumber {
+		if stored.Last, stored.Running, rest = t, nil, 24*time.Hour; t.Partial {
+			rest = 10 * time.Minute
+		}
+	}
+	body, err := json.Marshal(stored)
+	if err != nil {
+		return *t, err
+	}
+	write := record.Write{Key: key, Version: version + 1, Body: body, Postings: []record.Posting{record.Due(s.edge.Now().Add(rest))}}
+	return *t, s.edge.Change(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
+		if rec, _, err := r.Get(key); err != nil || rec.Version != version { // another node has counted the same
+			return record.Mutation{}, err
+		}
+		return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: version}}, Writes: []record.Write{write}}, nil
+	})
+}

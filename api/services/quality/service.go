@@ -1,0 +1,300 @@
+package quality
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// backfillName is on disk.
+const backfillName = "quality"
+
+// Service declares data quality. since is the cluster version that brought it.
+func Service(since int) service.Service {
+	return service.Service{
+		Name: "quality", Prefix: "/data-quality/v1", Since: since, Words: words, Form: service.ErrorList, Types: []string{service.PlainJSON},
+		Access: table, Allow: allow, Follow: follow,
+		Stored: service.Stored{
+			Queries:   map[string]index.QueryMaker{queryName: makeQuery},
+			Backfills: []service.Backfill{{Name: backfillName, Since: since, Table: record.Demographics, Owed: backfill}},
+		},
+		Errors: []service.Row{service.Corrupt("quality.ErrCorrupt", ErrCorrupt)},
+	}
+}
+
+// table is who may do what. Lists and counts are for the practice's own users and the back office.
+var table = access.Table{
+	{Operation: "ReadIssues", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
+	{Operation: "ConfirmRecord", Worker: access.Open, Patient: access.Own, APIs: apis},
+	{Operation: "ListIssues", Worker: access.Asked, APIs: apis},
+	{Operation: "SummariseIssues", Worker: access.Asked, APIs: apis},
+}
+
+var (
+	apis  = []string{"data-quality"}
+	words = fhir.SpineWords
+)
+
+func allow(operation string, caller access.Caller) error {
+	if !table.Line(operation).Admits(caller) {
+		return words.Forbidden("This kind of caller may not make this call")
+	}
+	return nil
+}
+
+// Serve returns the service's operations.
+func Serve(e service.Edge, index matching.Index) vertebrav1.QualityServer {
+	return &server{edge: e, matcher: matching.Matcher{Cluster: e, Index: index}}
+}
+
+type server struct {
+	vertebrav1.UnsafeQualityServer
+	edge    service.Edge
+	matcher matching.Matcher
+	// backfilled is set once every person is known to have a state.
+	backfilled atomic.Bool
+}
+
+// personAsked returns the number in a call's path, if the caller may ask about it.
+func personAsked(caller access.Caller, text string) (fhir.Number, error) {
+	n, valid := fhir.ReadNumber(text)
+	switch {
+	case !valid:
+		return "", service.BadField("nhsNumber", "must be ten digits with the right check digit")
+	case caller.Mode == access.Patient && (caller.Patient != string(n) || !caller.Proved()):
+		return "", words.Forbidden("A patient may ask about their own record only, with their identity proved")
+	}
+	return n, nil
+}
+
+// own is current for the rule of a call: it leads on from a superseded number, and refuses one that no person has.
+func own(r record.Reader, n fhir.Number) (s state, patient record.Record, m record.Mutation, err error) {
+	holder, err := people.HolderOf(r, n)
+	switch {
+	case err != nil:
+		return s, patient, m, err
+	case holder.Into != "":
+		return s, patient, m, &people.SupersededError{By: holder.Into}
+	case !holder.Known || holder.Invalidated:
+		return s, patient, m, words.NotFound("No person has this NHS number")
+	}
+	s, patient, m, err = current(r, n)
+	s.Restricted = holder.Security != people.Unrestricted
+	return s, patient, m, err
+}
+
+// ReadIssues implements vertebrav1.QualityServer.
+func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ReadIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		n, err := personAsked(c.Caller(), r.GetNhsNumber())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return c.ReadPerson(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+			state, _, _, err := own(r, n)
+			if err != nil {
+				return fhir.Answer{}, err
+			}
+			type found struct {
+				Code     string `json:"code"`
+				Severity string `json:"severity"`
+				Since    string `json:"since"`
+			}
+			answer := struct {
+				Number    fhir.Number `json:"nhsNumber"`
+				Practice  string      `json:"practice,omitempty"`
+				Confirmed *string     `json:"confirmed"`
+				Issues    []found     `json:"issues"`
+			}{Number: n, Issues: []found{}}
+			if !state.Restricted {
+				answer.Practice = state.Practice
+			}
+			if state.Confirmed != 0 {
+				answer.Confirmed = new(state.Confirmed.String())
+			}
+			all, since := state.issuesOn(today(s.edge.Now()))
+			for _, i := range all.sorted() {
+				one := found{codes[i], "minor", since[i].String()}
+				if serious.has(i) {
+					one.Severity = "serious"
+				}
+				answer.Issues = append(answer.Issues, one)
+			}
+			return service.AnswerJSON(200, answer)
+		})
+	})
+}
+
+// ConfirmRecord implements vertebrav1.QualityServer. A second confirmation on one day changes nothing.
+func (s *server) ConfirmRecord(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ConfirmRecord", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		n, err := personAsked(c.Caller(), r.GetNhsNumber())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		request, now, done := c.RequestOn(string(n), nil), s.edge.Now(), fhir.Answer{Status: 204}
+		return c.DecidePerson(ctx, n, request, func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
+			state, patient, m, err := own(r, n)
+			if err != nil {
+				return fhir.Decision{}, err
+			}
+			state.Confirmed = today(now)
+			m.Request, m.Outcome = request, record.Outcome{Status: 204, Subject: record.Subject(n)}
+			err = state.write(&m, now, true, patient.Version)
+			return fhir.Decision{Mutation: m, Answer: done}, err
+		}, func(record.Reader, record.Outcome) (fhir.Answer, error) { return done, nil })
+	})
+}
+
+// practiceAsked returns the practice that a query names, if the caller may ask about it. It is empty for all people.
+func practiceAsked(caller access.Caller, query map[string]string) (string, error) {
+	text, named := query["practice"]
+	practice := strings.ToUpper(text)
+	switch {
+	case named && !isPractice(practice):
+		return "", service.BadField("practice", "must be an ODS code")
+	case !slices.Contains(caller.Roles, access.BackOfficeRole) && (!named || !strings.EqualFold(practice, caller.Organisation)):
+		return "", words.Forbidden("Only the back office may ask about other people than the own organisation's patients")
+	}
+	return practice, nil
+}
+
+// listedAtOnce bounds the people of a page that are read at a time.
+const listedAtOnce = 16
+
+// ListIssues implements vertebrav1.QualityServer.
+func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "ListIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		asked, from, limit, err := parseList(service.Parameters(r), c.Caller())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		var found []index.Match
+		if asked.on = today(s.edge.Now()); asked.having != 0 { // none: the code is not of the severity
+			err = service.Sweep(ctx, s.edge, 0, from, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
+				found = append(found, more...)
+				return len(found) <= limit
+			})
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		slices.SortFunc(found, func(a, b index.Match) int { return strings.Compare(a.Of, b.Of) })
+		type listed struct {
+			Number string   `json:"nhsNumber"`
+			Issues []string `json:"issues"`
+		}
+		page := struct {
+			Practice string   `json:"practice"`
+			People   []listed `json:"people"`
+			Next     string   `json:"next,omitempty"`
+		}{Practice: asked.practice, People: make([]listed, min(len(found), limit))}
+		if len(found) > limit {
+			last, _ := issuesOf(found[limit-1])
+			page.Next = cursor(last)
+		}
+		// Whether a person may be listed is asked of the Patient itself, which also puts the access into the person's log.
+		steps := c.Steps()
+		err = s.edge.Each(ctx, len(page.People), listedAtOnce, func(ctx context.Context, i int) error {
+			number, has := issuesOf(found[i])
+			return steps.Look(ctx, record.Subject(number), func(r record.Reader) error {
+				holder, err := people.HolderOf(r, fhir.Number(number))
+				if err == nil && holder.Security == people.Unrestricted {
+					page.People[i].Number = number
+					for _, one := range has.sorted() {
+						page.People[i].Issues = append(page.People[i].Issues, codes[one])
+					}
+				}
+				return err
+			})
+		})
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		page.People = slices.DeleteFunc(page.People, func(l listed) bool { return l.Number == "" })
+		return service.AnswerJSON(200, page)
+	})
+}
+
+// cursor is where a page ends. It goes into URLs, so it is not written as an NHS number.
+func cursor(number string) string {
+	n, _ := strconv.ParseInt(number, 10, 64)
+	return "p" + strconv.FormatInt(n, 36)
+}
+
+// parseList reads the query of a list. from is its lowest number.
+func parseList(parameters map[string][]string, caller access.Caller) (asked selection, from int64, limit int, err error) {
+	query, err := service.Query(parameters, "practice", "code", "severity", "limit", "after")
+	if err != nil {
+		return asked, 0, 0, err
+	}
+	if query["practice"] == "" {
+		return asked, 0, 0, service.BadField("practice", "is required")
+	}
+	if asked.practice, err = practiceAsked(caller, query); err != nil {
+		return asked, 0, 0, err
+	}
+	asked.having = everyIssue
+	if code := strings.ToLower(query["code"]); code != "" {
+		i := slices.Index(codes[:], code)
+		if i < 0 {
+			return asked, 0, 0, service.BadField("code", "must be one of "+strings.Join(codes[:], ", "))
+		}
+		asked.having = 1 << i
+	}
+	switch strings.ToLower(query["severity"]) {
+	case "":
+	case "serious":
+		asked.having &= serious
+	case "minor":
+		asked.having &^= serious
+	default:
+		return asked, 0, 0, service.BadField("severity", "must be serious or minor")
+	}
+	if after := query["after"]; after != "" {
+		last, err := strconv.ParseInt(strings.TrimPrefix(after, "p"), 36, 64)
+		if from = last + 1; err != nil || last < 0 || last > lastNumber || after[0] != 'p' {
+			return asked, 0, 0, service.BadField("after", "must be what an earlier answer had as next")
+		}
+	}
+	limit, err = service.PageLimit(query["limit"], 100, 500)
+	return asked, from, limit, err
+}
+
+// SummariseIssues implements vertebrav1.QualityServer.
+func (s *server) SummariseIssues(ctx context.Context, r *vertebrav1.SummariseIssuesRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "SummariseIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		query, err := service.Query(service.Parameters(r), "practice")
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		practice, err := practiceAsked(c.Caller(), query)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		var t tally
+		if practice == "" {
+			t, err = s.count(ctx, false)
+		} else if t, err = s.begin(ctx); err == nil {
+			err = t.add(ctx, s.edge, practice, math.MaxInt64)
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return service.AnswerJSON(200, t.summary(practice))
+	})
+}

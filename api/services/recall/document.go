@@ -1,0 +1,166 @@
+package recall
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/index"
+)
+
+// documentFormat is the version of the documents. Raise it, and change queryName, whenever a stored record yields
+// another document than before. Each node then rebuilds its search index when it is upgraded.
+const documentFormat = 2
+
+// A document has these fields for each dose, in this order. fieldSpan ends the dose.
+const (
+	fieldLot index.Field = iota + 1
+	fieldCode
+	// fieldDay holds each British day of the dose, or anyDay. The index uses it to narrow a search.
+	fieldDay
+	// fieldSpan holds "first/last", the British days of the dose. An empty day is open. It is not indexed.
+	fieldSpan
+)
+
+const (
+	// anyDay replaces the days of a dose that is undated, open-ended or longer than maxIndexedDays. Every search for a
+	// period includes this term, and then checks fieldSpan.
+	anyDay         = "?"
+	maxIndexedDays = 31
+	// maxLotBytes bounds an index term. A longer lot is replaced by its hash.
+	maxLotBytes = 64
+)
+
+// profile indexes one term for a day, not the three of index.TermDate, because every node pays for each term.
+func profile() *index.Profile {
+	return &index.Profile{Number: 201, Name: "recall", Format: documentFormat, Terms: []index.Term{
+		{Field: fieldLot, Kind: index.TermExact},
+		{Field: fieldCode, Kind: index.TermExact},
+		{Field: fieldDay, Kind: index.TermExact},
+	}}
+}
+
+// documentOf returns the search document of a record's doses. It skips a dose that has neither a lot nor a code.
+func documentOf(all []service.Given) (d index.Document) {
+	for _, g := range all {
+		before := len(d)
+		for _, lot := range lotsOf(g) {
+			d = d.With(fieldLot, lot)
+		}
+		for _, code := range codesOf(g) {
+			d = d.With(fieldCode, code)
+		}
+		if len(d) == before {
+			continue
+		}
+		first, last := spanOf(g)
+		days := daysBetween(first, last, maxIndexedDays)
+		if days == nil {
+			days = []string{anyDay}
+		}
+		for _, day := range days {
+			d = d.With(fieldDay, day)
+		}
+		d = d.With(fieldSpan, first+"/"+last)
+	}
+	return d
+}
+
+// foldLot returns the letters and digits of a lot, in upper case and without accents. It is idempotent.
+func foldLot(lot string) string {
+	lot = strings.Map(func(r rune) rune {
+		if !unicode.In(r, unicode.Letter, unicode.Digit) || unicode.Is(unicode.Lm, r) { // Lm has apostrophes
+			return -1
+		}
+		return unicode.ToUpper(r)
+	}, norm.NFKD.String(lot))
+	if len(lot) > maxLotBytes {
+		sum := sha256.Sum256([]byte(lot))
+		return strings.ToUpper(hex.EncodeToString(sum[:]))
+	}
+	return lot
+}
+
+// lotsOf returns the folded lots that find a dose. FHIR has room for one lot, so staff who use two vials write both
+// into it, as in "AB123, AB124". Each part that looks like a lot therefore finds the dose too.
+func lotsOf(g service.Given) []string {
+	const shortest = 4
+	lots := []string{foldLot(g.Lot)}
+	parts := strings.FieldsFunc(g.Lot, func(r rune) bool { return strings.ContainsRune(",;/&+\n", r) })
+	if len(parts) < 2 {
+		return lots
+	}
+	var listed []string
+	for _, part := range parts {
+		if part = foldLot(part); len(part) >= shortest && strings.ContainsFunc(part, unicode.IsDigit) {
+			listed = append(listed, part)
+		}
+	}
+	if len(listed) < 2 {
+		return lots
+	}
+	return append(lots, listed...)
+}
+
+// isCode reports whether a text can be a SNOMED CT identifier.
+func isCode(text string) bool {
+	return text != "" && len(text) <= 18 && strings.Trim(text, "0123456789") == ""
+}
+
+// codesOf returns the distinct SNOMED CT identifiers of a dose. It ignores spaces and punctuation in a code, and the
+// term in the notation "123456 |term|".
+func codesOf(g service.Given) (codes []string) {
+	for _, code := range g.Codes {
+		if !isCode(code) {
+			code, _, _ = strings.Cut(code, "|")
+			code = foldLot(code)
+		}
+		if isCode(code) && !slices.Contains(codes, code) {
+			codes = append(codes, code)
+		}
+	}
+	return codes
+}
+
+// spanOf returns the first and the last British day on which a dose may have been given. An unknown bound is empty.
+func spanOf(g service.Given) (first, last string) {
+	if start, ok := fhir.ParseDateTime(cmp.Or(g.When, g.Period.Start)); ok {
+		first = start.British().Format(time.DateOnly)
+	}
+	if end, ok := fhir.ParseDateTime(cmp.Or(g.When, g.Period.End)); ok {
+		day := end.British()
+		switch end.Precision {
+		case fhir.ToYear:
+			day = day.AddDate(1, 0, -1)
+		case fhir.ToMonth:
+			day = day.AddDate(0, 1, -1)
+		}
+		last = day.Format(time.DateOnly)
+	}
+	if last != "" && last < first {
+		return last, first
+	}
+	return first, last
+}
+
+// daysBetween returns the days from first to last inclusive. It returns nil if a bound is open or there are more than
+// limit days.
+func daysBetween(first, last string, limit int) (days []string) {
+	from, hasFirst := fhir.ParseDay(first)
+	to, hasLast := fhir.ParseDay(last)
+	if !hasFirst || !hasLast || !to.Before(from.AddDate(0, 0, limit)) {
+		return nil
+	}
+	for day := from; !day.After(to); day = day.AddDate(0, 0, 1) {
+		days = append(days, day.Format(time.DateOnly))
+	}
+	return days
+}

@@ -1,0 +1,139 @@
+package recall
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// readAtOnce bounds the people that are read at a time.
+const readAtOnce = 16
+
+// hit is a number under which something was given.
+type hit struct {
+	// number is the one that counts, and under is the record's.
+	number, under fhir.Number
+	// security is the strictest on the way from one to the other; 0 where that was not read.
+	security people.Security
+	withheld bool
+}
+
+// recipients returns the hits of each person, in the order of the numbers that count.
+func (s *server) recipients(ctx context.Context, found service.Found) (all [][]hit, err error) {
+	hits := make([]hit, len(found.Matches))
+	var merged []*hit
+	for i, m := range found.Matches {
+		n := fhir.Number(m.Of[1:])
+		hits[i] = hit{number: n, under: n, withheld: m.Of[:1] == matchWithheld}
+		if m.Of[:1] == matchMerged {
+			merged = append(merged, &hits[i])
+		}
+	}
+	err = s.edge.Each(ctx, len(merged), readAtOnce, func(ctx context.Context, i int) error {
+		h := merged[i]
+		holder, err := found.Look.Retained(ctx, h.under)
+		if errors.Is(err, people.ErrCircle) {
+			h.withheld = true
+			return nil
+		}
+		h.number, h.security = holder.Number, holder.Security
+		h.withheld = holder.Invalidated || holder.Security == people.VeryRestricted
+		return err
+	})
+	slices.SortFunc(hits, func(a, b hit) int {
+		if a.number != b.number {
+			return cmp.Compare(a.number, b.number)
+		}
+		return cmp.Compare(a.under, b.under)
+	})
+	for first, i := 0, 1; i <= len(hits); i++ {
+		if i == len(hits) || hits[i].number != hits[first].number {
+			all, first = append(all, hits[first:i]), i
+		}
+	}
+	return all, err
+}
+
+func isWithheld(person []hit) bool {
+	return slices.ContainsFunc(person, func(h hit) bool { return h.withheld })
+}
+
+// recipient is a person in an answer.
+type recipient struct {
+	Number       fhir.Number `json:"nhsNumber"`
+	When         string      `json:"when,omitempty"`
+	Code         string      `json:"code,omitempty"`
+	Lot          string      `json:"lot,omitempty"`
+	Organisation string      `json:"organisation,omitempty"`
+	Practice     string      `json:"practice,omitempty"`
+	// Withheld: other callers than the back office are not told of the person.
+	Withheld bool `json:"withheld,omitempty"`
+}
+
+// describe reads the last of what a person was given and fits the question.
+func (s *server) describe(ctx context.Context, look people.Shards, q question, person []hit) (recipient, error) {
+	one := recipient{Number: person[0].number, Withheld: isWithheld(person)}
+	var security people.Security
+	var last service.Given
+	err := look(ctx, record.Subject(one.Number), func(r record.Reader) error {
+		patient, known, err := r.Get(people.Key(one.Number))
+		if err != nil {
+			return err
+		}
+		if known {
+			// The search went by a posting. Whether somebody is named does not hang on that alone.
+			standing, err := people.StandingOf(patient)
+			one.Withheld = one.Withheld || err != nil || standing.IsUnusual()
+			security, one.Practice = standing.Security, people.ParticularsOf(patient.Body).Practice
+		}
+		for _, h := range person {
+			security = security.Stricter(h.security)
+			err := look.Having(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error { return s.lastGiven(r, h.under, q, &last) })
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	one.When, one.Code, one.Lot, one.Organisation = timeOf(last), q.code, last.Lot, last.Organisation
+	if codes := codesOf(last); q.code == "" && len(codes) > 0 {
+		one.Code = codes[0]
+	}
+	if one.Withheld || security.Stricter(people.Unrestricted) != people.Unrestricted {
+		one.Organisation, one.Practice = "", ""
+	}
+	return one, err
+}
+
+// lastGiven replaces last with anything later that fits among the records under a number.
+func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last *service.Given) error {
+	for _, source := range s.sources {
+		for rec, err := range r.Scan(record.Subject(under), source.Table) {
+			if err != nil {
+				return err
+			}
+			all := source.Giving(rec)
+			for i, g := range all {
+				if q.fits(documentOf(all[i:i+1])) && !isBefore(timeOf(g), timeOf(*last)) {
+					*last = g
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// timeOf returns the time that a response shows for a dose. For a period that is the start, if there is one.
+func timeOf(g service.Given) string { return cmp.Or(g.When, g.Period.Start, g.Period.End) }
+
+func isBefore(a, b string) bool {
+	first, _ := fhir.ParseDateTime(a) // what is no date is before all
+	second, _ := fhir.ParseDateTime(b)
+	return first.Time.Before(second.Time)
+}

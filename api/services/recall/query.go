@@ -1,0 +1,184 @@
+package recall
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/text/unicode/norm"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+const (
+	// queryName changes with documentFormat. A node that indexes an earlier format does not know the name and declines
+	// the search, so it cannot contribute an incomplete result.
+	queryName = "recall/given/2"
+	// legacyQueryName is the name that nodes of earlier releases send during a rolling upgrade.
+	legacyQueryName = "recall/given"
+	// mostPeople keeps the matches within the 2 MiB of an answer between nodes, at 21 bytes each.
+	mostPeople = 90_000
+	// mostDays is the longest period that the index narrows by. The days of a longer or an open one are checked on the records.
+	mostDays = 366
+)
+
+// question is what is recalled. An empty member fits everything.
+type question struct{ lot, code, from, to string }
+
+// request is a question and one page of its answer.
+type request struct {
+	question
+	after fhir.Number
+	limit int
+}
+
+func invalid(parameter, text string) error {
+	issue := fhir.Refused(400, "invalid", parameter+" "+text)
+	issue.Expression = []string{parameter}
+	return issue
+}
+
+func parseRequest(parameters map[string][]string) (r request, err error) {
+	sent, err := service.Query(parameters, "lot", "medicine", "from", "to", "limit", "after")
+	if err == nil {
+		r.limit, err = service.PageLimit(sent["limit"], 100, 1000)
+	}
+	if issue := new(fhir.Issue); errors.As(err, &issue) {
+		return r, invalid(issue.Expression[0], issue.Diagnostics)
+	}
+	r.question = question{foldLot(sent["lot"]), sent["medicine"], sent["from"], sent["to"]}
+	if system, code, is := strings.Cut(r.code, "|"); is && code != "" && service.NamesProducts(system) {
+		r.code = code
+	}
+	switch {
+	case strings.Contains(norm.NFKC.String(sent["lot"]), ","):
+		return r, invalid("lot", "must be one lot, without a comma: send one request for each lot")
+	case strings.Contains(sent["medicine"], ","):
+		return r, invalid("medicine", "must be one code, without a comma: send one request for each code")
+	case r.lot == "" && sent["lot"] != "":
+		return r, invalid("lot", "has nothing but punctuation and spaces")
+	}
+	if after := sent["after"]; after != "" {
+		last, err := strconv.ParseUint(after[1:], 36, 64)
+		if err != nil || after[0] != 'p' || last > 9_999_999_999 {
+			return r, invalid("after", "must be what an earlier answer had as next")
+		}
+		r.after = fhir.Number(strconv.FormatUint(last+10_000_000_000, 10)[1:])
+	}
+	return r, r.check()
+}
+
+// cursor is where a page ends. It goes into URLs, so it is not written as an NHS number.
+func cursor(last fhir.Number) string {
+	n, _ := strconv.ParseUint(string(last), 10, 64)
+	return "p" + strconv.FormatUint(n, 36)
+}
+
+func (q question) check() error {
+	isDay := func(text string) bool {
+		_, err := time.Parse(time.DateOnly, text)
+		return text == "" || err == nil
+	}
+	switch {
+	case q.lot == "" && q.code == "":
+		return invalid("lot", "or medicine is required")
+	case q.code != "" && !isCode(q.code):
+		return invalid("medicine", "must be one SNOMED CT code, of at most 18 digits")
+	case !isDay(q.from):
+		return invalid("from", "must be a day, as YYYY-MM-DD")
+	case !isDay(q.to):
+		return invalid("to", "must be a day, as YYYY-MM-DD")
+	case q.to != "" && q.from > q.to:
+		return invalid("from", "must not be after to")
+	}
+	return nil
+}
+
+// makeQuery builds the query that another node has sent. It folds the lot again, because earlier releases keep some
+// punctuation.
+func makeQuery(args []byte) (*index.Query, error) {
+	parts := strings.Split(string(args), "\x00")
+	if len(parts) != 4 {
+		return nil, errors.New("recall: not the arguments of a query")
+	}
+	q := question{foldLot(parts[0]), parts[1], parts[2], parts[3]}
+	if err := q.check(); err != nil {
+		return nil, err
+	}
+	return q.query(), nil
+}
+
+func (q question) query() *index.Query {
+	var all []index.Criterion
+	require := func(f index.Field, values ...string) {
+		if values[0] != "" {
+			all = append(all, index.Criterion{Fields: []index.Field{f}, Op: index.Equal, Values: values})
+		}
+	}
+	require(fieldLot, q.lot)
+	require(fieldCode, q.code)
+	if days := daysBetween(q.from, q.to, mostDays); days != nil {
+		require(fieldDay, append(days, anyDay)...)
+	}
+	return &index.Query{
+		Profile: profile(), Any: [][]index.Criterion{all}, Limit: mostPeople,
+		Name: queryName, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
+		Certain: len(all) == 1 && q.from == "" && q.to == "",
+		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.fits(d) },
+		Owner:   &index.Owner{Table: uint8(record.Demographics), Unusual: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
+	}
+}
+
+// fits reports whether a single dose in the document has the lot and the code, and overlaps the period.
+func (q question) fits(d index.Document) bool {
+	hasLot, hasCode := false, false
+	for field, value := range d.All() {
+		switch field {
+		case fieldLot:
+			hasLot = hasLot || value == q.lot
+		case fieldCode:
+			hasCode = hasCode || value == q.code
+		case fieldSpan:
+			first, last, _ := strings.Cut(value, "/")
+			overlaps := (last == "" || last >= q.from) && (q.to == "" || first <= q.to)
+			if overlaps && (hasLot || q.lot == "") && (hasCode || q.code == "") {
+				return true
+			}
+			hasLot, hasCode = false, false
+		}
+	}
+	return false
+}
+
+// A match is one of these letters and the number that the record is under.
+const (
+	matchListed   = "L"
+	matchWithheld = "W"
+	matchMerged   = "M"
+)
+
+// matchOf decides from the attributes of a Patient whether the person may be listed. A person without a Patient has
+// nothing to hide. A vaccination without an NHS number is withheld, under a hash that keeps the match as short as others.
+func matchOf(subject string, attributes []byte) index.Match {
+	if _, ok := fhir.ParseNumber(subject); !ok {
+		sum := sha256.Sum256([]byte(subject))
+		return index.Match{Of: matchWithheld + "-" + base64.RawURLEncoding.EncodeToString(sum[:])[:9], Score: 1}
+	}
+	letter := matchListed
+	if attributes != nil {
+		switch standing, err := people.StandingOf(record.Record{Attributes: attributes}); {
+		case standing.Status.State == people.Superseded:
+			letter = matchMerged
+		case err != nil || standing.IsUnusual():
+			letter = matchWithheld
+		}
+	}
+	return index.Match{Of: letter + subject, Score: 1}
+}

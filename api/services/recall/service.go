@@ -1,0 +1,181 @@
+package recall
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// ErrNotPrepared: a backfill is still running, without which a recall would miss people.
+var ErrNotPrepared = errors.New("recall: older records are being prepared")
+
+// Source is a table whose records say what people were given. The table has to be one of record.Table.IsRecalled.
+type Source struct {
+	Table  record.Table
+	Giving service.Giving
+	// Type is the resource type whose visibility rule covers the records.
+	Type string
+	// Backfill, unless it is empty, names the backfill without which older records do not say all.
+	Backfill string
+}
+
+// Node holds what recalls need from the other services.
+type Node struct {
+	// Sources are the tables of other services. Recalls add submitted activity to them.
+	Sources []Source
+	// Policy decides which resource types a recall finds. Changing that requires a new documentFormat.
+	Policy visibility.Policy
+}
+
+// visibleSources returns all sources, limited to the records whose visibility rule allows recalls. Both the search index
+// and the response are built from them.
+func (n Node) visibleSources() []Source {
+	all := append(slices.Clone(n.Sources), Source{Table: record.Activities, Giving: submitted})
+	for i, source := range all {
+		all[i].Giving = func(rec record.Record) []service.Given {
+			resourceType := source.Type
+			if source.Table == record.Activities {
+				resourceType = activityType(rec)
+			}
+			if !n.Policy.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
+				return nil
+			}
+			return source.Giving(rec)
+		}
+	}
+	return all
+}
+
+// table: a user's token holds no scope of an application's own, so the scopes of the API stand for recall:read.
+var table = access.Table{{Operation: "FindRecipients", Worker: access.Open, Application: access.Open, Privileged: access.Open,
+	Needs: append(access.APIScopes("recall"), "recall:read")}}
+
+// Service declares recalls. since is the cluster version that brought them.
+func (n Node) Service(since int) service.Service {
+	documents := map[record.Table]func(record.Record) index.Document{}
+	for _, source := range n.visibleSources() {
+		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Giving(rec)) }
+	}
+	return service.Service{
+		Name: "recall", Prefix: "/recall/v1", Since: since, Words: fhir.SpineWords, Types: []string{service.PlainJSON}, Access: table,
+		Allow: func(operation string, caller access.Caller) error {
+			if !table.Line(operation).Admits(caller) {
+				return fhir.SpineWords.Forbidden("A recall takes an application or a healthcare worker with the scope recall:read")
+			}
+			return nil
+		},
+		Errors: []service.Row{{Name: "recall.ErrNotPrepared", Is: service.Equals(ErrNotPrepared), Retry: 5 * time.Second, Issue: func(error) *fhir.Issue {
+			return fhir.Refused(503, "transient", "Records from before the upgrade are being prepared for recalls")
+		}}},
+		Stored: service.Stored{
+			Queries:  map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
+			Recalled: service.Recalled{Profile: profile(), Documents: documents},
+		},
+	}
+}
+
+// Serve returns the service's operations.
+func (n Node) Serve(e service.Edge) vertebrav1.RecallServer {
+	return &server{edge: e, sources: n.visibleSources()}
+}
+
+type server struct {
+	vertebrav1.UnsafeRecallServer
+	edge    service.Edge
+	sources []Source
+	// backfilled is set once all records are known to say all.
+	backfilled atomic.Bool
+}
+
+// FindRecipients implements vertebrav1.RecallServer.
+func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipientsRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "FindRecipients", Dated: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		asked, err := parseRequest(service.Parameters(r))
+		if err == nil {
+			err = s.checkBackfills(ctx)
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		began := s.edge.Now()
+		found, err := c.Search(ctx, asked.query())
+		switch {
+		case found.TooMany:
+			return fhir.Answer{}, tooMany()
+		case err != nil:
+			return fhir.Answer{}, err
+		}
+		listed, err := s.recipients(ctx, found)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		everybody, caller := len(listed), c.Caller()
+		backOffice := caller.Mode == access.HealthcareWorker && slices.Contains(caller.Roles, access.BackOfficeRole)
+		listed = slices.DeleteFunc(listed, func(person []hit) bool {
+			_, numbered := fhir.ParseNumber(string(person[0].number))
+			return !numbered || !backOffice && isWithheld(person)
+		})
+		page := struct {
+			AsOf     string      `json:"asOf"`
+			Total    int         `json:"total"`
+			Withheld int         `json:"withheld"`
+			People   []recipient `json:"people"`
+			Next     string      `json:"next,omitempty"`
+		}{AsOf: began.Add(-found.Age).UTC().Format("2006-01-02T15:04:05.000Z"), Total: len(listed), Withheld: everybody - len(listed)}
+
+		listed = slices.DeleteFunc(listed, func(person []hit) bool { return person[0].number <= asked.after })
+		if len(listed) > asked.limit {
+			listed, page.Next = listed[:asked.limit], cursor(listed[asked.limit-1][0].number)
+		}
+		page.People = make([]recipient, len(listed))
+		err = s.edge.Each(ctx, len(listed), readAtOnce, func(ctx context.Context, i int) (err error) {
+			page.People[i], err = s.describe(ctx, found.Look, asked.question, listed[i])
+			return err
+		})
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		page.People = slices.DeleteFunc(page.People, func(one recipient) bool { return one.Withheld && !backOffice })
+		late := len(listed) - len(page.People)
+		page.Total, page.Withheld = page.Total-late, page.Withheld+late
+		for _, one := range page.People {
+			c.About(record.Subject(one.Number))
+		}
+		return service.AnswerJSON(200, page)
+	})
+}
+
+// checkBackfills refuses a recall that would miss people whose records an earlier build wrote.
+func (s *server) checkBackfills(ctx context.Context) error {
+	for _, source := range s.sources {
+		if source.Backfill == "" || s.backfilled.Load() {
+			continue
+		}
+		if done, err := s.edge.Backfilled(ctx, source.Backfill); err != nil {
+			return err
+		} else if !done {
+			return ErrNotPrepared
+		}
+	}
+	s.backfilled.Store(true)
+	return nil
+}
+
+func tooMany() error {
+	return fhir.Refused(400, "too-costly", fmt.Sprintf("More than %d people, or too many records, fit. Give both from and to, at most a year apart, "+
+		"and ask for one period after the other; or give both lot and medicine", mostPeople))
+}

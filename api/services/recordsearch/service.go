@@ -1,0 +1,239 @@
+package recordsearch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// The limits of a search.
+const (
+	mostWords = 10
+	// mostBytes is how much of a person's records is read.
+	mostBytes = 32 << 20
+	// mostHits are listed, each with at most mostPassages of longestPassage bytes.
+	mostHits, mostPassages, longestPassage = 200, 3, 1000
+)
+
+var (
+	words = fhir.SpineWords
+	// table: a user's token holds no scope of an application's own, so the scopes of the API stand for record:search.
+	table = access.Table{{Operation: "SearchRecord", Worker: access.Open, Needs: append(access.APIScopes("record-search"), "record:search")}}
+
+	errTooLarge = errors.New("recordsearch: too much to read")
+)
+
+// Service declares the search for text in a person's record.
+func Service() service.Service {
+	return service.Service{
+		Name: "recordsearch", Prefix: "/record-search/v1", Words: words, Types: []string{service.PlainJSON}, Access: table,
+		Allow: func(operation string, caller access.Caller) error {
+			if !table.Line(operation).Admits(caller) {
+				return words.Forbidden("A record is searched by a healthcare worker with the scope record:search")
+			}
+			return nil
+		},
+	}
+}
+
+// Section is a service's section with the line of its operation.
+type Section struct {
+	service.Section
+	Line access.Line
+}
+
+// Sections are those of other services. Submitted activities are added to them.
+type Sections []Section
+
+// Serve returns the service's operations. The policy decides what the search sees of each resource type.
+func (s Sections) Serve(e service.Edge, policy visibility.Policy) vertebrav1.RecordSearchServer {
+	activities := service.Section{Name: "activities", Read: readActivities,
+		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
+	return &server{edge: e, policy: policy, sections: append(slices.Clip(s), Section{activities, table[0]})}
+}
+
+// readActivities reads the submitted activity under all of the patient's NHS numbers.
+func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
+	return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		for rec, err := range r.Scan(record.Subject(holder.Number), record.Activities) {
+			if err == nil {
+				err = found(service.TextOf(rec.Body))
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+type server struct {
+	vertebrav1.UnsafeRecordSearchServer
+	edge     service.Edge
+	sections Sections
+	policy   visibility.Policy
+}
+
+type (
+	result struct {
+		Number      fhir.Number `json:"nhsNumber"`
+		Total       int         `json:"total"`
+		Hits        []hit       `json:"hits"`
+		NotSearched []refusal   `json:"notSearched"`
+	}
+	hit struct {
+		Section  string   `json:"section"`
+		Type     string   `json:"resourceType"`
+		ID       string   `json:"id,omitempty"`
+		Date     string   `json:"date,omitempty"`
+		Passages []string `json:"passages"`
+	}
+	refusal struct {
+		Section string `json:"section"`
+		Reason  string `json:"reason"`
+	}
+)
+
+// SearchRecord implements vertebrav1.RecordSearchServer.
+func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordRequest) (*httpbody.HttpBody, error) {
+	return s.edge.Serve(ctx, service.Operation{Name: "SearchRecord"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		n, valid := fhir.ReadNumber(r.GetNhsNumber())
+		if !valid {
+			return fhir.Answer{}, words.InvalidNumber()
+		}
+		parameters := service.Parameters(r)
+		delete(parameters, "nhsNumber")
+		content, sections, err := s.parse(parameters)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return c.ReadPerson(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+			found, err := s.search(ctx, c, r, n, content, sections)
+			if errors.Is(err, errTooLarge) {
+				err = words.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results", "The records are larger than 32 MiB: name fewer in sections")
+			}
+			if err != nil {
+				return fhir.Answer{}, err
+			}
+			return service.AnswerJSON(200, found)
+		})
+	})
+}
+
+func (s *server) parse(parameters map[string][]string) (content fhir.Content, sections Sections, err error) {
+	query, err := service.Query(parameters, "_content", "sections")
+	if issue := new(fhir.Issue); errors.As(err, &issue) {
+		return nil, nil, words.BadValue(issue.Expression[0] + " " + issue.Diagnostics)
+	}
+	if content = fhir.ParseContent(query["_content"]); len(content) == 0 || len(content) > mostWords {
+		return nil, nil, words.BadValue(fmt.Sprintf("_content must have 1 to %d words of letters or digits", mostWords))
+	}
+	named := strings.Fields(strings.ToLower(strings.ReplaceAll(query["sections"], ",", " ")))
+	var known []string
+	for _, section := range s.sections {
+		if known = append(known, section.Name); len(named) == 0 || slices.Contains(named, section.Name) {
+			sections = append(sections, section)
+		}
+	}
+	if slices.ContainsFunc(named, func(name string) bool { return !slices.Contains(known, name) }) {
+		return nil, nil, words.BadValue("sections must be some of " + strings.Join(known, ", "))
+	}
+	return content, sections, nil
+}
+
+// search searches some sections of the patient with NHS number n. r is a view of the patient's shard.
+func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, content fhir.Content, sections Sections) (result, error) {
+	found := result{Number: n, Hits: []hit{}, NotSearched: []refusal{}}
+	holder, err := people.HolderOf(r, n)
+	switch {
+	case err != nil:
+		return found, err
+	case holder.Into != "":
+		return found, &people.SupersededError{By: holder.Into}
+	case !holder.Known || holder.Invalidated:
+		return found, words.NotFound("No person has this NHS number")
+	}
+	concealed, read := holder.Concealed.From(c.Caller()), 0
+	for _, section := range sections {
+		match := func(t service.Text, rule visibility.Rule) error {
+			if read += len(t.JSON); read > mostBytes {
+				return errTooLarge
+			}
+			shown, err := rule.Show(visibility.RecordSearch, concealed, t.JSON)
+			if err != nil || !content.In(shown) {
+				return cmp.Or(err, ctx.Err())
+			}
+			passages := content.Passages(shown, mostPassages)
+			for i, passage := range passages {
+				if len(passage) > longestPassage {
+					passages[i] = strings.ToValidUTF8(passage[:longestPassage], "") + "..."
+				}
+			}
+			found.Hits = append(found.Hits, hit{section.Name, t.Type, t.ID, t.Date, passages})
+			return nil
+		}
+		err := s.readVisible(ctx, c, r, n, section, concealed.Security(), match)
+		if issue := new(fhir.Issue); errors.As(err, &issue) {
+			found.NotSearched = append(found.NotSearched, refusal{section.Name, cmp.Or(issue.Diagnostics, issue.Coding.Display, "Refused")})
+		} else if err != nil {
+			return found, err
+		}
+	}
+	// Dates and times order as text, but for times of one day in different zones.
+	slices.SortStableFunc(found.Hits, func(a, b hit) int { return cmp.Compare(b.Date, a.Date) })
+	found.Total, found.Hits = len(found.Hits), found.Hits[:min(len(found.Hits), mostHits)]
+	return found, nil
+}
+
+// readVisible calls found for each record of a section that its visibility rule lets the caller search. It returns an
+// *fhir.Issue if the caller may not search the section, whether or not the patient has such records.
+func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section,
+	security people.Security, found func(service.Text, visibility.Rule) error) (err error) {
+	rules := map[string]visibility.Rule{}
+	var pointedTo targets
+	for _, resourceType := range section.Types {
+		rule := s.policy.Rule(resourceType)
+		if !rule.Allows(visibility.RecordSearch, security) {
+			continue
+		}
+		if rules[resourceType] = rule; rule.NeedsPointer && pointedTo == nil {
+			if pointedTo, err = s.pointerTargets(ctx, c, r, n); err != nil {
+				return err
+			}
+		}
+	}
+	if len(rules) == 0 {
+		return words.Forbidden("The " + section.Name + " of a restricted person are not shown")
+	}
+	return s.read(ctx, c, r, n, section, func(t service.Text) error {
+		rule, visible := rules[t.Type]
+		if !visible || rule.NeedsPointer && !pointedTo[targetKey(t.Type, t.ID)] {
+			return nil
+		}
+		return found(t, rule)
+	})
+}
+
+// read calls found for each record of a section, if the caller may use the operation that reads such records.
+func (s *server) read(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section, found func(service.Text) error) error {
+	switch {
+	case !section.Line.Admits(c.Caller()) || s.edge.Strict() && !section.Line.Within(c.Caller()):
+		return words.Forbidden("The caller's token or role is not for these records")
+	case section.Enabled == nil || section.Enabled():
+		return section.Read(ctx, c, r, n, found)
+	}
+	return nil
+}

@@ -1,0 +1,190 @@
+package referrals
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// Bounds of the notes of where a person has sought help (contract 8).
+const (
+	contactsShown = 96 * time.Hour
+	contactsKept  = 30 * 24 * time.Hour
+	maxContacts   = 100
+	// contactAhead is how far in the future a contact may begin: clients have clocks and time zones of their own.
+	contactAhead = 24 * time.Hour
+)
+
+// contact is one time that a person has sought help.
+type contact struct {
+	ID     string      `json:"id"`
+	Time   time.Time   `json:"time"`
+	Status string      `json:"status"`
+	Class  fhir.Coding `json:"class"`
+	// Service, Organisation and Name say where.
+	Service      string `json:"service"`
+	Organisation string `json:"organisation"`
+	Name         string `json:"name,omitempty"`
+	UseCase      string `json:"useCase,omitempty"`
+}
+
+// classOf is the class of an Encounter, which FHIR requires.
+func classOf(encounter *fhir.Value) *fhir.Value {
+	class := encounter.Get("class")
+	if class.Get("code").Str() == "" {
+		return coding("http://terminology.hl7.org/CodeSystem/v3-NullFlavor", "UNK")
+	}
+	return fhir.Object("system", optional(fhir.Shortened(class.Get("system").Str())), "code", fhir.Shortened(class.Get("code").Str()))
+}
+
+// contactAt is the contact that an Encounter at a service tells of. Without a usable start it is now.
+func contactAt(at provider, encounter *fhir.Value, id, useCase string, now time.Time) contact {
+	class := classOf(encounter)
+	c := contact{ID: id, Time: now, Status: encounter.Get("status").Str(), Class: fhir.Coding{System: class.Get("system").Str(), Code: class.Get("code").Str()},
+		Service: at.Service, Organisation: at.Organisation, Name: fhir.Shortened(at.resource.Get("name").Str()), UseCase: useCase}
+	if start, ok := fhir.ParseDateTime(encounter.Get("period").Get("start").Str()); ok && start.Time.Year() >= 1970 && start.Time.Before(now.Add(contactAhead)) {
+		c.Time = start.Time
+	}
+	return c
+}
+
+func contactsKey(person record.Subject) record.Key {
+	return record.Key{Subject: person, Table: record.CareContacts}
+}
+
+// keepContacts adds to a mutation that its person has these contacts more, and loses those that are too old or too many.
+func keepContacts(r record.Reader, m *record.Mutation, now time.Time, more ...contact) error {
+	var all []contact
+	rec, err := read(r, m, contactsKey(m.Subject))
+	if err == nil && rec.Version != 0 {
+		err = decode(rec.Body, &all)
+	}
+	all = slices.DeleteFunc(append(more, all...), func(c contact) bool { return !c.Time.Add(contactsKept).After(now) })
+	slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
+	write := record.Write{Key: rec.Key}
+	if all = all[:min(len(all), maxContacts)]; len(all) > 0 {
+		// A version that begins anew after a deletion could meet the condition of a rule that has read an older record.
+		write.Version = max(rec.Version+1, uint64(now.UnixMicro()))
+		write.Body, write.Postings = encode(all), due(all[len(all)-1].Time.Add(contactsKept))
+	}
+	m.Writes = append(m.Writes, write)
+	return err
+}
+
+// trimContacts is the timer of a person's contacts.
+func trimContacts(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+	m := record.Mutation{Subject: key.Subject}
+	return m, keepContacts(r, &m, now)
+}
+
+// resource is the contact as an Encounter. Without place it does not say where.
+func (c contact) resource(n fhir.Number, place bool) *fhir.Value {
+	encounter := fhir.Object("resourceType", "Encounter", "id", c.ID, "status", c.Status, "class", fhir.Object("system", optional(c.Class.System), "code", c.Class.Code),
+		"subject", fhir.Object("identifier", identifier(people.NumberSystem, string(n))), "period", fhir.Object("start", timestamp(c.Time)))
+	if c.UseCase != "" {
+		encounter.Set("type", fhir.Array(concept(coding(useCaseSystem, c.UseCase))))
+	}
+	if place {
+		encounter.Set("serviceType", concept(coding("https://fhir.nhs.uk/CodeSystem/dos-id", c.Service)))
+		encounter.Set("serviceProvider", fhir.Object("identifier", identifier(odsSystem, c.Organisation), "display", optional(c.Name)))
+	}
+	return encounter
+}
+
+// providing returns the caller's own service. Contacts are for organisations that have one.
+func (c *call) providing(ctx context.Context) (provider, error) {
+	own, err := c.ownProvider(ctx)
+	if err == nil && own.resource == nil {
+		err = forbidden("Encounters are for organisations that provide a registered service")
+	}
+	return own, err
+}
+
+// NoteEncounter implements vertebrav1.ReferralsServer.
+func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, operation{name: "NoteEncounter", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+		own, err := c.providing(ctx)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		sent, err := parseResource(c.body, "Encounter")
+		status, number := sent.Get("status").Str(), identifierIn(sent.Get("subject").Get("identifier"), people.NumberSystem)
+		n, valid := fhir.ReadNumber(number)
+		start, dated := fhir.ParseDateTime(sent.Get("period").Get("start").Str())
+		switch {
+		case err != nil:
+			return fhir.Answer{}, err
+		case status == "" || number == "" || sent.Get("class").Get("code").Str() == "" || sent.Get("period").Get("start") == nil:
+			return fhir.Answer{}, badContent("required", "An Encounter has status, class, period.start, and an NHS number in subject.identifier")
+		case !among("planned arrived triaged in-progress onleave finished cancelled entered-in-error unknown", status):
+			return fhir.Answer{}, badContent("value", "status is not that of an Encounter")
+		case !valid:
+			return fhir.Answer{}, badContent("value", "The NHS number is not ten digits with the right check digit")
+		case !dated || start.Time.Year() < 1970 || !start.Time.Before(c.now.Add(contactAhead)):
+			return fhir.Answer{}, badContent("value", "period.start must be a date or a time that is not in the future")
+		}
+		p, err := c.personOf(ctx, c.current, n, nil)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		noted := contactAt(own, sent, derivedID(string(c.request[:])), "", c.now)
+		return c.decide(ctx, record.Subject(p.Number), func(r record.Reader, m *record.Mutation) error {
+			return cmp.Or(p.living(), keepContacts(r, m, c.now, noted))
+		}, func(record.Outcome) fhir.Answer {
+			return fhir.Answer{Status: 200, Body: noted.resource(p.Number, true).JSON()}
+		})
+	})
+}
+
+// SearchEncounters implements vertebrav1.ReferralsServer. Of a restricted person it says when, and where only to the organisation that was asked for help.
+func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncountersRequest) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, operation{name: "SearchEncounters"}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+		sent := parameters(service.Parameters(r))
+		_, refused := c.providing(ctx)
+		n, unnamed := sent.person()
+		date, err := sent.one("date", false)
+		if err := cmp.Or(refused, unnamed, err); err != nil {
+			return fhir.Answer{}, err
+		}
+		set := searchset{kind: "Encounter", query: map[string][]string{"patient:identifier": {people.NumberSystem + "|" + string(n)}}}
+		since := c.now.Add(-contactsShown)
+		if date != "" {
+			text, bounded := strings.CutPrefix(withPlus(date), "ge")
+			first, ok := fhir.ParseDateTime(text)
+			if !bounded || !ok {
+				return fhir.Answer{}, badRequest("value", "The parameter date must be ge and a date or time")
+			}
+			since, set.query["date"] = first.Time, []string{withPlus(date)}
+		}
+		var all []contact
+		p, err := c.personOf(ctx, c.Look, n, func(r record.Reader, under fhir.Number, _ []state) error {
+			var some []contact
+			rec, found, err := r.Get(contactsKey(record.Subject(under)))
+			if found {
+				err = decode(rec.Body, &some)
+			}
+			all = append(all, some...)
+			return err
+		})
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
+		for _, one := range all {
+			if !one.Time.Before(since) && one.Time.Add(contactsKept).After(c.now) {
+				set.matches = append(set.matches, one.resource(p.Number, p.Concealed.From(c.Caller()) == nil || one.Organisation == c.organisation))
+			}
+		}
+		return s.found(set), nil
+	})
+}

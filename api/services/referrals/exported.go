@@ -1,0 +1,25 @@
+package referrals
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// Exported declares that exports have referrals and bookings, with their current status.
+func Exported() service.Exported {
+	return service.Exported{Table: record.Referrals, Types: []string{referral, appointment},
+		Resources: func(r record.Reader, rec record.Record) ([]service.Resource, error) {
+			if rec.Key.Rest == "" {
+				return nil, nil
+			}
+			var s state
+			if err := decode(rec.Body, &s); err != nil {
+				return nil, err
+			}
+			resource, err := s.resource(r)
+			if err != nil {
+				return nil, err
+			}
+			return []service.Resource{{Type: s.Kind, ID: s.ID, Body: resource.JSON()}}, nil
+		}}
+}

@@ -1,0 +1,178 @@
+package referrals
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+const (
+	// workflow is that of the messages in mailboxes.
+	workflow = "BARS_MESSAGE"
+
+	// eventMessage has the rest of the key of a message that was kept. eventEnded has the id of a referral or booking that
+	// a death has ended.
+	eventMessage = "referral-message"
+	eventEnded   = "referral-ended"
+
+	// partBytes is the size of the parts of a message that is larger than service.MaxNoticeBytes.
+	partBytes = 256 << 10
+	// partWait is how long parts wait for the mutation of their message.
+	partWait = 24 * time.Hour
+)
+
+// letter is a message for one mailbox. All but the Bundle is in the attributes of its record.
+type letter struct {
+	key    record.Key
+	bundle []byte
+
+	Mailbox string `json:"mailbox,omitempty"`
+	LocalID string `json:"localId"`
+	Subject string `json:"subject"`
+	Parts   int    `json:"parts,omitempty"`
+	// Headers are those of the request that say who sent it, and why.
+	Headers map[string]string `json:"headers,omitempty"`
+}
+
+func (l letter) parts() service.Parts {
+	return service.Parts{Table: l.key.Table, ID: l.key.Rest, Count: l.Parts}
+}
+
+// prepare makes the letter of a Bundle about a referral or booking, and writes its parts if it is large.
+func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fhir.Value, to party) (letter, error) {
+	name, err := service.NewUUID(s.edge.Random())
+	if err != nil {
+		return letter{}, err
+	}
+	l := letter{
+		key:     record.Key{Subject: t.next.person(), Table: record.ReferralMessages, Rest: t.next.ID + "/" + name},
+		Mailbox: to.Mailbox, LocalID: bundle.Get("id").Str(), Subject: t.event + "|" + t.reason + "|" + t.status, Headers: map[string]string{},
+	}
+	for _, name := range [...]string{"X-Request-Id", "X-Correlation-Id", "NHSD-Requesting-Practitioner", "NHSD-Requesting-Software", "use-context"} {
+		if value := c.Header(name); value != "" {
+			l.Headers[name] = value
+		}
+	}
+	if l.bundle, err = t.person.Concealed.JSON(bundle.JSON()); err != nil || len(l.bundle) <= service.MaxNoticeBytes {
+		return l, err
+	}
+	for part := range slices.Chunk(l.bundle, partBytes) {
+		write := record.Write{Key: l.parts().Key(l.key.Subject, l.Parts), Version: 1, Body: part, Postings: due(c.now.Add(partWait))}
+		err := s.edge.Change(ctx, l.key.Subject, func(record.Reader) (record.Mutation, error) {
+			return record.Mutation{Subject: l.key.Subject, Writes: []record.Write{write}}, nil
+		})
+		if err != nil {
+			return l, err
+		}
+		l.Parts++
+	}
+	l.bundle = nil
+	return l, nil
+}
+
+// send adds to a mutation that the letter is kept, and the event that delivers it.
+func (l letter) send(m *record.Mutation) {
+	m.Writes = append(m.Writes, record.Write{Key: l.key, Version: 1, Attributes: encode(l), Body: l.bundle})
+	if l.Mailbox != "" {
+		m.Events = append(m.Events, record.Event{Type: eventMessage, Subject: l.key.Subject, Body: []byte(l.key.Rest)})
+	}
+}
+
+// sweepPart is the timer of a part: it stays if its message was sent, and goes otherwise.
+func sweepPart(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+	message := key
+	message.Rest = key.Rest[:max(0, strings.LastIndexByte(key.Rest, '/'))]
+	if _, sent, err := r.Get(message); err != nil {
+		return record.Mutation{}, err
+	} else if !sent {
+		return forget(r, key, now)
+	}
+	part, _, err := r.Get(key)
+	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key, Version: part.Version + 1, Body: bytes.Clone(part.Body)}}}, err
+}
+
+// told is service.Service.Told. A record that cannot be decoded makes no notice: an error would hold up the shard's later events.
+func told(r record.Reader, e service.Event) (notices []service.Notice, err error) {
+	notice := service.Notice{ID: "referrals/" + e.Place, Workflow: workflow, ContentType: contentType, Parts: service.Parts{Table: record.ReferralMessages}}
+	switch e.Type {
+	case eventMessage:
+		l := letter{key: record.Key{Subject: e.Subject, Table: record.ReferralMessages, Rest: string(e.Body)}}
+		rec, found, err := r.Get(l.key)
+		if err != nil || !found || decode(rec.Attributes, &l) != nil {
+			return nil, err
+		}
+		notice.Mailbox, notice.LocalID, notice.Subject, notice.Body, notice.Parts = l.Mailbox, l.LocalID, l.Subject, bytes.Clone(rec.Body), l.parts()
+		return []service.Notice{notice}, nil
+	case eventEnded:
+		var s state // it is final
+		rec, found, err := r.Get(stateKey(e.Subject, string(e.Body)))
+		if err != nil || !found || decode(rec.Body, &s) != nil {
+			return nil, err
+		}
+		event := referralRequest
+		if s.Kind == appointment {
+			event = bookingRequest
+		}
+		for _, side := range s.sides() {
+			if side.to.Mailbox == "" {
+				continue
+			}
+			side.id, side.event, side.reason = derivedID(s.ID, "ended", side.to.name()), event, "update"
+			notice.ID = "referrals/" + e.Place + "/" + side.to.name()
+			notice.Mailbox, notice.LocalID, notice.Subject = side.to.Mailbox, side.id, event+"|update|"+s.Status
+			notice.Body = s.message(side, s.over(s.outline())).JSON() // the content may be too large, and both sides have it
+			notices = append(notices, notice)
+		}
+	}
+	return notices, nil
+}
+
+// outline is the resource as far as the state knows it: enough to tell which referral or booking is meant.
+func (s state) outline() *fhir.Value {
+	patient := patientReference(fhir.Number(s.Number))
+	if s.Kind == referral {
+		return fhir.Object("resourceType", referral, "intent", "plan", "subject", patient,
+			"category", fhir.Array(concept(coding(categorySystem, s.Category), coding(useCaseSystem, s.UseCase))))
+	}
+	return fhir.Object("resourceType", appointment, "start", timestamp(s.Start), "end", timestamp(s.End),
+		"slot", fhir.Array(fhir.Object("reference", "Slot/"+s.Slot)), "participant", fhir.Array(fhir.Object("actor", patient, "status", "accepted")))
+}
+
+// sides are the envelopes that tell both sides of what neither has done, each in the other's name.
+func (s state) sides() []envelope {
+	both := []envelope{{from: s.Sender, to: s.Receiver}, {from: s.Receiver, to: s.Sender}}
+	if s.Sender.is(s.Receiver) {
+		return both[:1]
+	}
+	return both
+}
+
+// message returns the Bundle for a change that no client sent as a message. It modifies focus.
+func (s state) message(e envelope, focus *fhir.Value) *fhir.Value {
+	patient := fhir.Object("resourceType", "Patient", "id", derivedID(e.id, "patient"))
+	if !s.unidentified() {
+		patient.Set("identifier", fhir.Array(identifier(people.NumberSystem, s.Number)))
+	}
+	for _, reference := range patientReferences(focus) {
+		if isPatientReference(reference) {
+			reference.Set("reference", fhir.NewString("urn:uuid:"+patient.Get("id").Str()))
+		}
+	}
+	return e.message(timestamp(s.Changed), focus, patient)
+}
+
+// patientReferences are those of a ServiceRequest or Appointment that may be to its person.
+func patientReferences(focus *fhir.Value) []*fhir.Value {
+	all := []*fhir.Value{focus.Get("subject")}
+	for _, participant := range focus.Get("participant").List() {
+		all = append(all, participant.Get("actor"))
+	}
+	return fhir.Array(all...).Items
+}

@@ -1,0 +1,174 @@
+package referrals
+
+import (
+	"encoding/base64"
+	"mime"
+	"regexp"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+)
+
+// The systems of identifiers and codes.
+const (
+	serviceSystem  = "https://fhir.nhs.uk/Id/dos-service-id"
+	odsSystem      = "https://fhir.nhs.uk/Id/ods-organization-code"
+	eventSystem    = "https://fhir.nhs.uk/CodeSystem/message-events-bars"
+	reasonSystem   = "https://fhir.nhs.uk/CodeSystem/message-reason-bars"
+	categorySystem = "https://fhir.nhs.uk/CodeSystem/message-category-servicerequest"
+	useCaseSystem  = "https://fhir.nhs.uk/CodeSystem/usecases-categories-bars"
+)
+
+var (
+	// idForm is that of a FHIR id, and of the number of a service.
+	idForm  = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
+	odsForm = regexp.MustCompile(`^[A-Za-z0-9]{1,20}$`)
+)
+
+// headers is what an application says of itself and of the service that it means.
+type headers struct{ organisation, target string }
+
+// readHeaders checks the ids of a request, and for an application its organisation and target.
+func readHeaders(header access.Headers, caller access.Caller, targeted bool) (h headers, err error) {
+	for _, name := range [...]string{"X-Request-Id", "X-Correlation-Id"} {
+		switch id := header.Get(name); {
+		case id == "":
+			return h, badRequest("required", "The header "+name+" is missing")
+		case !fhir.IsUUID(id):
+			return h, badRequest("value", "The header "+name+" must be a UUID")
+		}
+	}
+	if !isApplication(caller) {
+		return h, nil
+	}
+
+	sent := header.Get("NHSD-End-User-Organisation")
+	organisation, _ := fromBase64(sent)
+	switch code := identifierIn(organisation.Get("identifier"), odsSystem); {
+	case sent == "":
+		return h, badRequest("required", "The header NHSD-End-User-Organisation is missing")
+	case !odsForm.MatchString(code):
+		return h, badRequest("value", "The header NHSD-End-User-Organisation must be base64 of an Organization with an ODS code")
+	case !strings.EqualFold(code, caller.Organisation):
+		return h, forbidden("The header NHSD-End-User-Organisation must name the organisation of the access token")
+	}
+	if h.organisation = strings.ToUpper(caller.Organisation); !targeted {
+		return h, nil
+	}
+
+	sent = header.Get("NHSD-Target-Identifier")
+	target, encoded := fromBase64(sent)
+	switch h.target = identifierIn(target, serviceSystem); {
+	case sent == "":
+		return h, badRequest("required", "The header NHSD-Target-Identifier is missing")
+	case !encoded:
+		return h, refuse(400, "BAD_REQUEST", "invalid", "The header NHSD-Target-Identifier is not base64")
+	case !idForm.MatchString(h.target):
+		return h, refuse(400, "BAD_REQUEST", "structure", `The header NHSD-Target-Identifier must be base64 of {"system":"`+serviceSystem+`","value":"NUMBER"}`)
+	}
+	return h, nil
+}
+
+// fromBase64 reads JSON in base64 of either alphabet, padded or not. The value is nil where what was encoded is no JSON.
+func fromBase64(text string) (value *fhir.Value, encoded bool) {
+	text = strings.NewReplacer("-", "+", "_", "/").Replace(strings.TrimRight(text, "="))
+	plain, err := base64.RawStdEncoding.DecodeString(text)
+	if err != nil {
+		return nil, false
+	}
+	value, _ = fhir.ParseJSON(plain)
+	return value, true
+}
+
+func isJSON(contentType string) bool {
+	kind, _, _ := mime.ParseMediaType(contentType)
+	return kind == "application/fhir+json" || kind == "application/json"
+}
+
+// plainSystem is one spelling for all that public examples have of a system: http and https, /id/ and /Id/.
+func plainSystem(system string) string {
+	return strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(system, "https://"), "http://"))
+}
+
+// asList is the items of a list, or the value itself: public examples have both where FHIR has one.
+func asList(v *fhir.Value) []*fhir.Value {
+	if v == nil || v.Kind == fhir.KindArray {
+		return v.List()
+	}
+	return []*fhir.Value{v}
+}
+
+// identifierIn is the value of the first identifier of a system; "" for none.
+func identifierIn(identifiers *fhir.Value, system string) string {
+	for _, id := range asList(identifiers) {
+		if plainSystem(id.Get("system").Str()) == plainSystem(system) {
+			return id.Get("value").Str()
+		}
+	}
+	return ""
+}
+
+// codesIn are the codes of a system in concepts; of every system for "".
+func codesIn(concepts *fhir.Value, system string) (codes []string) {
+	for _, concept := range asList(concepts) {
+		for _, coding := range asList(concept.Get("coding")) {
+			if system == "" || plainSystem(coding.Get("system").Str()) == plainSystem(system) {
+				codes = append(codes, coding.Get("code").Str())
+			}
+		}
+	}
+	return codes
+}
+
+// tokenIn is the value of SYSTEM|VALUE where that is the system; "" otherwise.
+func tokenIn(token, system string) string {
+	if sent, value, _ := strings.Cut(token, "|"); plainSystem(sent) == plainSystem(system) {
+		return value
+	}
+	return ""
+}
+
+// instant reads a time with its offset.
+func instant(text string) (time.Time, bool) {
+	d, ok := fhir.ParseDateTime(text)
+	return d.Time, ok && d.Offset != "" && d.Time.Year() >= 1970 && d.Time.Year() <= 9999
+}
+
+func timestamp(t time.Time) string { return string(fhir.AppendTimestamp(nil, t)) }
+
+// parameters are those of a search.
+type parameters map[string][]string
+
+// one is the value of a parameter that may come once; "" where it is absent and not required.
+func (p parameters) one(name string, required bool) (string, error) {
+	switch value := strings.TrimSpace(strings.Join(p[name], "")); {
+	case len(p[name]) > 1:
+		return "", badRequest("value", "The parameter "+name+" must come once")
+	case value == "" && required:
+		return "", badRequest("required", "The parameter "+name+" is missing")
+	default:
+		return value, nil
+	}
+}
+
+// person reads patient:identifier.
+func (p parameters) person() (fhir.Number, error) {
+	token, err := p.one("patient:identifier", true)
+	if err != nil {
+		return "", err
+	}
+	if strings.Contains(token, "|") {
+		token = tokenIn(token, people.NumberSystem)
+	}
+	n, ok := fhir.ReadNumber(token)
+	if !ok {
+		return "", badRequest("value", "The parameter patient:identifier must be "+people.NumberSystem+"| and a valid NHS number")
+	}
+	return n, nil
+}
+
+// withPlus restores the sign of an offset that a client has not escaped in a query.
+func withPlus(value string) string { return strings.ReplaceAll(value, " ", "+") }

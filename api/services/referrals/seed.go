@@ -1,0 +1,44 @@
+package referrals
+
+import (
+	"context"
+	"encoding/json"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// seedFixtures registers three services where a seed asks for the sandbox's own mailboxes (contract 11).
+func seedFixtures(seed service.Seed) (service.Seeding, error) {
+	var mailboxes json.RawMessage
+	err := seed.Take("mailboxes", &mailboxes)
+	return func(ctx context.Context, change service.Change) error {
+		if string(mailboxes) != `"fixtures"` {
+			return nil
+		}
+		return service.SeedAt("seed.mailboxes", change(ctx, registerSubject, func(r record.Reader) (record.Mutation, error) {
+			m := record.Mutation{Subject: registerSubject}
+			for _, f := range [...]struct{ number, name, organisation, mailbox string }{
+				{"2000099991", "Halifax Urgent Treatment Centre", "X26", "X26ABC1"},
+				{"2000099992", "West Yorkshire 111", "X27", "X26ABC3"},
+				{"2000099993", "The Simple Pharmacy", "A83008", "A83008OT001"},
+			} {
+				owner := fhir.Object("identifier", identifier(odsSystem, f.organisation))
+				endpoint := fhir.Object("resourceType", endpoints.kind, "status", "active",
+					"connectionType", coding("http://terminology.hl7.org/CodeSystem/endpoint-connection-type", "hl7-fhir-msg"),
+					"payloadType", fhir.Array(concept(coding("http://terminology.hl7.org/CodeSystem/endpoint-payload-type", "bars"))),
+					endpoints.owner, owner, "address", "mesh://"+f.mailbox)
+				provided := fhir.Object("resourceType", services.kind, "identifier", fhir.Array(identifier(serviceSystem, f.number)), "active", true,
+					services.owner, owner, "name", f.name, "endpoint", fhir.Array(fhir.Object("reference", "Endpoint/"+f.number)))
+				if err := endpoints.replace(r, &m, f.number, endpoint, seed.Now); err != nil {
+					return m, err
+				}
+				if err := services.replace(r, &m, f.number, provided, seed.Now); err != nil {
+					return m, err
+				}
+			}
+			return m, nil
+		}))
+	}, err
+}

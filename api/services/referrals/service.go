@@ -1,0 +1,176 @@
+package referrals
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+const (
+	prefix      = "/booking-and-referral/FHIR/R4"
+	apiName     = "booking-and-referral"
+	contentType = "application/fhir+json"
+	// answerTime bounds a call (contract 10).
+	answerTime = 5 * time.Second
+)
+
+// Node is what the service needs of the node that it runs on.
+type Node struct {
+	// Pointers keeps the record locator's pointers to referrals and bookings.
+	Pointers service.Pointers
+	// Post says whose a mailbox is.
+	Post service.Post
+	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
+	AcceptsUnidentified func() bool
+}
+
+// Service declares referrals and bookings. since is the cluster version that brought them.
+func Service(since int, n Node) service.Service {
+	return service.Service{
+		Name: "referrals", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{contentType, "application/json"},
+		Access: table, Capability: capabilities(), PlainStatus: true, Seed: seedFixtures,
+		Errors:  []service.Row{service.Corrupt("referrals.ErrCorrupt", ErrCorrupt)},
+		Stored:  service.Stored{Queries: map[string]index.QueryMaker{openQuery: openAt}},
+		Notices: workflow, Told: told, Follow: n.endAtDeath,
+		Timers: map[record.Table]service.Timer{
+			record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,
+			record.BookingRefusals: forget, record.ReferralRequests: forget,
+		},
+	}
+}
+
+// table: applications may come to every operation. Which service, referral or booking is theirs the operations decide.
+var table = func() (lines access.Table) {
+	for _, name := range []string{
+		"SendReferralMessage", "SearchReferrals", "ReadReferral", "SearchAppointments", "ReadAppointment", "CreateAppointment", "UpdateAppointment",
+		"SearchSlots", "OfferSlots", "DeleteSlot", "SearchEncounters", "NoteEncounter", "SearchMessageDefinitions",
+		"SearchHealthcareServices", "CreateHealthcareService", "ReadHealthcareService", "PutHealthcareService", "DeleteHealthcareService",
+		"SearchEndpoints", "CreateEndpoint", "ReadEndpoint", "PutEndpoint", "DeleteEndpoint",
+	} {
+		line := access.Line{Operation: name, Application: access.Open, Privileged: access.Open, APIs: []string{apiName}}
+		switch name {
+		case "ReadReferral", "ReadAppointment":
+			line.Worker, line.Patient = access.Open, access.Own
+		case "SearchReferrals", "SearchAppointments", "UpdateAppointment":
+			line.Patient = access.Own
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}()
+
+// Serve returns the service's operations.
+func (n Node) Serve(e service.Edge) vertebrav1.ReferralsServer { return &server{edge: e, Node: n} }
+
+type server struct {
+	vertebrav1.UnsafeReferralsServer
+	Node
+	edge service.Edge
+}
+
+// call is a call that has been admitted.
+type call struct {
+	service.Call
+	// organisation is the ODS code of an application's; "" for a user.
+	organisation string
+	// target is the service that an application means; the zero one for the register and for users.
+	target provider
+	// body is the request's, and request what a retry is recognised by.
+	body    []byte
+	request record.RequestID
+	now     time.Time
+	// current reads linearizably, whatever freshness the client has asked for.
+	current people.Shards
+}
+
+// operation is service.Operation with what the headers have to say.
+type operation struct {
+	name   string
+	writes bool
+	body   *httpbody.HttpBody
+	// id is that of the path.
+	id string
+	// register: the operation needs no target.
+	register bool
+}
+
+// serve checks the headers in the order of contract 2, and has the call answered.
+func (s *server) serve(ctx context.Context, o operation, answer func(context.Context, *call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+	var sent headers
+	admit := func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
+		caller, err := identify()
+		switch line := table.Line(o.name); {
+		case service.Is[*access.Refusal](err) && header.Get("Authorization") == "":
+			return caller, refuse(401, "SEND_UNAUTHORIZED", "unknown", "The request has no access token")
+		case service.Is[*access.Refusal](err):
+			return caller, refuse(401, "SEND_UNAUTHORIZED", "security", "The access token is invalid or has expired")
+		case err != nil:
+			return caller, err
+		case !line.Admits(caller) || caller.Roleless || caller.Mode == access.Patient && !caller.Proved():
+			return caller, forbidden("This kind of caller may not use the operation")
+		case !line.Within(caller) && (s.edge.Strict() || isApplication(caller)):
+			return caller, forbidden("The access token has no scope for " + apiName)
+		}
+		sent, err = readHeaders(header, caller, !o.register)
+		return caller, err
+	}
+	general := service.Operation{Name: o.name, Writes: o.writes, Body: o.body, Uncorrelated: true, Admit: admit}
+	return s.edge.Serve(ctx, general, func(ctx context.Context, admitted service.Call) (fhir.Answer, error) {
+		ctx, cancel := context.WithTimeout(ctx, answerTime)
+		defer cancel()
+		admitted.OnBehalfOf(sent.organisation + admitted.Caller().Patient)
+		c := &call{Call: admitted, organisation: sent.organisation, body: o.body.GetData(), now: s.edge.Now(), current: admitted.Steps().Look}
+		c.request = c.RequestOn(o.id, c.body)
+		if sent.target != "" {
+			var err error
+			if c.target, err = c.provider(ctx, sent.target, noService()); err != nil {
+				return fhir.Answer{}, err
+			}
+		}
+		if o.body != nil && !isJSON(o.body.GetContentType()) {
+			return fhir.Answer{}, fhir.SpineWords.UnsupportedType(contentType)
+		}
+		return answer(ctx, c)
+	})
+}
+
+func isApplication(c access.Caller) bool {
+	return slices.Contains([]access.Mode{access.Application, access.PrivilegedApplication}, c.Mode)
+}
+
+// decide has a rule's mutation made under the call's request id. The rule adds to the mutation and sets its outcome,
+// from which answer makes the answer: the first time and for a retry.
+func (c *call) decide(ctx context.Context, subject record.Subject, rule func(record.Reader, *record.Mutation) error, answer func(record.Outcome) fhir.Answer) (fhir.Answer, error) {
+	return c.Decide(ctx, subject, c.request, func(r record.Reader) (fhir.Decision, error) {
+		m := record.Mutation{Subject: subject, Request: c.request, Outcome: record.Outcome{Status: 200, Subject: subject}}
+		if err := rule(r, &m); err != nil {
+			return fhir.Decision{}, err
+		}
+		return fhir.Decision{Mutation: m, Answer: answer(m.Outcome)}, nil
+	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return answer(o), nil })
+}
+
+// read reads a record, and makes a mutation conditional on it. One that is absent has its key and version 0.
+func read(r record.Reader, m *record.Mutation, key record.Key) (record.Record, error) {
+	rec, _, err := r.Get(key)
+	rec.Key = key
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
+	return rec, err
+}
+
+// forget is the timer of records that are only kept for a while.
+func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+}
+
+func due(at time.Time) []record.Posting { return []record.Posting{record.Due(at)} }

@@ -1,0 +1,329 @@
+package referrals
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// The two kinds of record, by their resourceType.
+const (
+	referral    = "ServiceRequest"
+	appointment = "Appointment"
+)
+
+// yearsKept is how long an ended referral or booking is kept (contract 10).
+const yearsKept = 8
+
+// state is all that rules need to know of a referral or a booking. It is small: the resource itself is a record of its own.
+type state struct {
+	ID   string `json:"id"`
+	Kind string `json:"kind"`
+	// Number is the NHS number or the placeholder under which the record is stored.
+	Number string `json:"number"`
+	Status string `json:"status"`
+	// Version is the record's, 0 for none. Content is the version that the resource was last sent with.
+	Version uint64 `json:"version"`
+	Content uint64 `json:"content"`
+	// LastUpdated is meta.lastUpdated as a client wrote it. Created and Changed are by the cluster's clock.
+	LastUpdated string    `json:"lastUpdated"`
+	Created     time.Time `json:"created"`
+	Changed     time.Time `json:"changed"`
+	Sender      party     `json:"sender"`
+	Receiver    party     `json:"receiver"`
+	// Pointer is the id of its pointer while it has one.
+	Pointer string `json:"pointer,omitempty"`
+
+	// Of a referral: its category and use case, and the Bundle.id of the newest request.
+	Category string `json:"category,omitempty"`
+	UseCase  string `json:"useCase,omitempty"`
+	Request  string `json:"request,omitempty"`
+	// EncounterStart identifies the contact in which a referral was made. It is empty if the start is not known.
+	EncounterStart string `json:"encounterStart,omitempty"`
+
+	// Under a placeholder, Owner is the NHS number once an update has supplied it, and Moved is set once that
+	// patient's shard has the record. There, Adopted is set. Unnoted is set until the referral's encounter is noted.
+	Owner   string `json:"owner,omitempty"`
+	Moved   bool   `json:"moved,omitempty"`
+	Adopted bool   `json:"adopted,omitempty"`
+	Unnoted bool   `json:"unnoted,omitempty"`
+
+	// Of a booking: its slot, and the referral that it is based on.
+	Slot    string    `json:"slot,omitempty"`
+	Start   time.Time `json:"start,omitzero"`
+	End     time.Time `json:"end,omitzero"`
+	BasedOn string    `json:"basedOn,omitempty"`
+}
+
+func (s state) person() record.Subject { return record.Subject(s.Number) }
+
+// stateKey names a state. The version of the record with an empty id counts the person's.
+func stateKey(person record.Subject, id string) record.Key {
+	return record.Key{Subject: person, Table: record.Referrals, Rest: id}
+}
+
+func (s state) contentKey() record.Key {
+	return record.Key{Subject: s.person(), Table: record.ReferralContents, Rest: s.ID + "/" + strconv.FormatUint(s.Content, 10)}
+}
+
+// idName is the id of a referral or booking as aliases know it.
+func idName(id string) alias.Name { return alias.Name{Kind: "referral", ID: strings.ToLower(id)} }
+
+// current reports whether a referral is active or on hold, or a booking is booked.
+func (s state) current() bool {
+	return s.Status == "active" || s.Status == "on-hold" || s.Status == "booked"
+}
+
+// open is current, but for a booking whose time has passed.
+func (s state) open(now time.Time) bool {
+	return s.current() && (s.Kind == referral || s.End.After(now))
+}
+
+// hasSlot reports whether a booking keeps its slot busy.
+func (s state) hasSlot() bool {
+	return slices.Contains([]string{"booked", "arrived", "fulfilled", "noshow"}, s.Status)
+}
+
+func (s state) involves(organisation string) bool {
+	return organisation == s.Sender.Organisation || organisation == s.Receiver.Organisation
+}
+
+func (s state) between(service party) bool { return s.Sender.is(service) || s.Receiver.is(service) }
+
+// loadState reads a state, and makes a mutation conditional on it.
+func loadState(r record.Reader, m *record.Mutation, person record.Subject, id string) (s state, err error) {
+	rec, err := read(r, m, stateKey(person, id))
+	if err == nil && rec.Version != 0 {
+		err = decode(rec.Body, &s)
+	}
+	return s, err
+}
+
+// statesOf lists the states under a number, and makes a mutation conditional on there being no more.
+func statesOf(r record.Reader, m *record.Mutation, person record.Subject) (all []state, err error) {
+	count := record.Read{Key: stateKey(person, "")}
+	for rec, err := range r.Scan(person, record.Referrals) {
+		if err != nil {
+			return nil, err
+		}
+		if rec.Key.Rest == "" {
+			count.Version = rec.Version
+			continue
+		}
+		var s state
+		if err := decode(rec.Body, &s); err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	m.Reads = append(m.Reads, count)
+	return all, nil
+}
+
+// resource returns the resource as clients see it.
+func (s state) resource(r record.Reader) (*fhir.Value, error) {
+	content, err := s.content(r)
+	if err != nil {
+		return nil, err
+	}
+	return s.over(content), nil
+}
+
+// content returns the resource as it was last sent.
+func (s state) content(r record.Reader) (*fhir.Value, error) {
+	rec, _, err := r.Get(s.contentKey())
+	if err != nil {
+		return nil, err
+	}
+	content, err := fhir.ParseJSON(rec.Body)
+	if err != nil {
+		return nil, ErrCorrupt
+	}
+	return content, nil
+}
+
+// over returns a content with the id, version and status of the state.
+func (s state) over(content *fhir.Value) *fhir.Value {
+	resource := stamp(content, s.ID, fhir.Object("versionId", strconv.FormatUint(s.Version, 10), "lastUpdated", s.LastUpdated))
+	resource.Set("status", fhir.NewString(s.Status))
+	return resource
+}
+
+// touch sets LastUpdated by the cluster's clock, to a later time than it had.
+func (s *state) touch(now time.Time) {
+	if last, ok := instant(s.LastUpdated); ok && !now.Truncate(time.Second).After(last) {
+		s.LastUpdated = last.Add(time.Millisecond).Format("2006-01-02T15:04:05.000-07:00")
+		return
+	}
+	s.LastUpdated = timestamp(now)
+}
+
+// save adds next, as the version after old, to a mutation that has read old. If the new status ends the record, it
+// also removes the pointer and releases the slot.
+func (n Node) save(r record.Reader, m *record.Mutation, old state, next *state, now time.Time) error {
+	next.Version, next.Changed = old.Version+1, now
+	if next.Pointer != "" && !next.current() {
+		if err := n.Pointers.Remove(r, m, next.person(), next.Pointer); err != nil {
+			return err
+		}
+		next.Pointer = ""
+	}
+	if old.hasSlot() && !next.hasSlot() {
+		errand{Free: next.Slot, Of: next.Receiver}.add(m, next.person(), next.ID, now)
+	}
+	m.Writes = append(m.Writes, next.write())
+	return nil
+}
+
+// write returns the write that stores the state, with its search postings and its expiry.
+func (s state) write() record.Write {
+	write := record.Write{Key: stateKey(s.person(), s.ID), Version: s.Version, Body: encode(s)}
+	if s.current() {
+		document := index.Document(nil).With(fieldParty, s.Sender.name()).With(fieldParty, s.Receiver.name()).With(fieldID, s.ID)
+		if s.Kind == appointment {
+			document = document.With(fieldEnd, timestamp(s.End))
+		}
+		for _, p := range openProfile().Postings(document) {
+			write.Postings = append(write.Postings, record.Posting(p))
+		}
+		write.Document = document
+	}
+	if s.Kind == appointment || !s.current() { // a booking that no client has closed ends with its time
+		ended := slices.MaxFunc([]time.Time{s.Changed, s.End}, time.Time.Compare)
+		write.Postings = append(write.Postings, record.Due(ended.AddDate(yearsKept, 0, 0)))
+	}
+	return write
+}
+
+// expire is the timer that removes a referral or booking, with its contents and messages, after the retention period.
+func (n Node) expire(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+	m := record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}
+	s, err := loadState(r, &m, key.Subject, key.Rest)
+	if err == nil && s.Pointer != "" {
+		err = n.Pointers.Remove(r, &m, key.Subject, s.Pointer)
+	}
+	if err != nil {
+		return m, err
+	}
+	for _, table := range [...]record.Table{record.ReferralContents, record.ReferralMessages} {
+		for rec, err := range r.ScanFrom(key.Subject, table, s.ID+"/") {
+			if err != nil {
+				return m, err
+			}
+			if !strings.HasPrefix(rec.Key.Rest, s.ID+"/") {
+				break
+			}
+			m.Writes = append(m.Writes, record.Write{Key: rec.Key})
+		}
+	}
+	if s.Adopted { // the alias and the earlier messages are under the placeholder
+		errand{Purge: true}.add(&m, key.Subject, "purge/"+s.ID, now)
+		return m, nil
+	}
+	return m, alias.Remove(r, &m, idName(s.ID), alias.Attempt{})
+}
+
+// The search for open referrals and bookings of a service, which keep it in the register.
+const (
+	openQuery = "referrals/open"
+
+	fieldParty index.Field = 1
+	fieldID    index.Field = 2
+	fieldEnd   index.Field = 3
+)
+
+func (p party) name() string { return p.Organisation + "/" + p.Service }
+
+func openProfile() *index.Profile {
+	return &index.Profile{Number: uint8(record.Referrals), Name: "referrals", Composites: []index.Composite{
+		{Number: 100 * uint16(record.Referrals), Parts: []index.Part{{Field: fieldParty}}},
+	}}
+}
+
+type openArgs struct {
+	Of  party     `json:"of"`
+	Now time.Time `json:"now"`
+}
+
+// openAt is the index.QueryMaker of openQuery.
+func openAt(args []byte) (*index.Query, error) {
+	var a openArgs
+	err := decode(args, &a)
+	now := timestamp(a.Now)
+	return &index.Query{
+		Profile: openProfile(), Limit: 1, Name: openQuery, Args: args,
+		Any: [][]index.Criterion{{{Fields: []index.Field{fieldParty}, Op: index.Equal, Values: []string{a.Of.name()}}}},
+		Check: func(d index.Document) (index.Match, bool) {
+			end := d.First(fieldEnd)
+			return index.Match{Of: strings.Clone(d.First(fieldID)), Score: 1}, end == "" || end > now
+		},
+	}, err
+}
+
+// person is the person of an NHS number, with the referrals and bookings under all numbers that they have had.
+type person struct {
+	// Holder is of the number that counts.
+	people.Holder
+	numbers []fhir.Number
+	dead    bool
+	states  []state
+}
+
+// personOf reads a person, and has what they conceal taken from the call's answer. more, unless it is nil, is called on the view of each number.
+func (c *call) personOf(ctx context.Context, in people.Shards, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
+	c.About(record.Subject(n))
+	err = in.Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		if p.numbers = append(p.numbers, holder.Number); holder.Into == "" {
+			patient, _, err := r.Get(people.Key(holder.Number))
+			if err != nil {
+				return err
+			}
+			p.Holder, p.dead = holder, people.DeathOf(patient.Body).Dead
+			c.Conceal(careRule, holder)
+		}
+		states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
+		if p.states = append(p.states, states...); err != nil || more == nil {
+			return err
+		}
+		return more(r, holder.Number, states)
+	})
+	return p, err
+}
+
+// isCaller reports whether the person is the patient who calls.
+func (p person) isCaller(c *call) bool {
+	return slices.Contains(p.numbers, fhir.Number(c.Caller().Patient))
+}
+
+// state is the person's referral or booking of an id; the zero one for none.
+func (p person) state(kind, id string) state {
+	if i := slices.IndexFunc(p.states, func(s state) bool { return s.Kind == kind && strings.EqualFold(s.ID, id) }); i >= 0 {
+		return p.states[i]
+	}
+	return state{}
+}
+
+// living returns the error for a new record of a patient who is unknown or has died.
+func (p person) living() error {
+	switch {
+	case isPlaceholder(p.Number):
+	case !p.Known || p.Invalidated:
+		return notFound("person")
+	case p.dead:
+		return unprocessable("business-rule", "The person has died")
+	}
+	return nil
+}
+
+func tooMany(most int, what string) error {
+	return unprocessable("too-costly", fmt.Sprintf("There may be at most %d %s", most, what))
+}

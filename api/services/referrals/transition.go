@@ -1,0 +1,523 @@
+package referrals
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/base32"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+const (
+	// maxOpen bounds a person's open referrals, and open bookings (contract 10). maxStates bounds all that are kept under
+	// one number, and maxVersions the changes of one that do not end it: each is read or removed in one piece.
+	maxOpen     = 100
+	maxStates   = 5000
+	maxVersions = 500
+	// maxContentBytes leaves room in a mutation for all that goes with a content.
+	maxContentBytes = 900 << 10
+	// requestKept is how long the cluster remembers the answer to a request.
+	requestKept = 24 * time.Hour
+)
+
+// transition is one request to make or change a referral or booking: a message, a POST or a PUT. It is carried out so:
+//
+//  1. read the person, and claim the request id; a retry gets its first answer here
+//  2. plan: find the step and the record, and check the content
+//  3. for a new booking, hold the slot
+//  4. prepare the letters for the other side
+//  5. decide on the person's shard: check the status, and write all in one mutation
+//  6. take or free the slot
+//
+// One goroutine uses it.
+type transition struct {
+	// sent is nil for a POST or PUT. focus is the resource as it was sent, and content as it is kept.
+	sent                        *message
+	focus, content, encounter   *fhir.Value
+	kind, event, reason, status string
+	id, lastUpdated             string
+	number                      fhir.Number
+	source                      provider
+	person                      person
+	// claimant is the patient whose NHS number the transition supplies for an unidentified record, or nil.
+	claimant *person
+	// faults are those of the body as it was sent. They are reported after the checks of the workflow.
+	faults validate.Faults
+
+	step step
+	by   side
+	// next is the record as it was read, with what the content changes. basis is the referral that a booking is newly based on.
+	next, basis state
+	letters     []letter
+}
+
+// carryOut executes a transition and returns the response. If the record moves from its placeholder to a patient, it
+// starts again on that patient's shard; a record moves only once.
+func (s *server) carryOut(ctx context.Context, c *call, t *transition) (fhir.Answer, error) {
+	parsed := *t
+	answer, err := s.execute(ctx, c, t)
+	if errors.Is(err, errMoved) {
+		return s.execute(ctx, c, &parsed)
+	}
+	return answer, err
+}
+
+// execute takes a transition through its steps.
+func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+	if err := s.findPatient(ctx, c, t); err != nil {
+		return answer, err
+	}
+	if err := s.findBasis(ctx, c, t); err != nil {
+		return answer, err
+	}
+	retry, err := c.claim(ctx)
+	if err != nil {
+		return answer, err
+	}
+	if retry {
+		if answer, err := s.firstAnswer(ctx, c, t); err != nil || answer.Status != 0 {
+			return answer, err
+		}
+	}
+	answer, err = s.attempt(ctx, c, t)
+	if issue := new(fhir.Issue); errors.As(err, &issue) && issue.Status == 409 {
+		// What is in the way may be another try of this very request, which was under way at the same time.
+		if first, unread := s.firstAnswer(ctx, c, t); unread != nil || first.Status != 0 {
+			return first, unread
+		}
+	}
+	return answer, err
+}
+
+// claim notes which request a request id is for, and reports whether that was noted before.
+func (c *call) claim(ctx context.Context) (retry bool, err error) {
+	caller := c.Caller()
+	sum := sha256.Sum256([]byte(caller.Application + "\x00" + c.organisation + caller.Patient + "\x00" + strings.ToLower(c.Header("X-Request-Id"))))
+	key := record.Key{Subject: record.Subject("referral-request/" + hex.EncodeToString(sum[:])), Table: record.ReferralRequests}
+	_, err = c.Steps().Decide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+		m := record.Mutation{Subject: key.Subject}
+		old, err := read(r, &m, key)
+		switch retry = old.Version != 0; {
+		case err != nil:
+		case !retry:
+			m.Writes = []record.Write{{Key: key, Version: 1, Body: c.request[:], Postings: due(c.now.Add(requestKept))}}
+		case !bytes.Equal(old.Body, c.request[:]):
+			err = refuse(409, "REC_CONFLICT", "duplicate", "The X-Request-Id was used for another message")
+		}
+		return m, err
+	})
+	return retry, err
+}
+
+// firstAnswer returns the response that the request has already received, or the zero Answer.
+func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+	numbers := slices.Clone(t.person.numbers)
+	for _, moved := range t.person.states {
+		if moved.Adopted && (t.event == referralResponse || strings.EqualFold(moved.ID, t.id)) {
+			numbers = append(numbers, placeholderOf(moved.ID))
+		}
+	}
+	for _, n := range numbers {
+		answer, err = s.decide(ctx, c, t, record.Subject(n), func(record.Reader) (fhir.Decision, error) { return fhir.Decision{}, nil })
+		if err != nil || answer.Status != 0 {
+			break
+		}
+	}
+	return answer, err
+}
+
+// decide has a rule decided under the call's request id. The outcome of a request is the state that it has made.
+func (s *server) decide(ctx context.Context, c *call, t *transition, person record.Subject, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
+	return c.Decide(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+		var made state
+		if err := decode(o.Note, &made); err != nil {
+			return fhir.Answer{}, err
+		}
+		resource, err := made.resource(r)
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return s.answer(c, t, made, resource), nil
+	})
+}
+
+// attempt takes steps 2 to 6.
+func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+	if t.creates() {
+		err = t.person.living()
+	}
+	if err == nil {
+		err = t.plan(c)
+	}
+	if err == nil && len(t.content.JSON()) > maxContentBytes {
+		err = tooLong("The " + t.kind + " itself may have 900 KiB of the message")
+	}
+	if err := t.faults.Reject(err, invalidContent); err != nil {
+		return answer, err
+	}
+	if t.claimant != nil {
+		return answer, s.identify(ctx, c, t)
+	}
+	if t.event == referralRequest && t.number == "" {
+		if err := c.indexRequest(ctx, t); err != nil {
+			return answer, err
+		}
+	}
+	books := t.creates() && t.kind == appointment
+	if t.creates() {
+		err := s.assignIDs(&t.next)
+		if err == nil {
+			err = t.admit(t.person.states, c.now) // before a slot is held for nothing
+		}
+		if err == nil && books {
+			t.next.ID, err = s.hold(ctx, c, t.next)
+		}
+		if err != nil {
+			return answer, err
+		}
+	}
+
+	var made state
+	if err = s.address(ctx, c, t); err == nil {
+		answer, err = s.decide(ctx, c, t, t.next.person(), func(r record.Reader) (d fhir.Decision, err error) {
+			var resource *fhir.Value
+			if made, resource, err = s.apply(r, &d.Mutation, c, t); err == nil {
+				d.Answer = s.answer(c, t, made, resource)
+			}
+			return d, err
+		})
+	}
+
+	// What fails from here on is left to the timer of the slot, or to the errand of the cancellation.
+	slot := slotKey(t.next.Receiver, t.next.Slot)
+	switch {
+	case books:
+		booked, unsettled := true, error(nil)
+		if err != nil || !bytes.Contains(answer.Body, []byte(t.next.ID)) { // failed, or answered with the booking of another try
+			booked, unsettled = s.settle(ctx, t.next.person(), t.next.ID)
+		}
+		if unsettled == nil {
+			_, _ = c.Steps().Decide(ctx, slot.Subject, record.RequestID{}, endHold(slot, t.next.ID, booked))
+		}
+	case err == nil && made.Kind == appointment && !made.hasSlot():
+		_, _ = c.Steps().Decide(ctx, slot.Subject, record.RequestID{}, endHold(slot, made.ID, false))
+	}
+	return answer, err
+}
+
+// assignIDs draws the ids of a new record and of its pointer. An unidentified record has its id, and needs no pointer.
+func (s *server) assignIDs(next *state) error {
+	if next.unidentified() {
+		return nil
+	}
+	id, err := alias.DrawAtHome(s.edge.Random(), idName("").Kind, "", next.person())
+	if next.ID = id.ID; err == nil {
+		next.Pointer, err = s.Pointers.NewID(s.edge.Random(), next.Receiver.Organisation, next.person())
+	}
+	return err
+}
+
+// address prepares the letters of a transition, for the mailboxes that the register names now.
+func (s *server) address(ctx context.Context, c *call, t *transition) error {
+	for _, p := range [...]*party{&t.next.Sender, &t.next.Receiver} {
+		registered := c.target
+		if p.is(t.source.party) {
+			registered = t.source
+		} else if !p.is(registered.party) && p.Service != "" {
+			var err error
+			if registered, err = c.provider(ctx, p.Service, nil); err != nil {
+				return err
+			}
+		}
+		if p.is(registered.party) && registered.Mailbox != "" {
+			p.Mailbox = registered.Mailbox
+		}
+	}
+
+	sides := t.next.sides()
+	switch by := t.by & t.step.by; {
+	case by == patient:
+	case len(sides) == 1:
+		sides[0].to.Mailbox = "" // the service has sent it itself
+	case by == receiver, by == sender|receiver && c.target.is(t.next.Sender):
+		sides = sides[1:]
+	default:
+		sides = sides[:1]
+	}
+	for _, e := range sides {
+		var bundle *fhir.Value
+		if t.sent != nil {
+			t.focus.SetFirst("id", fhir.NewString(t.next.ID))
+			bundle = t.sent.bundle
+		} else {
+			e.id, e.event, e.reason = derivedID(string(c.request[:]), e.to.name()), t.event, t.reason
+			focus, about := t.content.Clone(), t.next
+			focus.SetFirst("id", fhir.NewString(t.next.ID))
+			for _, p := range t.next.outline().Properties { // a PUT that only changes the status need not repeat these, and cannot change them
+				if !t.step.replaces && (p.Name != "participant" || focus.Get(p.Name) == nil) {
+					focus.Set(p.Name, p.Value)
+				}
+			}
+			about.Changed = c.now
+			bundle = about.message(e, focus)
+		}
+		l, err := s.prepare(ctx, c, t, bundle, e.to)
+		if err != nil {
+			return err
+		}
+		t.letters = append(t.letters, l)
+	}
+	return nil
+}
+
+// admit checks a new record against the patient's others. Most referrals never get a response, so an open referral
+// blocks a new one only if both come from the same contact with the same sender.
+func (t *transition) admit(others []state, now time.Time) error {
+	next := t.next
+	repeats := func(other state) bool {
+		return other.Kind == referral && other.current() && other.Sender.is(next.Sender) && other.Receiver.is(next.Receiver) &&
+			other.UseCase == next.UseCase && other.EncounterStart == next.EncounterStart
+	}
+	switch {
+	case next.unidentified() && slices.ContainsFunc(others, func(other state) bool { return other.ID == next.ID }):
+		return refuse(409, "REC_CONFLICT", "duplicate", "This message has already been accepted")
+	case next.EncounterStart != "" && slices.ContainsFunc(others, repeats):
+		return conflict("The person has an active referral to this service for this use case. Cancel it first")
+	case countOpen(others, t.kind, now) >= maxOpen:
+		return tooManyOpen(t.kind)
+	}
+	return nil
+}
+
+func countOpen(states []state, kind string, now time.Time) (open int) {
+	for _, s := range states {
+		if s.Kind == kind && s.open(now) {
+			open++
+		}
+	}
+	return open
+}
+
+func tooManyOpen(kind string) error {
+	return tooMany(maxOpen, "open records of the type "+kind+" for one person")
+}
+
+// forward adds to a mutation only the delivery of a response to a referral that is already completed.
+func (t *transition) forward(r record.Reader, m *record.Mutation, completed state) (*fhir.Value, error) {
+	kept := 0
+	for rec, err := range r.ScanFrom(completed.person(), record.ReferralMessages, completed.ID+"/") {
+		if err != nil {
+			return nil, err
+		}
+		if !strings.HasPrefix(rec.Key.Rest, completed.ID+"/") {
+			break
+		}
+		if strings.Count(rec.Key.Rest, "/") == 1 { // not a part of a large message
+			kept++
+		}
+	}
+	if kept > maxVersions {
+		return nil, tooMany(maxVersions, "messages about one "+t.kind)
+	}
+	for _, l := range t.letters {
+		l.send(m)
+	}
+	m.Outcome = record.Outcome{Status: 200, Version: completed.Version, Subject: completed.person(), Note: encode(completed)}
+	return completed.resource(r)
+}
+
+// apply builds the mutation of a transition. It returns the new state and its resource.
+func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transition) (next state, resource *fhir.Value, err error) {
+	person := t.next.person()
+	*m = record.Mutation{Subject: person, Request: c.request}
+	old, err := loadState(r, m, person, t.next.ID)
+	if err != nil {
+		return next, nil, err
+	}
+	if t.event == referralResponse && old.Status == "completed" && old.Owner == "" {
+		resource, err = t.forward(r, m, old)
+		return old, resource, err
+	}
+	if next = t.next; t.creates() {
+		next.LastUpdated = t.lastUpdated
+		err = s.create(r, m, c, t)
+	} else {
+		next, err = t.advance(old, c)
+	}
+	if err != nil {
+		return next, nil, err
+	}
+	if next.Status = t.status; next.LastUpdated == "" {
+		next.touch(c.now)
+	}
+	if t.event == referralRequest {
+		next.Request = t.sent.bundle.Get("id").Str()
+	}
+
+	if next.Unnoted && !next.unidentified() && t.step.replaces {
+		next.Unnoted = false
+		if err := t.noteEncounter(r, m, c.now); err != nil {
+			return next, nil, err
+		}
+	}
+	if t.basis.person() == person {
+		if basis, err := loadState(r, m, person, t.basis.ID); err != nil {
+			return next, nil, err
+		} else if basis.Status != "active" {
+			return next, nil, conflict("The referral that basedOn names is not active")
+		}
+	}
+	if t.creates() {
+		others, err := statesOf(r, m, person)
+		if err != nil {
+			return next, nil, err
+		}
+		if len(others) >= maxStates {
+			return next, nil, tooMany(maxStates, "referrals and bookings of one person")
+		}
+		// Two requests at once must not both be admitted: each changes the count that the other has read.
+		count := m.Reads[len(m.Reads)-1]
+		m.Writes = append(m.Writes, record.Write{Key: count.Key, Version: count.Version + 1})
+		elsewhere := slices.DeleteFunc(slices.Clone(t.person.states), func(s state) bool { return s.person() == person })
+		if err := t.admit(append(others, elsewhere...), c.now); err != nil {
+			return next, nil, err
+		}
+	}
+
+	if t.step.replaces {
+		next.Content = old.Version + 1
+		m.Writes = append(m.Writes, record.Write{Key: next.contentKey(), Version: 1, Body: t.content.JSON()})
+	}
+	if err := s.save(r, m, old, &next, c.now); err != nil {
+		return next, nil, err
+	}
+	for _, l := range t.letters {
+		l.send(m)
+	}
+	m.Outcome = record.Outcome{Status: 200, Version: next.Version, Subject: person, Note: encode(next)}
+	if t.step.replaces {
+		return next, next.over(t.content), nil
+	}
+	resource, err = next.resource(r)
+	return next, resource, err
+}
+
+// create adds the alias of a new record to a mutation. If the record has an NHS number, it also adds the pointer and,
+// for a referral, the encounter.
+func (s *server) create(r record.Reader, m *record.Mutation, c *call, t *transition) error {
+	next, person := t.next, t.next.person()
+	// A death or a merge since the person was read either comes first and is seen here, or finds the new record.
+	patient, err := read(r, m, people.Key(t.person.Number))
+	if _, merged := people.SupersededBy(patient); err == nil && (merged || people.DeathOf(patient.Body).Dead) {
+		err = overtaken()
+	}
+	if err == nil {
+		err = alias.Add(r, m, idName(next.ID), person)
+	}
+	if errors.Is(err, alias.ErrContended) && next.unidentified() { // a concurrent try of the same request was first
+		err = conflict("This message has already been accepted")
+	}
+	if err != nil {
+		return err
+	}
+	if t.kind == appointment {
+		var refusal record.Record
+		if refusal, err = read(r, m, refusalKey(person, next.ID)); refusal.Version != 0 {
+			err = overtaken()
+		}
+	} else if !next.unidentified() {
+		err = t.noteEncounter(r, m, c.now)
+	}
+	if err != nil || next.unidentified() {
+		return err
+	}
+	return s.Pointers.Add(r, m, s.pointerTo(next), c.now)
+}
+
+// noteEncounter adds the referral's Encounter to the patient's recent contacts.
+func (t *transition) noteEncounter(r record.Reader, m *record.Mutation, now time.Time) error {
+	return keepContacts(r, m, now, contactAt(t.source, t.encounter, derivedID(t.next.ID, "encounter"), t.next.UseCase, now))
+}
+
+// pointerTo returns the record locator's pointer to a referral or booking.
+func (s *server) pointerTo(target state) service.Pointer {
+	snomed, event := "3457005", referralRequest
+	if target.Kind == appointment {
+		snomed, event = "749001000000101", bookingRequest
+	}
+	return service.Pointer{ID: target.Pointer, Person: fhir.Number(target.Number), Custodian: target.Receiver.Organisation, Type: snomed,
+		URL: s.url(target.Kind+"/"+target.ID, nil), ContentType: contentType, Format: fhir.Coding{System: eventSystem, Code: event}}
+}
+
+// advance returns the state after an update or a response, except for the new status.
+func (t *transition) advance(old state, c *call) (state, error) {
+	next := old
+	next.Sender, next.Receiver = t.next.Sender, t.next.Receiver
+	if t.step.replaces {
+		next.Category, next.UseCase, next.BasedOn = t.next.Category, t.next.UseCase, t.next.BasedOn
+		next.EncounterStart = t.next.EncounterStart
+	}
+	stored, _ := instant(old.LastUpdated)
+	sent, dated := instant(t.lastUpdated)
+	match := c.Header("If-Match")
+	switch {
+	case old.Version == 0:
+		return next, notFound(t.kind)
+	case old.Owner != "":
+		return next, errMoved
+	case !among(t.step.from, old.Status):
+		return next, conflict("The " + t.kind + " is " + old.Status + ", and cannot become " + t.status)
+	case old.Version >= maxVersions && among(t.step.from, t.status):
+		return next, tooMany(maxVersions, "changes of one "+t.kind+" that do not end it")
+	case t.event == referralResponse:
+		if old.Request != t.next.Request {
+			return next, conflict("The referral has been updated since the request that this message answers")
+		}
+	case t.sent == nil && match != "":
+		if strings.Trim(strings.TrimPrefix(match, "W/"), `"`) != strings.Trim(fhir.ETag(old.Version), `W/"`) {
+			return next, conflict("The Appointment has changed since it was read: If-Match is not its ETag")
+		}
+	case t.sent == nil && !dated:
+		return next, conflict("A PUT needs If-Match, or the newest meta.lastUpdated")
+	case dated && sent.Before(stored):
+		return next, conflict("The " + t.kind + " has changed since the time of meta.lastUpdated")
+	}
+	switch {
+	case dated && (sent.After(stored) || t.sent != nil && sent.Equal(stored)):
+		next.LastUpdated = t.lastUpdated
+	case t.event != referralResponse:
+		next.touch(c.now)
+	}
+	return next, nil
+}
+
+// references are the letters and digits of a reference that is said on the phone: without I, L, O and U.
+var references = base32.NewEncoding("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
+
+// answer returns the response to a transition that resulted in the given state.
+func (s *server) answer(c *call, t *transition, made state, resource *fhir.Value) fhir.Answer {
+	if t.sent == nil {
+		return fhir.Answer{Status: 200, Version: made.Version, Body: resource.JSON(), Header: map[string]string{"Location": s.url(appointment+"/"+made.ID, nil)}}
+	}
+	var encounter *fhir.Value
+	if t.creates() && t.kind == referral {
+		sum := sha256.Sum256([]byte(made.ID))
+		letters := references.EncodeToString(sum[:5])
+		encounter = fhir.Object("resourceType", "Encounter", "id", derivedID(made.ID, "planned"),
+			"identifier", fhir.Array(fhir.Object("value", "R-"+letters[:4]+"-"+letters[4:])), "status", "planned", "class", classOf(t.encounter),
+			"subject", patientReference(fhir.Number(made.Number)), "basedOn", fhir.Array(fhir.Object("reference", "urn:uuid:"+made.ID)))
+	}
+	e := envelope{id: derivedID(string(c.request[:]), "answer"), event: t.event, reason: t.reason, from: c.target.party, to: t.source.party, answers: t.sent.bundle.Get("id").Str()}
+	return fhir.Answer{Status: 200, Body: e.message(timestamp(made.Changed), resource, encounter).JSON()}
+}

@@ -1,0 +1,213 @@
+package submissions
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+const (
+	// A batch ends at batchLines lines or behind batchBytes. A name that may be searched for counts as nameCost lines more. A batch
+	// that is repeated must have the same lines, so a change of these needs a new cluster version.
+	batchLines, batchBytes, nameCost = 1024, 1 << 20, 1
+	// readers hides the round trips to shards that other nodes hold.
+	readers = 16
+	// decisionBytes bounds the lines of one mutation: redirected references can make a resource twice as long as its line. stepBytes
+	// stands for the keys and conditions beside one.
+	decisionBytes, stepBytes = 192 << 10, 512
+)
+
+// readBatch parses the next lines, and reports whether the file has ended with them.
+func readBatch(f *file, organisation string) (lines []*line, ended bool, err error) {
+	for cost, from := 0, f.at.Offset; cost < batchLines && f.at.Offset-from < batchBytes; {
+		text, tooLong, err := f.next()
+		switch {
+		case err == io.EOF:
+			return lines, true, nil
+		case err != nil:
+			return nil, false, err
+		case len(text) == 0 && !tooLong:
+			continue
+		}
+		l, why := &line{number: f.at.Line, text: bytes.Clone(text)}, longLine
+		if !tooLong {
+			why = l.parse(organisation)
+		}
+		if why != 0 {
+			l.verdict = verdict{outcome: refused, reason: why}
+		}
+		lines, cost = append(lines, l), cost+1+nameCost*len(l.details.Names)
+	}
+	return lines, false, nil
+}
+
+// storeBatch gives the lines their verdicts, and returns when what they store is visible. People are read as they were at most age
+// ago. With errOvertaken it returns the stamp that was in the way.
+func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, from sender, age time.Duration) (ahead uint64, err error) {
+	err = s.inStripes(ctx, len(lines), func(ctx context.Context, i int) error {
+		if l := lines[i]; l.id != "" && !l.deletes {
+			return s.match(ctx, l, age)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	now := s.edge.Now()
+	claims, byID := make([]*claim, 0, len(lines)), make(map[string]*claim, len(lines))
+	for _, l := range lines {
+		c := byID[l.id]
+		switch {
+		case l.id == "":
+			continue
+		case c == nil:
+			c = new(claim)
+			byID[l.id], claims = c, append(claims, c)
+		}
+		c.lines = append(c.lines, l)
+	}
+	var owners decisions
+	for _, c := range claims {
+		last := c.lines[len(c.lines)-1]
+		owners.add(last.owner.Subject, len(last.text), func(r record.Reader, m *record.Mutation) error { return c.decide(r, m, stamp, from, now) })
+	}
+	if err := s.edge.ChangeAll(ctx, owners.rules); err != nil {
+		for _, c := range claims {
+			ahead = max(ahead, c.owner.stamp)
+		}
+		return ahead, err
+	}
+	for _, c := range claims {
+		for i, l := range c.lines {
+			l.verdict = c.owner.verdicts[i]
+		}
+	}
+	return 0, s.settle(ctx, claims, from)
+}
+
+// match finds the patient of a line, or marks the line as unmatched.
+func (s *server) match(ctx context.Context, l *line, age time.Duration) (err error) {
+	var result matching.Result
+	switch matcher := (matching.Matcher{Cluster: s.edge, Index: s.index, Age: age}); {
+	case !l.byNumber:
+		result, err = matcher.Match(ctx, l.details)
+	case len(l.details.Names) > 0 || l.details.Gender != "":
+		result, err = matcher.MatchNumber(ctx, l.details)
+	default:
+		result, err = holder(ctx, s.edge.Within(age), l.details.Number)
+	}
+	switch result.Outcome {
+	case matching.Matched:
+		l.person, l.verdict = result.Person.Number, verdict{step: result.Step}
+	case matching.Several:
+		l.verdict = verdict{outcome: unmatched, reason: severalPeople}
+	case matching.TooLittle:
+		l.verdict = verdict{outcome: unmatched, reason: tooLittle}
+	default:
+		l.verdict = verdict{outcome: unmatched, reason: noPerson}
+	}
+	return err
+}
+
+// holder matches a subject that is an NHS number alone, which counts as the cross-check.
+func holder(ctx context.Context, in people.Shards, n fhir.Number) (matching.Result, error) {
+	h, err := in.Retained(ctx, n)
+	if errors.Is(err, people.ErrCircle) || err == nil && (!h.Known || h.Invalidated) {
+		return matching.Result{Outcome: matching.None}, nil
+	}
+	return matching.Result{Outcome: matching.Matched, Step: matching.CrossCheck, Person: matching.Candidate{Number: h.Number}}, err
+}
+
+// settle makes the people's records say what the owners of claims do, after it has noted the people in the audit log.
+func (s *server) settle(ctx context.Context, claims []*claim, from sender) error {
+	var removals, stores []placement
+	for _, c := range claims {
+		removals, stores = c.placements(removals, stores)
+	}
+	// A decision that changes nothing is taken alone where this node does not lead, so those are left out beforehand.
+	all, now, stale := slices.Concat(removals, stores), s.edge.Now(), s.edge.Within(time.Second)
+	err := s.inStripes(ctx, len(all), func(ctx context.Context, i int) error {
+		p := &all[i]
+		if p.needed {
+			return nil
+		}
+		return stale(ctx, record.Subject(p.person), func(r record.Reader) error {
+			var m record.Mutation
+			err := p.add(r, &m, from.organisation, now)
+			p.needed = !m.IsZero()
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	var touched []record.Subject
+	for _, p := range all {
+		if p.needed {
+			touched = append(touched, record.Subject(p.person))
+		}
+	}
+	if err := s.edge.AccountChange("Submit", from.caller(), touched); err != nil {
+		return err
+	}
+	for _, placements := range [...][]placement{all[:len(removals)], all[len(removals):]} {
+		var changes decisions
+		for i := range placements {
+			if p := &placements[i]; p.needed {
+				changes.add(record.Subject(p.person), p.bytes(), func(r record.Reader, m *record.Mutation) error { return p.add(r, m, from.organisation, now) })
+			}
+		}
+		if err := s.edge.ChangeAll(ctx, changes.rules); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decisions makes one rule of all the steps that are about a subject, or several where they write much.
+type decisions struct {
+	rules []service.SubjectRule
+	open  map[record.Subject]*decision
+}
+
+type decision struct {
+	steps []func(record.Reader, *record.Mutation) error
+	bytes int
+}
+
+// add adds a step that writes a line of so many bytes.
+func (all *decisions) add(subject record.Subject, bytes int, step func(record.Reader, *record.Mutation) error) {
+	d := all.open[subject]
+	if d == nil || d.bytes > decisionBytes {
+		if d = new(decision); all.open == nil {
+			all.open = map[record.Subject]*decision{}
+		}
+		all.open[subject] = d
+		all.rules = append(all.rules, service.SubjectRule{Subject: subject, Rule: func(r record.Reader) (m record.Mutation, err error) {
+			for i := 0; i < len(d.steps) && err == nil; i++ {
+				err = d.steps[i](r, &m)
+			}
+			return m, err
+		}})
+	}
+	d.steps, d.bytes = append(d.steps, step), d.bytes+bytes+stepBytes
+}
+
+// inStripes is Each with a goroutine for many calls: a read costs less than a goroutine's stack takes to grow.
+func (s *server) inStripes(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	return s.edge.Each(ctx, min(n, readers), readers, func(ctx context.Context, first int) (err error) {
+		for i := first; i < n && err == nil; i += readers {
+			err = do(ctx, i)
+		}
+		return err
+	})
+}

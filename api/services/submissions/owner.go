@@ -1,0 +1,216 @@
+package submissions
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/storage/record"
+)
+
+// ErrCorrupt is returned for a stored record that this package did not write.
+var ErrCorrupt = errors.New("submissions: corrupt record")
+
+// errOvertaken: another turn has done what this one was about to do.
+var errOvertaken = errors.New("submissions: another turn is ahead")
+
+// maxDepartures bounds those that an owner remembers. All but the last were carried out, unless files were given up half way.
+const maxDepartures = 8
+
+// owner says what an organisation has under one identifier, and with whom.
+type owner struct {
+	// stamp is that of the last batch that had the identifier, and verdicts are those of its lines.
+	stamp    uint64
+	verdicts []verdict
+	// state numbers the changes. person is empty where nothing is stored.
+	state   uint64
+	person  fhir.Number
+	content content
+	// departures are the people that the resource has left, the latest last.
+	departures []departure
+	// waits: a line was kept to be matched later. It may have expired.
+	waits bool
+
+	version uint64
+}
+
+// departure says that a person has no resource of an earlier state.
+type departure struct {
+	person fhir.Number
+	state  uint64
+}
+
+func readOwner(r record.Reader, key record.Key) (o owner, err error) {
+	rec, found, err := r.Get(key)
+	if err != nil || !found {
+		return o, err
+	}
+	c := record.Cutter{Rest: rec.Body}
+	o = owner{version: rec.Version, stamp: c.Uvarint(), state: c.Uvarint(), waits: c.Uvarint() == 1, person: fhir.Number(c.Bytes())}
+	o.content.kind = string(c.Bytes())
+	if copy(o.content.hash[:], c.Bytes()) != len(o.content.hash) {
+		return o, ErrCorrupt
+	}
+	for v := range slices.Chunk(c.Bytes(), 3) {
+		if len(v) < 3 || outcome(v[0]) >= outcomes || matching.Step(v[2]) > matching.Algorithmic {
+			return o, ErrCorrupt
+		}
+		o.verdicts = append(o.verdicts, verdict{outcome(v[0]), reason(v[1]), matching.Step(v[2])})
+	}
+	for range min(c.Uvarint(), maxDepartures) {
+		o.departures = append(o.departures, departure{fhir.Number(c.Bytes()), c.Uvarint()})
+	}
+	if c.Bad || len(c.Rest) > 0 {
+		return o, ErrCorrupt
+	}
+	return o, nil
+}
+
+// write adds the owner to a mutation, in place of the version that was read.
+func (o *owner) write(m *record.Mutation, key record.Key) {
+	var waits uint64
+	if o.waits {
+		waits = 1
+	}
+	b := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(make([]byte, 0, 64), o.stamp), o.state), waits)
+	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, []byte(o.person)), []byte(o.content.kind)), o.content.hash[:])
+	b = binary.AppendUvarint(b, uint64(3*len(o.verdicts)))
+	for _, v := range o.verdicts {
+		b = append(b, byte(v.outcome), byte(v.reason), byte(v.step))
+	}
+	b = binary.AppendUvarint(b, uint64(len(o.departures)))
+	for _, d := range o.departures {
+		b = binary.AppendUvarint(record.AppendBytes(b, []byte(d.person)), d.state)
+	}
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: o.version})
+	m.Writes = append(m.Writes, record.Write{Key: key, Version: o.version + 1, Body: b})
+}
+
+// become moves on to the next state, if it is another, and reports whether it is. A resource that changes its type is deleted
+// first: to readers it is another resource.
+func (o *owner) become(person fhir.Number, c content) bool {
+	if person == o.person && c == o.content {
+		return false
+	}
+	if o.person != "" && (person != o.person || c.kind != o.content.kind) {
+		o.state++
+		o.departures = slices.DeleteFunc(o.departures, func(d departure) bool { return d.person == o.person })
+		o.departures = append(o.departures[max(0, len(o.departures)+1-maxDepartures):], departure{o.person, o.state})
+	}
+	o.state, o.person, o.content = o.state+1, person, c
+	return true
+}
+
+// claim is the lines of a batch that have one identifier, in their order.
+type claim struct {
+	lines []*line
+	// owner is as the decision has left it. changed: the decision gave it a new state, which no person has yet.
+	owner   owner
+	changed bool
+}
+
+// decide gives each line its verdict, and adds to a mutation the state that the last one leaves.
+func (c *claim) decide(r record.Reader, m *record.Mutation, stamp uint64, from sender, now time.Time) (err error) {
+	key, o := c.lines[0].owner, &c.owner
+	c.changed = false
+	switch *o, err = readOwner(r, key); {
+	case err != nil:
+		return err
+	case o.stamp > stamp:
+		return errOvertaken
+	case o.stamp == stamp && len(o.verdicts) == len(c.lines):
+		o.write(m, key) // again, since a follower proves a mutation sooner than a read
+		return nil
+	}
+	var before record.Record
+	if o.waits || slices.ContainsFunc(c.lines, func(l *line) bool { return l.verdict.outcome == unmatched }) {
+		if before, _, err = r.Get(keptKey(key)); err != nil {
+			return err
+		}
+	}
+	person, held, waits := o.person, o.content, o.waits && before.Version != 0
+	o.stamp, o.verdicts = stamp, make([]verdict, len(c.lines))
+	for i, l := range c.lines {
+		v := l.verdict
+		switch {
+		case v.outcome == unmatched:
+		case l.deletes && (person != "" || waits):
+			v.outcome = deleted
+		case l.person == person && l.content == held: // also the deletion of nothing
+			v.outcome = unchanged
+		case person != "":
+			v.outcome = replaced
+		}
+		if o.verdicts[i], waits = v, v.outcome == unmatched; !waits {
+			person, held = l.person, l.content
+		}
+	}
+	c.changed, o.waits = o.become(person, held), waits
+	o.write(m, key)
+	if waits {
+		k := kept{stamp: stamp, until: now.Add(keepTime), from: from, text: c.lines[len(c.lines)-1].text}
+		m.Writes = append(m.Writes, k.write(key, before.Version+1, now))
+	} else if before.Version != 0 {
+		m.Writes = append(m.Writes, record.Write{Key: keptKey(key)})
+	}
+	if waits || before.Version != 0 {
+		m.Reads = append(m.Reads, record.Read{Key: keptKey(key), Version: before.Version})
+	}
+	return nil
+}
+
+// placement brings a person's records up to a state of an owner: it stores a line, or without one removes the resource.
+type placement struct {
+	person fhir.Number
+	id     string
+	state  uint64
+	line   *line
+	// needed: it is known not to have been made yet.
+	needed bool
+}
+
+// placements returns what follows from the owner's state. There is nothing to store where that is none of the claim's lines.
+func (c *claim) placements(removals, stores []placement) (_, _ []placement) {
+	o, id := &c.owner, c.lines[0].id
+	for _, d := range o.departures {
+		removals = append(removals, placement{person: d.person, id: id, state: d.state})
+	}
+	if i := slices.IndexFunc(c.lines, func(l *line) bool { return l.content == o.content }); i >= 0 && o.person != "" {
+		stores = append(stores, placement{person: o.person, id: id, state: o.state, line: c.lines[i], needed: c.changed})
+	}
+	return removals, stores
+}
+
+func (p placement) bytes() int {
+	if p.line == nil {
+		return 0
+	}
+	return len(p.line.text)
+}
+
+// add adds the placement to a mutation, unless the person has that state or a later one. Once it adds nothing it never will, so
+// a view of any age can tell.
+func (p placement) add(r record.Reader, m *record.Mutation, organisation string, now time.Time) error {
+	key := record.Key{Subject: record.Subject(p.person), Table: record.Activities, Rest: p.id}
+	fenceKey := record.Key{Subject: key.Subject, Table: record.ActivityOwners, Rest: p.id}
+	held, _, err := r.Get(key)
+	if err != nil || held.Version >= p.state {
+		return err
+	}
+	fence, _, err := r.Get(fenceKey)
+	if err != nil || fence.Version >= p.state {
+		return err
+	}
+	m.Reads = append(m.Reads, record.Read{Key: key, Version: held.Version}, record.Read{Key: fenceKey, Version: fence.Version})
+	if p.line != nil {
+		m.Writes = append(m.Writes, record.Write{Key: key, Version: p.state, Attributes: []byte(p.line.content.kind + "\x00" + organisation), Body: p.line.body(p.person, now)})
+		return nil
+	}
+	if m.Writes = append(m.Writes, record.Write{Key: fenceKey, Version: p.state}); held.Version != 0 {
+		m.Writes = append(m.Writes, record.Write{Key: key})
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package submissions
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/matching"
+	"vertebra/storage/record"
+)
+
+// reason is why a line is not stored; 0 for none. The numbers are on disk.
+type reason uint8
+
+const (
+	notJSON reason = iota + 1
+	wrongType
+	noIdentifier
+	noSubject
+	badNumber
+	badDate
+	backwardPeriod
+	badBirthDate
+	longLine
+	noPerson
+	severalPeople
+	tooLittle
+	longFile
+	damagedFile
+	tooDeep
+	tooManyMembers
+	badContent
+)
+
+// words returns the code and the text of the report. A text repeats nothing that was sent.
+func (r reason) words() (code, text string) {
+	const kept = " The line is kept for 30 days and tried again each night."
+	switch r {
+	case wrongType:
+		return "type", "resourceType is not Encounter, Condition, Procedure or Observation."
+	case noIdentifier:
+		return "identifier", "identifier[0].value, the provider's own id of the resource, is missing or not a string."
+	case noSubject:
+		return "subject", "The subject has no identifier that is an NHS number, and does not refer to a contained Patient."
+	case badNumber:
+		return "subject", "The subject's NHS number is not ten digits with a valid check digit."
+	case badDate:
+		return "date", "A date is not written as 2026-10-01 or 2026-10-01T09:30:00Z, or does not exist."
+	case backwardPeriod:
+		return "date", "A period ends before it starts."
+	case badBirthDate:
+		return "date", "The Patient's birthDate is not written as 1987-10-21, or does not exist."
+	case badContent:
+		return "content", "The line is not valid FHIR R4."
+	case longLine:
+		return "too-long", "The line has more than 64 KiB."
+	case tooDeep:
+		return "too-long", "The line has " + fhir.DepthLimit.String() + "."
+	case tooManyMembers:
+		return "too-long", "The line has " + fhir.MemberLimit.String() + "."
+	case noPerson:
+		return string(matching.None), "No person fits the subject." + kept
+	case severalPeople:
+		return string(matching.Several), "Several people fit the subject." + kept
+	case tooLittle:
+		return string(matching.TooLittle), "The Patient needs a birth date with an NHS number, or with a name and a gender or postcode." + kept
+	case longFile:
+		return "too-long", "The file has more than 10 million lines or 10 GiB. Nothing of it was stored."
+	case damagedFile:
+		return "json", "The file is gzip that is cut off or damaged. Nothing of it was stored."
+	}
+	return "json", "The line is not one JSON object in UTF-8, or has a member twice."
+}
+
+// outcome is what became of a line. The numbers are on disk.
+type outcome uint8
+
+const (
+	stored outcome = iota
+	replaced
+	unchanged
+	deleted
+	refused
+	unmatched
+	outcomes
+)
+
+// String returns the outcome's name in reports and metrics.
+func (o outcome) String() string {
+	return [...]string{"stored", "replaced", "unchanged", "deleted", "refused", "unmatched"}[o]
+}
+
+// verdict is what the report says of a line.
+type verdict struct {
+	outcome outcome
+	reason  reason
+	// step found the person; 0 for none.
+	step matching.Step
+}
+
+// maxListed is how many lines a report names.
+const maxListed = 10_000
+
+// report counts the lines of a file.
+type report struct {
+	Counts [outcomes]int64                 `json:"counts"`
+	ByStep [matching.Algorithmic + 1]int64 `json:"steps"`
+	// Faults has a line's number and its reason, as varints, for each of the Listed.
+	Listed int    `json:"listed,omitempty"`
+	Faults []byte `json:"faults,omitempty"`
+	Notes  notes  `json:"notes,omitzero"`
+}
+
+// add counts a line. If the line was not stored and the report has room, it also lists the line with its notes.
+func (r *report) add(line int64, v verdict, notes ...string) {
+	r.Counts[v.outcome]++
+	r.ByStep[v.step]++
+	if v.reason != 0 && r.Listed < maxListed {
+		r.Listed++
+		r.Faults = binary.AppendUvarint(binary.AppendUvarint(r.Faults, uint64(line)), uint64(v.reason))
+		r.Notes.add(line, notes)
+	}
+}
+
+// ndjson returns the report as it is sent to the provider.
+func (r *report) ndjson() []byte {
+	var lines int64
+	for _, n := range r.Counts {
+		lines += n
+	}
+	b := fmt.Appendf(nil, `{"lines":%d`, lines)
+	for o, n := range r.Counts {
+		b = fmt.Appendf(b, `,"%s":%d`, outcome(o), n)
+	}
+	b = fmt.Appendf(b, `,"byStep":{"1":%d,"3":%d,"4":%d}}`+"\n", r.ByStep[matching.CrossCheck], r.ByStep[matching.Alphanumeric], r.ByStep[matching.Algorithmic])
+	faults, notes := record.Cutter{Rest: r.Faults}, r.Notes.byLine()
+	for range r.Listed {
+		line := faults.Uvarint()
+		code, text := reason(faults.Uvarint()).words()
+		b = append(fhir.AppendString(fmt.Appendf(b, `{"line":%d,"code":"%s","text":`, line, code), text+notes[line]), "}\n"...)
+	}
+	return b
+}

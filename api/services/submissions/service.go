@@ -1,0 +1,273 @@
+package submissions
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/textlines"
+	"vertebra/storage/record"
+)
+
+// The mailbox that is read, and the workflows of a file and its report.
+const (
+	mailbox        = "X26HC038"
+	fileWorkflow   = "DSP_SUBMISSION"
+	reportWorkflow = "DSP_SUBMISSION_REPORT"
+)
+
+const (
+	// turnTime is after how long a turn begins nothing further: it has half a minute in all.
+	turnTime = 10 * time.Second
+	// surveyBytes is how much of a file is surveyed between two saves.
+	surveyBytes = 64 << 20
+	// A node stores one batch at a time, and takes at least lineInterval for each line: 10,000 a second leave room for clinicians.
+	lineInterval = 100 * time.Microsecond
+)
+
+// Service declares submissions. since is the cluster version that brought them.
+func Service(since int) service.Service {
+	return service.Service{Name: "submissions", Since: since, Errors: []service.Row{service.Corrupt("submissions.ErrCorrupt", ErrCorrupt)}}
+}
+
+// Serve returns what reads the service's mailbox.
+func Serve(e service.Edge, index matching.Index) service.Recipient {
+	counter := func(name, help string) *prometheus.CounterVec {
+		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"outcome"})
+	}
+	s := &server{
+		edge: e, index: index, storing: make(chan struct{}, 1),
+		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files that this node has dealt with."),
+		files:   counter("vertebra_submissions_files_total", "Submitted files that this node has come to the end of."),
+		retries: counter("vertebra_submissions_retries_total", "Unmatched lines that this node has tried again."),
+	}
+	for o := range outcomes {
+		s.lines.WithLabelValues(o.String())
+	}
+	for _, o := range []string{"read", "refused", "ignored"} {
+		s.files.WithLabelValues(o)
+	}
+	for _, o := range []string{"matched", "unmatched", "expired"} {
+		s.retries.WithLabelValues(o)
+	}
+	return s
+}
+
+type server struct {
+	edge  service.Edge
+	index matching.Index
+	// storing is full while a batch is stored. Files take turns at it.
+	storing               chan struct{}
+	lines, files, retries *prometheus.CounterVec
+}
+
+// Metrics implements service.Measured.
+func (s *server) Metrics() []prometheus.Collector {
+	return []prometheus.Collector{s.lines, s.files, s.retries}
+}
+
+// Inbox implements service.Recipient. A message of another workflow is not answered, nor is one of a mailbox that is gone.
+func (s *server) Inbox() service.Inbox {
+	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
+		if l.Workflow != fileWorkflow || l.From.Organisation == "" {
+			s.files.WithLabelValues("ignored").Inc()
+			return nil
+		}
+		err := s.turn(ctx, l)
+		if errors.Is(err, errOvertaken) {
+			l.Later(time.Second / 4)
+			return nil
+		}
+		return err
+	}}
+}
+
+// The phases of a file. The words are on disk.
+const (
+	surveying = "surveying"
+	storing   = "storing"
+	reporting = "reporting"
+)
+
+// progress is how far an organisation's file has come. The record stays when the file is done, for its Stamp.
+type progress struct {
+	// Message is the file's id.
+	Message string `json:"message"`
+	Phase   string `json:"phase"`
+	At      place  `json:"at"`
+	// Stamp is that of the next batch.
+	Stamp uint64 `json:"stamp"`
+	// Surveyed counts the lines that are not blank.
+	Surveyed int64  `json:"surveyed,omitempty"`
+	Report   report `json:"report"`
+
+	key     record.Key
+	version uint64
+}
+
+// save stores the progress in place of the version that was read.
+func (s *server) save(ctx context.Context, p *progress) error {
+	body, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	read := record.Read{Key: p.key, Version: p.version}
+	p.version++
+	return s.edge.Change(ctx, p.key.Subject, func(r record.Reader) (record.Mutation, error) {
+		old, _, err := r.Get(read.Key)
+		if err == nil && old.Version != read.Version {
+			err = errOvertaken
+		}
+		return record.Mutation{Reads: []record.Read{read}, Writes: []record.Write{{Key: read.Key, Version: read.Version + 1, Body: body}}}, err
+	})
+}
+
+// turn goes on with the steps in the package's comment.
+func (s *server) turn(ctx context.Context, l service.Letter) error {
+	began := time.Now()
+	patience := min(s.edge.Now().Sub(l.Arrived).Abs()/8, time.Second)
+	if !s.edge.Enabled() {
+		l.Later(time.Second/4 + 10*patience)
+		return nil
+	}
+	p := &progress{key: record.Key{Subject: record.Subject("submission/" + l.From.Organisation), Table: record.Submissions}}
+	err := s.edge.Within(0)(ctx, p.key.Subject, func(r record.Reader) error {
+		rec, found, err := r.Get(p.key)
+		if p.version = rec.Version; err == nil && found && json.Unmarshal(rec.Body, p) != nil {
+			return ErrCorrupt
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if p.Message != l.ID {
+		// Asked after the progress was read, so that a turn which comes too late cannot begin its file again.
+		ahead, err := l.Ahead(ctx, p.Message)
+		if err != nil || ahead > 0 {
+			l.Later(time.Duration(ahead)*time.Second/20 + patience)
+			return err
+		}
+		*p = progress{Message: l.ID, Phase: surveying, Stamp: p.Stamp + 1, key: p.key, version: p.version}
+	}
+	var f *file
+	for p.Phase != reporting {
+		if time.Since(began) > turnTime {
+			l.Later(0)
+			return nil
+		}
+		if p.Phase == surveying {
+			err = s.survey(ctx, l, p)
+		} else if f == nil {
+			f, err = openFile(l.Stored, p.At)
+		} else {
+			err = s.storeNext(ctx, l, f, p, began)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err = l.ReplyInChunks(ctx, reportWorkflow, 1, func(int) io.Reader { return bytes.NewReader(p.Report.ndjson()) })
+	return err
+}
+
+// survey reads on in a file of which nothing is stored yet.
+func (s *server) survey(ctx context.Context, l service.Letter, p *progress) error {
+	why, err := p.survey(l.Stored)
+	if err != nil {
+		return err
+	}
+	if why != 0 {
+		p.Report.add(max(p.At.Line, 1), verdict{outcome: refused, reason: why})
+		p.Phase, p.At, p.Report.Counts[refused] = reporting, place{}, max(p.Surveyed, 1)
+	}
+	if err = s.save(ctx, p); err == nil && why != 0 {
+		s.files.WithLabelValues("refused").Inc()
+	}
+	return err
+}
+
+// survey reads surveyBytes, and returns why the file is refused as a whole. At its end the phase is storing.
+func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) {
+	if p.At.Offset == 0 {
+		p.At, err = beginning(stored)
+	}
+	var f *file
+	if err == nil {
+		f, err = openFile(stored, p.At)
+	}
+	for end := p.At.Offset + surveyBytes; err == nil && p.At.Offset < end; {
+		var text []byte
+		var tooLong bool
+		if text, tooLong, err = f.next(); len(text) > 0 || tooLong {
+			p.Surveyed++
+		}
+		if p.At = f.at; p.Surveyed > maxLines || p.At.Offset > maxFileBytes {
+			return longFile, nil
+		}
+	}
+	switch {
+	case err == nil:
+		p.At = f.place()
+	case err == io.EOF:
+		start := place{make([]checkpoint, len(p.At.Checkpoints)), textlines.Position{Encoding: p.At.Encoding}}
+		p.Phase, p.At, err = storing, start, nil
+	case errors.Is(err, errDamaged):
+		return damagedFile, nil
+	}
+	return 0, err
+}
+
+// storeNext stores the next batch, unless other files hold it up until the turn is over.
+func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *progress, began time.Time) error {
+	over := time.NewTimer(turnTime - time.Since(began) + time.Millisecond)
+	defer over.Stop()
+	select {
+	case s.storing <- struct{}{}:
+		defer func() { <-s.storing }()
+	case <-over.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	start, from := time.Now(), sender{l.From.Application, l.From.Organisation}
+	lines, ended, err := readBatch(f, from.organisation)
+	if err != nil {
+		return err
+	}
+	// Views that are no older than the turn show all that was acknowledged before the file was sent.
+	ahead, err := s.storeBatch(ctx, lines, p.Stamp, from, min(time.Since(began), time.Second))
+	if errors.Is(err, errOvertaken) {
+		// If the progress is still this turn's, the stamp is left from a batch that ran while a sandbox was reset.
+		p.Stamp = ahead + 1
+		return errors.Join(err, s.save(ctx, p))
+	}
+	if err != nil {
+		return err
+	}
+	before := p.Report.Counts
+	for _, l := range lines {
+		p.Report.add(l.number, l.verdict, l.notes...)
+	}
+	if p.At, p.Stamp = f.place(), p.Stamp+1; ended {
+		p.Phase, p.At = reporting, place{}
+	}
+	if err := s.save(ctx, p); err != nil {
+		return err
+	}
+	for o, n := range p.Report.Counts {
+		s.lines.WithLabelValues(outcome(o).String()).Add(float64(n - before[o]))
+	}
+	if ended {
+		s.files.WithLabelValues("read").Inc()
+		return nil
+	}
+	return service.Pause(ctx, time.Duration(len(lines))*lineInterval-time.Since(start))
+}

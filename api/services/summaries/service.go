@@ -1,0 +1,205 @@
+package summaries
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// Service declares summaries.
+func Service() service.Service {
+	return service.Service{
+		Name: "summaries", Prefix: basePath, Access: table,
+		Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
+			return Unrouted(method, allowed, identify)
+		},
+		Say:    func(issue *fhir.Issue, unknown bool) error { return InOwnWords(issue, unknown) },
+		Errors: []service.Row{service.Corrupt("summaries.ErrCorruptState", ErrCorruptState)},
+	}
+}
+
+// Serve returns the service's operations.
+func Serve(e service.Edge) vertebrav1.SummariesServer { return &server{edge: e} }
+
+type server struct {
+	vertebrav1.UnsafeSummariesServer
+	edge service.Edge
+}
+
+// FindSummary implements vertebrav1.SummariesServer.
+func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryRequest) (*httpbody.HttpBody, error) {
+	find := service.Operation{Name: "FindSummary", Admit: Admit("FindSummary", nil)}
+	return s.edge.Serve(ctx, find, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		number, err := ParseFind(service.Parameters(r))
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		answerID, err := service.NewUUID(s.edge.Random()) // new each time
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return newest(ctx, c, c.Look, number, func(_ record.Reader, found Found) (fhir.Answer, error) {
+			return Find(found, number, answerID, s.edge.Links()), nil
+		})
+	})
+}
+
+// GetSummary implements vertebrav1.SummariesServer.
+func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest) (*httpbody.HttpBody, error) {
+	get := service.Operation{Name: "GetSummary", Admit: Admit("GetSummary", nil)}
+	return s.edge.Serve(ctx, get, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		selection, err := ParseGet(service.Parameters(r))
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		answerID, err := service.NewUUID(s.edge.Random())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		return newest(ctx, c, c.Look, selection.Number, func(r record.Reader, found Found) (fhir.Answer, error) {
+			return Get(r, found, selection, answerID)
+		})
+	})
+}
+
+// newest is what a rule answers about the newest summary of a person, whichever number it is under. A refusal under any of
+// them binds.
+func newest(ctx context.Context, c service.Call, in people.Shards, n fhir.Number, rule func(record.Reader, Found) (fhir.Answer, error)) (fhir.Answer, error) {
+	var answer fhir.Answer
+	var newest Found
+	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
+		c.Conceal(summaryRule, of)
+		found, err := Look(r, of.Number)
+		if err != nil || !found.Newer(newest) {
+			return err
+		}
+		newest = found
+		answer, err = rule(r, found)
+		return err
+	})
+	if err != nil {
+		return fhir.Answer{}, err
+	}
+	return answer, nil
+}
+
+// UploadSummary implements vertebrav1.SummariesServer.
+func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryRequest) (*httpbody.HttpBody, error) {
+	body := service.Body(r.GetBody())
+	return s.edge.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		upload, err := ParseUpload(body.GetData())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		if err := c.Assigned(ctx, upload.number, UploadNumberUnknown()); err != nil {
+			return fhir.Answer{}, err
+		}
+		// The refusal of a person who lets nobody see the summary under another number, or why that cannot be told.
+		elsewhere := s.edge.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
+			if of.Number == upload.number {
+				return nil // asked with the summary itself
+			}
+			return Consent(r, of.Number)
+		})
+		request := c.Request(body.GetData())
+		return c.Decide(ctx, upload.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
+			return Store(r, upload, elsewhere, request)
+		}, replay)
+	})
+}
+
+// replay answers a repeated request as the first was.
+func replay(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return Replay(o), nil }
+
+// SetPermission implements vertebrav1.SummariesServer. A permission is set under the number that was sent. Unless it is a
+// refusal, which binds under all, it is then set under the person's others: a refusal under an old one would stand whatever
+// the person says now. Where it is cut off there that still stands, and a retry goes on: what was done is known by a request
+// id of its own.
+func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionRequest) (*httpbody.HttpBody, error) {
+	body := service.Body(r.GetBody())
+	return s.edge.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		change, err := ParsePermission(body.GetData())
+		if err == nil {
+			err = CheckRole(c.Caller(), c.Header("NHSD-Session-URID"))
+		}
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		set := func(change PermissionChange, request record.RequestID) (fhir.Answer, error) {
+			return c.Decide(ctx, change.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
+				return SetPermission(r, change, request)
+			}, replay)
+		}
+		request := c.Request(body.GetData())
+		answer, err := set(change, request)
+		if err != nil || change.Refuses() {
+			return answer, err
+		}
+		numbers, err := s.edge.Within(0).Numbers(ctx, change.Number())
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		for _, n := range numbers[1:] {
+			_, err := set(change.Under(n), service.RequestFor(request, record.Subject(n)))
+			var refusal *fhir.Issue // of a number that nobody has, and that shows no summary
+			if err != nil && !errors.As(err, &refusal) {
+				return fhir.Answer{}, err
+			}
+		}
+		return answer, nil
+	})
+}
+
+// RaiseAlert implements vertebrav1.SummariesServer.
+func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest) (*httpbody.HttpBody, error) {
+	body := service.Body(r.GetBody())
+	return s.edge.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		alert, err := ParseAlert(body.GetData(), c.Header("NHSD-ASID")) // the system that calls, as an API gateway has found out
+		if err != nil {
+			return fhir.Answer{}, err
+		}
+		request := c.Request(body.GetData())
+		return c.Decide(ctx, alert.Subject(), request, func(record.Reader) (fhir.Decision, error) {
+			return Raise(alert, request), nil
+		}, replay)
+	})
+}
+
+// Held implements service.Holder. Where the summary is refused, by the person or to the caller, the refusal is the record:
+// it must not hide the rest.
+func (s *server) Held() []service.Held {
+	return []service.Held{{
+		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,
+		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
+			return service.Reading{Answer: func(r record.Reader, n fhir.Number) (answer fhir.Answer, err error) {
+				if err = Allow("GetSummary", c.Caller()); err == nil {
+					answer, err = newest(ctx, c, people.Shards(c.Look).Having(r, n), n, func(r record.Reader, found Found) (fhir.Answer, error) {
+						return Held(r, found, n)
+					})
+				}
+				var refusal *fhir.Issue
+				if errors.As(err, &refusal) {
+					return Withheld(refusal), nil
+				}
+				return answer, err
+			}}, nil
+		},
+		Load: func(resource []byte) (service.Loading, error) {
+			upload, err := ParseUpload(resource)
+			return service.Loading{Subject: upload.Subject(), Rule: func(r record.Reader) (fhir.Decision, error) { return Load(r, upload) }}, err
+		},
+	}}
+}
+
+// Sections implements service.Sectioned.
+func (s *server) Sections() []service.Section {
+	return []service.Section{s.Held()[0].Section("summary")}
+}

@@ -1,0 +1,402 @@
+package rules
+
+import (
+	"fmt"
+	"go/ast"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// module is the import path of the repository's root.
+const module = "vertebra"
+
+// imports is an import as the rules see it: from a folder, of a path. Packages of the
+// repository are named by their folder, with own set.
+type imports struct {
+	from, to  string
+	own, test bool
+}
+
+// within reports whether a folder or an import path is the given one or below it.
+func within(name string, parents ...string) bool {
+	return slices.ContainsFunc(parents, func(p string) bool { return name == p || strings.HasPrefix(name, p+"/") })
+}
+
+// isService reports whether a folder belongs to a service.
+func isService(folder string) bool { return strings.HasPrefix(folder, "api/services/") }
+
+// serviceOf returns the top folder of the service that contains folder.
+func serviceOf(folder string) string { return strings.Join(strings.Split(folder, "/")[:3], "/") }
+
+// deliversEvents reports whether an import is the one by which the delivery of events matches subscriptions.
+func deliversEvents(from, to string) bool {
+	return from == "api/server/delivery" && to == "api/services/events"
+}
+
+// forbidden are the import diagram's walls, each with its reason.
+var forbidden = []struct {
+	reason string
+	is     func(i imports) bool
+}{
+	{"arrows go cmd -> bench, api -> cluster -> {consensus, storage, index}: nothing imports a command", func(i imports) bool {
+		return i.own && within(i.to, "cmd") && !within(i.from, "cmd")
+	}},
+	{"bench drives the system from outside: only cmd imports it, and tests its made-up people", func(i imports) bool {
+		return i.own && within(i.to, "bench") && !within(i.from, "bench", "cmd", "lab/simulation") && !(i.test && i.to == "bench/people")
+	}},
+	{"lab makes networks and disks worse: the command wires it in for labs, everything else needs it in tests only", func(i imports) bool {
+		return i.own && within(i.to, "lab") && !i.test && !within(i.from, "lab", "bench", "cmd")
+	}},
+	{"lab stands behind the disk and the sockets that a node uses: it knows storage's file system, and no node", func(i imports) bool {
+		return i.own && within(i.from, "lab") && !i.test && !within(i.to, "lab", "storage")
+	}},
+	{"nothing below api knows FHIR or HTTP's callers", func(i imports) bool {
+		return i.own && within(i.to, "api") && within(i.from, "cluster", "consensus", "storage", "index")
+	}},
+	{"cluster marries consensus, storage and index: they do not know it", func(i imports) bool {
+		return i.own && within(i.to, "cluster") && within(i.from, "consensus", "storage", "index")
+	}},
+	{"consensus, storage and index do not know each other", func(i imports) bool {
+		return i.own && slices.ContainsFunc([]string{"consensus", "storage", "index"}, func(part string) bool {
+			return within(i.to, part) && within(i.from, "consensus", "storage", "index") && !within(i.from, part)
+		})
+	}},
+	{"api reaches what is stored through cluster; storage/record, the nouns, is all that it may name", func(i imports) bool {
+		return i.own && within(i.from, "api") && (within(i.to, "consensus") || within(i.to, "storage") && !within(i.to, "storage/record"))
+	}},
+	{"storage/record/recordtest is a shard for tests", func(i imports) bool {
+		return i.to == "storage/record/recordtest" && !i.test && i.from != "api/server/apitest"
+	}},
+	{"storage/record is a leaf: nouns without a house", func(i imports) bool {
+		return i.own && i.from == "storage/record"
+	}},
+	{"a service is rules over values: neither it nor the packages below it import cluster, net/http or gRPC", func(i imports) bool {
+		// Package service declares routes in terms of gRPC and HTTP, and package access reads credentials from them.
+		transport := !i.own && within(i.to, "net/http", "google.golang.org/grpc") && !within(i.from, "api/framework/service", "api/framework/access")
+		return within(i.from, "api/services", "api/framework", "api/fhir") && (i.own && within(i.to, "cluster") || transport)
+	}},
+	{"a service does not import another; shared code belongs in api/framework or api/fhir", func(i imports) bool {
+		loadsPeople := i.test && within(i.from, "api/services/events") && i.to == "api/services/demographics"
+		return i.own && isService(i.from) && isService(i.to) && !loadsPeople && serviceOf(i.to) != serviceOf(i.from)
+	}},
+	{"a service does not import the server that runs it", func(i imports) bool {
+		return i.own && isService(i.from) && within(i.to, "api/server", "api/web") && !(i.test && i.to == "api/server/apitest")
+	}},
+	{"the framework is below the services and the server", func(i imports) bool {
+		return i.own && within(i.from, "api/framework") && within(i.to, "api/services", "api/server", "api/web") && !(i.test && i.to == "api/server/apitest")
+	}},
+	{"api/fhir is below the rest of api", func(i imports) bool {
+		return i.own && within(i.from, "api/fhir") && within(i.to, "api") && !within(i.to, "api/fhir")
+	}},
+	{"the server knows the services only through the list that it is given", func(i imports) bool {
+		return i.own && !i.test && within(i.from, "api/server") && isService(i.to) && !deliversEvents(i.from, i.to)
+	}},
+	{"pages are clients of the HTTP interfaces, whose checks they cannot pass by: they know the nouns of callers, FHIR and placement", func(i imports) bool {
+		return i.own && within(i.from, "api/web") && !within(i.to, "api/web", "api/framework/access", "api/fhir", "cluster/placement")
+	}},
+	{"only storage imports pebble", func(i imports) bool {
+		// peers is a module of its own, whose floor to compare with is a bare store; a bad disk is a file system of pebble's.
+		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")
+	}},
+	{"only index imports bleve", func(i imports) bool {
+		return within(i.to, "github.com/blevesearch") && !within(i.from, "index")
+	}},
+	{"only consensus runs raft; cluster names its servers", func(i imports) bool {
+		return within(i.to, "github.com/hashicorp/raft") && !within(i.from, "consensus", "cluster")
+	}},
+	{"only cluster gossips", func(i imports) bool {
+		// gossipwan and the simulated network are transports that memberlist sends over.
+		return within(i.to, "github.com/hashicorp/memberlist") && !within(i.from, "cluster", "lab/gossipwan", "lab/simnet")
+	}},
+	{"transfer carries a shard over a connection that it is given: of the house it knows storage, and in tests the lab", func(i imports) bool {
+		return i.own && within(i.from, "cluster/transfer") && !within(i.to, "storage") && !(i.test && within(i.to, "lab"))
+	}},
+	{"a shard runs without a node: it knows its own kind, and placement's and transfer's nouns", func(i imports) bool {
+		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard")
+	}},
+	{"jobs are a shard's: they know nothing of the node", func(i imports) bool {
+		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs")
+	}},
+	{"control is a node's part in the control group: it knows shards, their jobs and the other nodes, and not its own", func(i imports) bool {
+		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/folder")
+	}},
+	{"a data folder is below the node, and below the control group's part of it: it knows shards alone", func(i imports) bool {
+		return i.own && within(i.from, "cluster/folder") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/folder")
+	}},
+	{"nothing below cluster speaks HTTP", func(i imports) bool {
+		return within(i.to, "net/http") && within(i.from, "consensus", "storage", "index")
+	}},
+	{"log/slog is the log: redaction by type works nowhere else", func(i imports) bool {
+		return i.to == "log"
+	}},
+}
+
+// importRule holds code and tests to the diagram. Outside tests (package x_test) are
+// held to it too: a test that needs a forbidden neighbour tests the wrong thing.
+func importRule(t *tree) (violations []string) {
+	for _, s := range t.sources {
+		if s.generated {
+			continue
+		}
+		for _, spec := range s.file.Imports {
+			to, err := strconv.Unquote(spec.Path.Value)
+			if err != nil {
+				continue // the parser has refused it already
+			}
+			i := imports{from: s.dir, to: to, test: s.test}
+			if rest, own := strings.CutPrefix(to, module+"/"); own {
+				i.to, i.own = rest, true
+			}
+			for _, wall := range forbidden {
+				if wall.is(i) {
+					violations = append(violations, fmt.Sprintf("%s imports %s: %s", t.at(spec), to, wall.reason))
+				}
+			}
+		}
+	}
+	return violations
+}
+
+func TestImportDiagram(t *testing.T) {
+	importing := func(name, to string) map[string]string {
+		return map[string]string{name: "package p\n\nimport _ " + strconv.Quote(to) + "\n"}
+	}
+	hold(t, importRule, []plant{
+		{"allowed", importing("cmd/vertebra/a.go", "vertebra/cluster"), ""},
+		{"the nouns", importing("api/services/demographics/a.go", "vertebra/storage/record"), ""},
+		{"within a part", importing("storage/a.go", "vertebra/storage/record"), ""},
+		{"people for a test", importing("api/services/demographics/a_test.go", "vertebra/bench/people"), ""},
+		{"shared vocabulary", importing("api/services/demographics/a.go", "vertebra/api/fhir"), ""},
+		{"command", importing("bench/a.go", "vertebra/cmd/vertebra"), "nothing imports a command"},
+		{"bench", importing("api/a.go", "vertebra/bench/people"), "only cmd imports it"},
+		{"lab in a test", importing("consensus/a_test.go", "vertebra/lab/wan"), ""},
+		{"lab in a command", importing("cmd/vertebra/a.go", "vertebra/lab/labdisk"), ""},
+		{"lab in the product", importing("consensus/a.go", "vertebra/lab/wan"), "in tests only"},
+		{"lab and a node", importing("lab/labdisk/a.go", "vertebra/cluster"), "and no node"},
+		{"up to api", importing("cluster/a.go", "vertebra/api/fhir"), "nothing below api knows FHIR"},
+		{"up to cluster", importing("index/a.go", "vertebra/cluster"), "they do not know it"},
+		{"across", importing("consensus/a.go", "vertebra/storage"), "do not know each other"},
+		{"across to the nouns", importing("index/a.go", "vertebra/storage/record"), "do not know each other"},
+		{"past cluster", importing("api/a.go", "vertebra/storage"), "through cluster"},
+		{"a shard for a test", importing("api/services/pointers/a_test.go", "vertebra/storage/record/recordtest"), ""},
+		{"a shard for tests", importing("api/services/pointers/a.go", "vertebra/storage/record/recordtest"), "for tests"},
+		{"leaf", importing("storage/record/a.go", "vertebra/storage"), "is a leaf"},
+		{"service and cluster", importing("api/services/pointers/a.go", "vertebra/cluster"), "rules over values"},
+		{"service and HTTP", importing("api/services/pointers/a.go", "net/http"), "rules over values"},
+		{"parts of a service", importing("api/services/prescriptions/operations/a.go", "vertebra/api/services/prescriptions/message"), ""},
+		{"service and service", importing("api/services/pointers/a.go", "vertebra/api/services/demographics"), "does not import another"},
+		{"the form and a service", importing("api/framework/service/a.go", "vertebra/api/services/pointers"), "the framework is below"},
+		{"the form and cluster", importing("api/framework/service/a.go", "vertebra/cluster"), "rules over values"},
+		{"service and backend", importing("api/services/pointers/a.go", "vertebra/api/server/backend"), "does not import the server"},
+		{"tokens and a service", importing("api/server/tokens/a.go", "vertebra/api/services/pointers"), "the list that it is given"},
+		{"a service and delivery", importing("api/services/events/operations/a.go", "vertebra/api/server/delivery"), "does not import the server"},
+		{"accesses and their archive", importing("api/server/audit/archive/a.go", "vertebra/api/server/audit"), ""},
+		{"the edge and what it writes down", importing("api/server/edge/a.go", "vertebra/api/server/audit"), ""},
+		{"the edge and a service", importing("api/server/edge/a.go", "vertebra/api/services/pointers"), "the list that it is given"},
+		{"a service and the edge", importing("api/services/pointers/a.go", "vertebra/api/server/edge"), "does not import the server"},
+		{"a page and a service", importing("api/web/recordview/a.go", "vertebra/api/services/demographics"), "clients of the HTTP interfaces"},
+		{"pebble", importing("cluster/a.go", "github.com/cockroachdb/pebble/v2/vfs"), "only storage"},
+		{"bleve", importing("storage/a_test.go", "github.com/blevesearch/bleve/v2"), "only index"},
+		{"raft", importing("storage/a.go", "github.com/hashicorp/raft"), "only consensus"},
+		{"gossip", importing("cmd/vertebra/a.go", "github.com/hashicorp/memberlist"), "only cluster"},
+		{"HTTP far down", importing("storage/a.go", "net/http"), "speaks HTTP"},
+		{"transfer and its links", importing("cluster/transfer/a_test.go", "vertebra/lab/wan"), ""},
+		{"transfer and the transport", importing("cluster/transfer/a.go", "vertebra/consensus/transport"), "of the house it knows storage"},
+		{"jobs and node", importing("cluster/jobs/a.go", "vertebra/cluster"), "nothing of the node"},
+		{"jobs and shard", importing("cluster/jobs/a.go", "vertebra/cluster/shard"), ""},
+		{"control and node", importing("cluster/control/a.go", "vertebra/cluster"), "not its own"},
+		{"folder and node", importing("cluster/folder/a.go", "vertebra/cluster"), "knows shards alone"},
+		{"folder and shard", importing("cluster/folder/a.go", "vertebra/cluster/shard"), ""},
+		{"shard and control", importing("cluster/shard/a.go", "vertebra/cluster/control"), "runs without a node"},
+		{"shard and node", importing("cluster/shard/a.go", "vertebra/cluster"), "runs without a node"},
+		{"log", importing("cluster/a.go", "log"), "log/slog"},
+	})
+}
+
+// listRule checks that only api/services.go imports services. The module bench/peers is exempt, because it measures the
+// rules of demographics without a node.
+func listRule(t *tree) (violations []string) {
+	for _, s := range t.code() {
+		for _, spec := range s.file.Imports {
+			to := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
+			if !isService(to) || s.name == "api/services.go" || s.dir == "bench/peers" || deliversEvents(s.dir, to) {
+				continue
+			}
+			if service := serviceOf(to); !within(s.dir, service) {
+				violations = append(violations, fmt.Sprintf("%s names %s: only api/services.go may import a service", t.at(spec), service))
+			}
+		}
+	}
+	return violations
+}
+
+func TestServicesAreKnownToTheListAlone(t *testing.T) {
+	naming := func(name string) map[string]string {
+		return map[string]string{
+			"api/services/summaries/service.go": "package p\n\nvar _ = service.Service{}\n",
+			name:                                "package p\n\nimport _ \"vertebra/api/services/summaries\"\n",
+		}
+	}
+	hold(t, listRule, []plant{
+		{"the list", naming("api/services.go"), ""},
+		{"the service", naming("api/services/summaries/a.go"), ""},
+		{"a test", naming("api/a_test.go"), ""},
+		{"another file", naming("api/rules.go"), "names api/services/summaries"},
+		{"a command", naming("cmd/vertebra/a.go"), "names api/services/summaries"},
+	})
+}
+
+// linkFiles are those that read how the numbers of one person are linked, as it is stored. All others ask package people, so
+// that none forgets a number.
+var linkFiles = []string{
+	"api/framework/people/standing.go", "api/framework/people/numbers.go",
+	"api/services/demographics/merged.go", "api/services/demographics/facts.go", "api/services/demographics/document_person.go",
+}
+
+func linkRule(t *tree) (violations []string) {
+	for _, s := range t.code() {
+		if !within(s.dir, "api", "cmd", "bench") || slices.Contains(linkFiles, s.name) {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if field, is := n.(*ast.SelectorExpr); is && (field.Sel.Name == "MergedInto" || field.Sel.Name == "MergedNumbers") {
+				violations = append(violations, fmt.Sprintf("%s reads how numbers are linked: ask package people", t.at(field)))
+			}
+			return true
+		})
+	}
+	return violations
+}
+
+func TestOnePackageKnowsMergedNumbers(t *testing.T) {
+	reading := func(name, field string) map[string]string {
+		return map[string]string{name: "package p\n\nvar _ = x." + field + "\n"}
+	}
+	hold(t, linkRule, []plant{
+		{"its package", reading("api/framework/people/numbers.go", "MergedNumbers"), ""},
+		{"a service", reading("api/services/pointers/a.go", "MergedNumbers"), "ask package people"},
+		{"the edge", reading("api/a.go", "MergedInto"), "ask package people"},
+	})
+}
+
+// maxMethods is how many a type may have that can be held in the head.
+const maxMethods = 60
+
+// receiver names the type of a method with its folder; "" for a function.
+func receiver(s source, d *ast.FuncDecl) string {
+	if d.Recv == nil {
+		return ""
+	}
+	of := d.Recv.List[0].Type
+	if pointer, is := of.(*ast.StarExpr); is {
+		of = pointer.X
+	}
+	if generic, is := of.(*ast.IndexExpr); is {
+		of = generic.X
+	}
+	return fmt.Sprintf("%s.%s", s.dir, of)
+}
+
+func methodsRule(t *tree) (violations []string) {
+	count := map[string]int{}
+	for _, s := range t.code() {
+		for _, d := range s.file.Decls {
+			method, is := d.(*ast.FuncDecl)
+			if !is || method.Recv == nil {
+				continue
+			}
+			owner := receiver(s, method)
+			if count[owner]++; count[owner] == maxMethods+1 {
+				violations = append(violations, fmt.Sprintf("%s: %s has more than %d methods", t.at(method), owner, maxMethods))
+			}
+		}
+	}
+	return violations
+}
+
+func TestTypesAreSmall(t *testing.T) {
+	with := func(methods int) map[string]string {
+		text := "package p\n\ntype all struct{}\n"
+		for i := range methods {
+			text += fmt.Sprintf("\nfunc (*all) m%d() {}\n", i)
+		}
+		return map[string]string{"p/a.go": text}
+	}
+	hold(t, methodsRule, []plant{
+		{"enough", with(maxMethods), ""},
+		{"too many", with(maxMethods + 1), "more than 60 methods"},
+	})
+}
+
+// maxFields is how many a type may have that several goroutines use: for each of them a reader has to know by which lock it
+// is held, or which goroutine owns it.
+const maxFields = 25
+
+// fieldsRule looks at types that have a lock or an atomic value, and at those that start goroutines.
+func fieldsRule(t *tree) (violations []string) {
+	shared := map[string]bool{}
+	inspect := func(of string, n ast.Node) {
+		ast.Inspect(n, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.GoStmt:
+				shared[of] = true
+			case *ast.SelectorExpr:
+				from, is := n.X.(*ast.Ident)
+				shared[of] = shared[of] || n.Sel.Name == "Go" || is && (from.Name == "sync" || from.Name == "atomic")
+			}
+			return true
+		})
+	}
+	type structure struct {
+		name, at string
+		fields   int
+	}
+	var structures []structure
+	for _, s := range t.code() {
+		for _, d := range s.file.Decls {
+			if method, is := d.(*ast.FuncDecl); is && method.Recv != nil && method.Body != nil {
+				inspect(receiver(s, method), method.Body)
+			}
+			types, is := d.(*ast.GenDecl)
+			if !is {
+				continue
+			}
+			for _, spec := range types.Specs {
+				declared, is := spec.(*ast.TypeSpec)
+				if !is {
+					continue
+				}
+				if of, is := declared.Type.(*ast.StructType); is {
+					name := s.dir + "." + declared.Name.Name
+					inspect(name, of)
+					structures = append(structures, structure{name, t.at(declared), of.Fields.NumFields()})
+				}
+			}
+		}
+	}
+	for _, s := range structures {
+		if s.fields > maxFields && shared[s.name] {
+			violations = append(violations, fmt.Sprintf("%s: %s has %d fields, and goroutines share it", s.at, s.name, s.fields))
+		}
+	}
+	return violations
+}
+
+func TestSharedTypesAreNarrow(t *testing.T) {
+	with := func(fields int, more string) map[string]string {
+		text := "package p\n\ntype all struct {\n"
+		for i := range fields {
+			text += fmt.Sprintf("\tf%d int\n", i)
+		}
+		return map[string]string{"p/a.go": text + more}
+	}
+	hold(t, fieldsRule, []plant{
+		{"enough", with(maxFields-1, "\tmu sync.Mutex\n}\n"), ""},
+		{"values", with(maxFields+1, "}\n\nfunc (a *all) sum() int { return a.f1 }\n"), ""},
+		{"a lock", with(maxFields, "\tmu sync.Mutex\n}\n"), "has 26 fields"},
+		{"a goroutine", with(maxFields+1, "}\n\nfunc (a *all) run() { go a.run() }\n"), "has 26 fields"},
+		{"a group of them", with(maxFields+1, "}\n\nfunc (a *all) run(g *group) { g.Go(a.stop) }\n"), "has 26 fields"},
+	})
+}
