@@ -12,8 +12,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestOperateAccess: an application is registered and changed part by part, its keys are
-// rotated while tokens are given out, and what cannot be is refused with the reason.
+// An operator registers an application, updates single fields and rotates its keys while tokens are being issued.
+// Invalid changes are rejected with a reason.
 func TestOperateAccess(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -42,7 +42,7 @@ func TestOperateAccess(t *testing.T) {
 	if got := call("POST", "applications", `{"apiKey":"app-9","addKeys":[`+jwk("k2")+`],"removeKeys":["k"]}`, 200); gjson.Get(got, "keys.#").Int() != 1 || gjson.Get(got, "name").String() != "nine" {
 		t.Error(got)
 	}
-	// Whoever mistypes the name must not believe that the key signs no more.
+	// A mistyped name must fail, or the operator would believe that the key was revoked.
 	call("POST", "applications", `{"apiKey":"app-99","removeKeys":["k2"]}`, 404)
 	call("GET", "applications?apiKey=app-99", "", 404)
 	r.key = old
@@ -55,7 +55,7 @@ func TestOperateAccess(t *testing.T) {
 	for _, body := range []string{"", "[]", `{"apiKey":""}`, `{"apiKey":"a","other":1}`, `{"apiKey":"a","addKeys":[{"kty":"oct"}]}`, `{"apiKey":"a","addKeys":[` + jwk("k") + "," + jwk("k") + `]}`} {
 		call("POST", "applications", body, 400)
 	}
-	// A domain is there for those who may once it was made.
+	// Permitted callers can use a domain once it has been created.
 	ask := func() int {
 		status, _, _ := askURL(t, "POST", r.base+"/de-id/v1/pseudonymise", `{"domain":"dars-0007","type":"nhs-number","values":[]}`, "Content-Type", "application/json", "Authorization", "Bearer "+token)
 		return status
@@ -74,7 +74,7 @@ func TestOperateAccess(t *testing.T) {
 	call("POST", "permissions", `{"appId":"app-9"}`, 400)
 }
 
-// TestWhatOperatorsAllowIsWrittenDown: an auditor sees who was let in, and to what.
+// The audit log records each permission that an operator grants, and its recipient.
 func TestWhatOperatorsAllowIsWrittenDown(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}

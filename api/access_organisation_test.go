@@ -13,8 +13,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestUserActsForTheRolesOrganisation: whatever a header says, and wherever an operation takes its organisation from
-// one. An application serves the organisations that it may, and the log names none of the others as having asked.
+// A user acts for the organisation of their role, even in operations that read the organisation from a header. An
+// application acts only for its permitted organisations, and the audit log attributes its requests to no others.
 func TestUserActsForTheRolesOrganisation(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -37,7 +37,7 @@ func TestUserActsForTheRolesOrganisation(t *testing.T) {
 	for _, c := range []struct {
 		call, token, headers string
 		status               int
-		holds, logged        string // of the entry: the role and the organisation
+		holds, logged        string // logged is the audit entry's role and organisation
 	}{
 		{"GET " + search, "user", "", 200, "searchset", "11 RR801"},
 		{"GET " + search, "user", "RR801", 200, "searchset", "11 RR801"},

@@ -8,8 +8,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestWhomACreateTellsOfIsWrittenDown: whoever tries to create somebody is told who has that name, birth
-// date and postcode, as by a search; those people can see it.
+// Like a search, a create discloses patients with the same name, birth date and postcode, so it is audited as an access
+// to them.
 func TestWhomACreateTellsOfIsWrittenDown(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}

@@ -7,7 +7,7 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestWhatClientsSayForgesNoEntry: a role is written down of who has it, and whom a refused request asked about however its
+// The audit log records a role only if the user holds it, and records the patient of a rejected request however the
 // query was encoded.
 func TestWhatClientsSayForgesNoEntry(t *testing.T) {
 	t.Parallel()
@@ -22,7 +22,7 @@ func TestWhatClientsSayForgesNoEntry(t *testing.T) {
 		{"/9000000009", "system", "555254240100", "", "9000000009"},
 		{"/9000000009", "", "555254240100", "555254240100", "9000000009"},
 		{"/9000000009", "locum", "22", "22", "9000000009"},
-		{"/9000000009", "locum", "", "", "9000000009"}, // which of the roles is not known
+		{"/9000000009", "locum", "", "", "9000000009"}, // the role is ambiguous
 		{"/9000000009", "locum", "33", "", "9000000009"},
 		{"/9000000009", "nurse", "", "33", "9000000009"},
 		{"?identifier=%39000000009", "!", "", "", "9000000009"},

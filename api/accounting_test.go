@@ -35,7 +35,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// writtenDown keeps what was written down, and fails when it is told to.
+// writtenDown is an in-memory audit log that can be made to fail.
 type writtenDown struct {
 	mu             sync.Mutex
 	entries        []audit.Entry
@@ -70,7 +70,7 @@ func (w *writtenDown) set(failing, stuck bool) {
 	w.failing, w.stuck = failing, stuck
 }
 
-// take returns what was written down since the last call, a line each.
+// take returns the entries added since the last call, one per line.
 func (w *writtenDown) take() (lines []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -110,8 +110,8 @@ func audited(t testing.TB, method, url string, header ...string) (int, string) {
 	return answer.StatusCode, string(body)
 }
 
-// TestEveryAccessIsWrittenDown: reads, searches, refusals, over HTTP, gRPC and a stream,
-// the operator's calls too: who, whom, what and the answer, once each.
+// Each read, search, rejected request and operator request produces one audit entry with the caller, patient, operation
+// and status, over HTTP, unary gRPC and streams.
 func TestEveryAccessIsWrittenDown(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -185,7 +185,7 @@ func TestEveryAccessIsWrittenDown(t *testing.T) {
 	}
 }
 
-// TestReidentifiedPeopleAreWrittenDown: whoever asks who looked at them is told who found out whom a pseudonym stands for.
+// Re-identifying a pseudonym is audited as an access to the patient.
 func TestReidentifiedPeopleAreWrittenDown(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -214,8 +214,8 @@ func TestReidentifiedPeopleAreWrittenDown(t *testing.T) {
 	}
 }
 
-// TestOrganisationIsWrittenDownAsVouchedFor: not as a client says, which only chooses whose
-// pointers it may see.
+// The audit log records the authenticated organisation. The one that the client names only selects the visible
+// pointers.
 func TestOrganisationIsWrittenDownAsVouchedFor(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -228,8 +228,8 @@ func TestOrganisationIsWrittenDownAsVouchedFor(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeWrittenDownIsNotAnswered: neither over HTTP nor in a stream, and nothing
-// is done when it is known before.
+// If the audit log fails, HTTP and stream responses are withheld. If the failure is already known, the request does not
+// run.
 func TestWhatCannotBeWrittenDownIsNotAnswered(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -284,8 +284,7 @@ func openAuditLog(t testing.TB, dir string) *audit.Log {
 	return apitest.OpenLog(t, machineFiles{}, dir)
 }
 
-// TestAccessesAreShippedOnce ships while answers of the cluster get lost and the node is
-// started again, and asks the operator's call for all of it.
+// Each entry is shipped exactly once despite lost cluster responses and node restarts.
 func TestAccessesAreShippedOnce(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "audit")
@@ -318,7 +317,7 @@ func TestAccessesAreShippedOnce(t *testing.T) {
 				t.Fatalf("life %d, round %d: %v", life, round, err)
 			}
 		}
-		if err := l.Close(); err != nil { // as good as a kill: nothing is shipped by it
+		if err := l.Close(); err != nil { // like a crash, Close ships nothing
 			t.Fatal(err)
 		}
 	}
@@ -391,9 +390,8 @@ func TestAccessesAreShippedOnce(t *testing.T) {
 	}
 }
 
-// TestWhoLookedAtMyRecord: a patient is told which organisations looked at their record, the
-// newest first, and neither by whom there nor of anybody else; and what may not be told to
-// who lives with a child is not.
+// A patient sees the organisations that accessed their record, newest first. The response omits individual users, other
+// patients, and accesses that must be hidden from a child's household.
 func TestWhoLookedAtMyRecord(t *testing.T) {
 	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
@@ -488,8 +486,7 @@ func askAccesses(t testing.TB, edge *api.Edge, token, question string) *httptest
 	return w
 }
 
-// BenchmarkAudit compares reading with everything written down on a real file with reading
-// without: through the HTTP handler, many clients at once, and over a stream.
+// BenchmarkAudit compares reads with and without an on-disk audit log, from concurrent HTTP clients and over a stream.
 func BenchmarkAudit(b *testing.B) {
 	for _, on := range []bool{false, true} {
 		name := map[bool]string{false: "off", true: "on"}[on]

@@ -35,7 +35,7 @@ func (r *rig) gauge(t testing.TB, name string) float64 {
 	return 0
 }
 
-// TestUnreadStreamsAreBounded: streams whose client reads late hold no more than the limits say, and then it gets all.
+// Streams to a slow reader stay within the memory limit, and still deliver every response.
 func TestUnreadStreamsAreBounded(t *testing.T) {
 	t.Parallel()
 	const streams, batches, gets, limit = 4, 5, 60, 2_000_000
@@ -86,8 +86,8 @@ func TestUnreadStreamsAreBounded(t *testing.T) {
 	}
 }
 
-// TestUnreadCallsAreBounded: a client that asks again and again, and reads nothing, has reads refused once its share of
-// the room is gone. What it changed is answered, and all is as before when its connection has ended.
+// A client that never reads its responses has reads rejected once it has used its share of the response budget. Its
+// writes still get responses, and closing the connection releases the budget.
 func TestUnreadCallsAreBounded(t *testing.T) {
 	t.Parallel()
 	const calls = 60
@@ -100,7 +100,7 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 	}
 	w := newWire(t, address)
 	w.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
-	// Without a flow-control window, every response that gets room keeps it, in whatever order the calls run.
+	// Without a flow-control window, every admitted response keeps its reservation, in whatever order the calls run.
 	_ = w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
 	for i := range uint32(calls) {
 		_ = w.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: w.block(vertebrav1.Locator_Get_FullMethodName), EndHeaders: true})
@@ -116,7 +116,7 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 		}
 	}
 	held := 0.0
-	for limit := time.Now().Add(patience); held < 40_000 && time.Now().Before(limit); { // refusals may overtake the answers
+	for limit := time.Now().Add(patience); held < 40_000 && time.Now().Before(limit); { // rejections may overtake the responses
 		held = r.gauge(t, "vertebra_api_answer_bytes")
 	}
 	if held < 40_000 || held > 100_000 {
@@ -128,7 +128,7 @@ func TestUnreadCallsAreBounded(t *testing.T) {
 		return err
 	}
 	err = read()
-	for limit := time.Now().Add(patience); err == nil && time.Now().Before(limit); { // the last of the calls still take their room
+	for limit := time.Now().Add(patience); err == nil && time.Now().Before(limit); { // the last calls may not have reserved memory yet
 		err = read()
 	}
 	if status.Code(err) != codes.ResourceExhausted {

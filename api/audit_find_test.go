@@ -18,7 +18,7 @@ import (
 	"vertebra/index"
 )
 
-// busyCluster gives a search up that meets more blocks than it may look at, as a node does.
+// busyCluster fails a search that scans too many blocks, as a real node does.
 type busyCluster struct {
 	*apitest.Cluster
 	most int
@@ -32,8 +32,8 @@ func (c busyCluster) Search(ctx context.Context, q *index.Query, f cluster.Fresh
 	return found, err
 }
 
-// TestQuestionsTooBroadForOneSearch: a time with more than one search may look at is asked for in parts, for patients and
-// auditors, and what cannot be answered at all is an error.
+// A time range that exceeds the scan limit is split into smaller searches, for patients and auditors. A range that
+// cannot be split enough is an error.
 func TestQuestionsTooBroadForOneSearch(t *testing.T) {
 	t.Parallel()
 	inBubble(t, testQuestionsTooBroadForOneSearch) // a slow search would return a partial response
@@ -77,7 +77,7 @@ func testQuestionsTooBroadForOneSearch(t *testing.T) {
 	}
 }
 
-// TestAnHourOfManyAccesses: a hospital patient has 240 accesses in 40 hours, and asks for one hour of them.
+// A patient with 240 accesses in 40 hours can query one of those hours.
 func TestAnHourOfManyAccesses(t *testing.T) {
 	t.Parallel()
 	inBubble(t, testAnHourOfManyAccesses) // a slow search would return a partial response
@@ -103,7 +103,7 @@ func testAnHourOfManyAccesses(t *testing.T) {
 	const own = "/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number%7C9000000009"
 	for dates, want := range map[string]int{
 		"&date=ge2026-11-18T21:00:00Z&date=le2026-11-18T22:00:00Z": 200,
-		"&date=ge2026-11-18&date=le2026-11-20":                     400, // more than are shown at once
+		"&date=ge2026-11-18&date=le2026-11-20":                     400, // too many for one response
 	} {
 		if status, body := audited(t, "GET", base+own+dates, "Authorization", "Bearer patient"); status != want {
 			t.Errorf("%s: %d %.300s", dates, status, body)

@@ -23,25 +23,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// smallSteps have an index of few blocks merged.
+// smallSteps makes the index merge after only a few blocks.
 var smallSteps = audit.StepSizes{Places: 40, Blocks: 12, Few: 5, Merge: 3, Runs: 6}
 
-// indexStep makes one step of the index, as a timer does; lost is one whose node ends before it can write what came of it.
+// indexStep runs one indexing step, as a timer does. If lost is set, the node crashes before it commits the result.
 func indexStep(t *testing.T, over *apitest.Cluster, lost bool) (more bool) {
 	t.Helper()
 	step, err := archive.IndexStep(t.Context(), over, "audit/0", smallSteps, slog.New(slog.DiscardHandler))
 	if err == nil && !lost {
 		_, err = over.Decide(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) })
 	}
-	if err != nil && !strings.Contains(err.Error(), "changed meanwhile") { // a block had to do so
+	if err != nil && !strings.Contains(err.Error(), "changed meanwhile") { // a newly shipped block changed the index
 		t.Fatal(err)
 	}
 	return lost || err != nil || step.More
 }
 
-// TestIndexOfAccesses plays two nodes that write down who is looked at, of which one cannot ship for days now and then and
-// loses its log, while the index is made, merged and cut off, and blocks are forgotten. At every moment the index gives the
-// accesses to a person that a search through everything gives. The first blocks are of before there was an index.
+// The index must always return the same accesses to a patient as a full scan. Two nodes write entries, and one of them
+// sometimes stops shipping for days or loses its log. The index is built, merged and interrupted while blocks expire.
+// The first blocks predate the index.
 func TestIndexOfAccesses(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(2) {
@@ -87,10 +87,10 @@ func TestIndexOfAccesses(t *testing.T) {
 					look(two)
 				}
 				ship(first)
-				if round%8 == 7 { // what was answered hours ago
+				if round%8 == 7 { // ships entries that are hours old
 					ship(second)
 				}
-				if round%90 == 89 { // numbers are given again
+				if round%90 == 89 { // sequence numbers are reused
 					two, second = open("n2@ab")
 				}
 				if !indexed {
@@ -98,7 +98,7 @@ func TestIndexOfAccesses(t *testing.T) {
 				}
 				if r.IntN(3) == 0 {
 					shipped := false
-					over.Before = func(_ context.Context, call string) error { // blocks come while the step is under way
+					over.Before = func(_ context.Context, call string) error { // ship blocks during the step
 						if call == "Decide" && !shipped && r.IntN(2) == 0 {
 							shipped = true
 							look(one)
@@ -132,8 +132,8 @@ func TestIndexOfAccesses(t *testing.T) {
 	}
 }
 
-// TestIndexAndLateBlocks: what comes to a shard out of its turn is found at once and for good: accesses that a node could not
-// ship while the index went on, and blocks under names below those that are being taken up.
+// Blocks that arrive out of order are found immediately and permanently. This covers entries shipped after the index
+// has passed their time, and blocks whose keys sort below those being indexed.
 func TestIndexAndLateBlocks(t *testing.T) {
 	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
@@ -170,7 +170,7 @@ func TestIndexAndLateBlocks(t *testing.T) {
 			t.Errorf("%s: %d accesses found of %d", when, found, looked)
 		}
 	}
-	// goOn has the index take up all that there is, and more that comes, so that it goes by itself for what was before.
+	// goOn indexes all existing blocks and some new ones, so that queries for earlier times rely on the index alone.
 	goOn := func(n node) {
 		for range 3 {
 			over.Time = over.Time.Add(time.Hour)
@@ -198,10 +198,10 @@ func TestIndexAndLateBlocks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again := start("n3@ab")  // its numbers are given again
-	look(again, time.Minute) // else it is the same block again
+	again := start("n3@ab")  // reuses its sequence numbers
+	look(again, time.Minute) // otherwise the block would be a duplicate
 	again.ship()
-	look(again, time.Minute) // else it is the same block again
+	look(again, time.Minute) // otherwise the block would be a duplicate
 	again.ship()
 	if _, err := over.Decide(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) }); err != nil {
 		t.Fatal(err)
@@ -211,7 +211,7 @@ func TestIndexAndLateBlocks(t *testing.T) {
 	finds("shipped while others were taken up, and taken up")
 }
 
-// TestIndexOfManyRuns: an index goes on to take blocks up when it has many runs that are too far apart to be merged.
+// Indexing continues even when there are many runs that are too far apart to merge.
 func TestIndexOfManyRuns(t *testing.T) {
 	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2020, 11, 20, 12, 0, 0, 0, time.UTC)}
@@ -241,7 +241,7 @@ func TestIndexOfManyRuns(t *testing.T) {
 
 func person(n int) record.Subject { return record.Subject(fmt.Sprintf("90000000%02d", n)) }
 
-// forgetBlocks forgets the first blocks, as timers do.
+// forgetBlocks deletes the first n blocks, as retention timers do.
 func forgetBlocks(t *testing.T, over *apitest.Cluster, n int) {
 	t.Helper()
 	_, err := over.Decide(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
@@ -258,7 +258,7 @@ func forgetBlocks(t *testing.T, over *apitest.Cluster, n int) {
 	}
 }
 
-// compareWays asks for the accesses to a person by the index, and for all accesses by the search.
+// compareWays compares an indexed query for one patient with a scan of all accesses.
 func compareWays(t *testing.T, edge *api.Edge, r *mathrand.Rand, now time.Time) {
 	t.Helper()
 	number := "9000000009"

@@ -18,9 +18,9 @@ import (
 	"vertebra/api/server/audit/archive"
 )
 
-// TestPersonIsAnsweredStepByStep asks who looked at a record while searches are slow and find little at once: each answer comes
-// in a moment and says where it ends, and all together tell each access once, the newest first. So it is before there is
-// an index, while it is made, and when blocks come late; with the whole index one answer has all.
+// When searches are slow, each response returns promptly with a continuation point, and the pages together list each
+// access once, newest first. This holds before and during indexing, and with late blocks. With a complete index, one
+// response is enough.
 func TestPersonIsAnsweredStepByStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -101,7 +101,7 @@ func TestPersonIsAnsweredStepByStep(t *testing.T) {
 		for step := range 6 {
 			indexStep(t, over, false)
 			if step%2 == 1 {
-				away(time.Duration(30+step) * time.Hour) // which is not taken up yet, or was already
+				away(time.Duration(30+step) * time.Hour) // may be before or after the indexed range
 				away(time.Duration(160+step) * time.Hour)
 			}
 			ask()

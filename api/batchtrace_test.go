@@ -240,7 +240,7 @@ func TestBatchTrace(t *testing.T) {
 	})
 }
 
-// TestAReplyInChunks: each turn of a service sends one chunk, and the sender sees the reply only when it is whole.
+// Each time slice of a service sends one chunk, and the reply becomes visible only when it is complete.
 func TestAReplyInChunks(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)

@@ -130,7 +130,7 @@ func TestExportsAddUp(t *testing.T) {
 				case 0: // this also undoes a merge
 					s.rewrite(i, "U", atPractice(pick("A83008", "B85001")))
 				case 1:
-					if i > 1 { // only into a lower number, so that merges form no circle
+					if i > 1 { // merge only into a lower number, to avoid cycles
 						s.rewrite(i, "U", replacedBy(1+random.IntN(i-1)))
 					}
 				default:

@@ -27,7 +27,7 @@ const bulkBase = "/bulk-data/FHIR/R4"
 
 func citizenNumber(i int) string { return string(people.New(1).Number(i)) }
 
-// citizen is a person with a confidentiality, and members that replace or add to the usual ones.
+// citizen returns a Patient with the given confidentiality code. The extra fields replace or extend the defaults.
 func citizen(i int, security string, more ...string) string {
 	return fmt.Sprintf(`{"resourceType":"Patient","id":%q,"meta":{"security":[{"code":%q}]},%s"gender":"female","birthDate":"19%d-03-02",`+
 		`"name":[{"id":"n1","use":"usual","family":"Bancroft","given":["Sheila"]}],"address":[{"id":"a1","use":"home","line":["7 Mill Row"],"postalCode":"LS6 3HN"}]}`,
@@ -104,7 +104,7 @@ func (s *spine) group(as, name string, filters ...string) string {
 	return "/Group/" + s.expect(s.ask(as, "POST", bulkBase+"/Group", body), 201).Get("id").Str
 }
 
-// rewrite writes a person's record again, with members that replace the usual ones.
+// rewrite stores a new version of a citizen. The extra fields replace the defaults.
 func (s *spine) rewrite(i int, security string, more ...string) {
 	s.t.Helper()
 	version := s.version(citizenNumber(i), record.Demographics) + 1
@@ -138,7 +138,7 @@ func (s *spine) observe(i int, id, text string) {
 	}
 }
 
-// holdJobs keeps the turns of jobs from storing anything until release is called.
+// holdJobs blocks the writes of export jobs until release is called.
 func (s *spine) holdJobs() (release func()) {
 	held := make(chan struct{})
 	s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
@@ -307,7 +307,7 @@ func TestBulk(t *testing.T) {
 		s.expect(s.ask(app, "GET", file, ""), 404)
 		s.await("jobs are removed", func() bool {
 			jobs, err := s.ControlRecords(t.Context(), record.BulkJobs)
-			return err == nil && len(jobs) == 1 // the register
+			return err == nil && len(jobs) == 1 // only the job registry remains
 		})
 	})
 	run("limits", func(t *testing.T) {

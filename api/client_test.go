@@ -22,19 +22,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// personaRig is an edge over a cluster in memory that is called as the sandbox's personas, without a socket.
-// It is safe for concurrent use.
+// personaRig calls an edge over an in-memory cluster as the sandbox's personas, without a socket. It is safe for
+// concurrent use.
 type personaRig struct {
 	*testing.T
 	*rig
 	served http.Handler
 
 	mu sync.Mutex
-	// events are those of all mutations, in order.
+	// events holds the events of all mutations, in order.
 	events []record.Event
 }
 
-// newPersonaRig makes one whose edge sees the cluster through wrap, unless that is nil. Each of the personas is its own token.
+// newPersonaRig returns a rig that accepts each persona's name as its token. If wrap is set, it wraps the cluster.
 func newPersonaRig(t *testing.T, wrap func(*apitest.Cluster) edge.Cluster, names ...string) *personaRig {
 	r := &personaRig{T: t, rig: &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, tokens: personas{}}}
 	for _, name := range names {
@@ -65,7 +65,7 @@ func (r *personaRig) merge(old, into string) {
 	r.loadPerson(strings.TrimSuffix(hiding(old, "U", "Quincey"), "}") + `,"pds":{"supersededBy":"` + into + `"}}`)
 }
 
-// loadPerson loads a line as the locator does, with what it changes under other numbers.
+// loadPerson loads a line as the locator does, including its changes to linked numbers.
 func (r *personaRig) loadPerson(line string) {
 	r.Helper()
 	seed, err := demographics.ParseSeed([]byte(line))
@@ -86,7 +86,7 @@ func (r *personaRig) loadPerson(line string) {
 	}
 }
 
-// personaAnswer is an answer, for the test that asked.
+// personaAnswer is a recorded response with assertion methods.
 type personaAnswer struct {
 	t *testing.T
 	*httptest.ResponseRecorder
@@ -109,7 +109,7 @@ func (r *personaRig) call(persona, method, path, body string, headers ...string)
 	return personaAnswer{r.T, answer}
 }
 
-// get is the text at a gjson path of the body, or behind a colon a header.
+// get returns the text at a gjson path of the body. A path that starts with a colon names a header.
 func (a personaAnswer) get(path string) string {
 	if name, is := strings.CutPrefix(path, ":"); is {
 		return a.Header().Get(name)
@@ -117,7 +117,7 @@ func (a personaAnswer) get(path string) string {
 	return gjson.GetBytes(a.Body.Bytes(), path).String()
 }
 
-// is checks the status, and paths and their texts in turn. A text that begins with ~ is a part of the one that is found.
+// is checks the status, and pairs of a path and its expected text. A text that starts with ~ matches a substring.
 func (a personaAnswer) is(status int, wants ...string) personaAnswer {
 	a.t.Helper()
 	if a.Code != status {
@@ -132,7 +132,7 @@ func (a personaAnswer) is(status int, wants ...string) personaAnswer {
 	return a
 }
 
-// withJSON is a body with edits, paths and JSON in turn. Empty JSON deletes.
+// withJSON applies edits, which are pairs of a path and a JSON value, to body. An empty value deletes the path.
 func withJSON(body string, edits ...string) string {
 	for i := 0; i < len(edits); i += 2 {
 		var err error

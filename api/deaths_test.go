@@ -393,7 +393,7 @@ func TestDeaths(t *testing.T) {
 	})
 }
 
-// version is that of a record; 0 for none.
+// version returns a record's version, or 0 if it does not exist.
 func (s *spine) version(subject string, table record.Table) uint64 {
 	view, err := s.View(s.t.Context(), record.Subject(subject), cluster.Freshness{})
 	if err != nil {
@@ -407,7 +407,7 @@ func (s *spine) version(subject string, table record.Table) uint64 {
 	return rec.Version
 }
 
-// TestARegisteredDeathStopsPrescriptions, and they stay stopped when it is taken back.
+// A registered death stops prescriptions, and cancelling the registration does not restart them.
 func TestARegisteredDeathStopsPrescriptions(t *testing.T) {
 	t.Parallel()
 	w := newWaysOut(t, "U", "9990000034")

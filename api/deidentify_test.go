@@ -14,7 +14,7 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestManyPeopleAreWrittenDownOnce: however many a request is about, and however often it names them.
+// A request produces one audit entry that names each patient once, however often the request repeats them.
 func TestManyPeopleAreWrittenDownOnce(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -42,7 +42,7 @@ func TestManyPeopleAreWrittenDownOnce(t *testing.T) {
 	for _, subject := range written.entries[0].Subjects {
 		noted = append(noted, string(subject))
 	}
-	slices.Sort(noted) // they are asked for side by side
+	slices.Sort(noted) // the look-ups are concurrent
 	if slices.Sort(people); len(written.entries) != 1 || !slices.Equal(noted, people) {
 		t.Errorf("%d entries, %d people of %d", len(written.entries), len(noted), len(people))
 	}

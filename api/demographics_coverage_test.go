@@ -8,8 +8,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// TestARepeatedCoverageIsNotWrittenAgain: the request that comes again is answered as before, also where
-// the person's number was merged into another or withdrawn meanwhile. Nothing is written for the other.
+// A retry gets the original response and writes nothing, even if the NHS number has since been merged or invalidated.
 func TestARepeatedCoverageIsNotWrittenAgain(t *testing.T) {
 	t.Parallel()
 	const coverage = `{"resourceType":"Coverage","status":"active","subscriber":{"identifier":{"value":"` + self + `"}},"beneficiary":{"identifier":{"value":"1"}},

@@ -25,14 +25,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// rig is an edge over a cluster in memory.
+// rig is an edge over an in-memory cluster.
 type rig struct {
 	cluster *apitest.Cluster
 	edge    *api.Edge
 	tokens  personas
 	metrics *prometheus.Registry
 	log     *lines
-	// coreWait is what the edge is told that goroutines wait for a core.
+	// coreWait is the scheduling latency reported to the edge.
 	coreWait atomic.Int64
 }
 
@@ -70,7 +70,7 @@ func newAuditedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer, writte
 	return r
 }
 
-// handler is the edge's handler with its pages.
+// handler returns the edge's handler, including its web pages.
 func (r *rig) handler(t testing.TB) http.Handler {
 	t.Helper()
 	services, err := r.edge.Handler()
@@ -118,7 +118,7 @@ func (r *rig) put(t testing.TB, people ...string) {
 	}
 }
 
-// counted returns how many calls of an operation the metrics say ended with a status.
+// counted returns the request counter for an operation and a status.
 func (r *rig) counted(t testing.TB, operation, status string) float64 {
 	t.Helper()
 	families, err := r.metrics.Gather()
@@ -139,7 +139,7 @@ func (r *rig) counted(t testing.TB, operation, status string) float64 {
 	return 0
 }
 
-// counter is a source of bytes that no two readers get the same of.
+// counter is a deterministic source of bytes that advances with every read.
 type counter struct {
 	mu sync.Mutex
 	n  byte
@@ -155,7 +155,7 @@ func (c *counter) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// personas is an access.Tokens that knows each persona's own name as a token.
+// personas is an access.Tokens that accepts each persona's name as its token.
 type personas map[string]access.Caller
 
 func (personas) PutToken(context.Context, string, access.Caller) error { return nil }

@@ -12,8 +12,7 @@ import (
 	"testing"
 )
 
-// TestEveryErrorHasARow reads the packages whose errors can reach the edge and
-// looks for each exported one in the table.
+// Every exported error of the packages below the edge must have an entry in the error table.
 func TestEveryErrorHasARow(t *testing.T) {
 	t.Parallel()
 	rows := map[string]bool{}
@@ -49,7 +48,7 @@ func TestEveryErrorHasARow(t *testing.T) {
 	} {
 		for _, name := range exportedErrors(t, dir) {
 			found++
-			// A Failure is what rows are turned into.
+			// A Failure is the output of the table.
 			if full := pkg + "." + name; !rows[full] && full != "api.Failure" {
 				t.Errorf("%s has no row", full)
 			}

@@ -11,17 +11,17 @@ import (
 	"vertebra/cluster"
 )
 
-// FetchLarge puts a message into its mailbox that is too large for a delivery.
+// FetchLarge transfers a message that is too large for inline delivery to its mailbox.
 func (e *Edge) FetchLarge(ctx context.Context, n events.Notice) error {
 	return e.Deliverer.Fetch(ctx, n)
 }
 
-// Mount returns the edge as a service has it that is not in the list.
+// Mount returns the service.Edge for a service that is not in the declared list.
 func (e *Edge) Mount(s service.Service) service.Edge {
 	return e.On(s)
 }
 
-// OperatorRoutes are the patterns of all operator's calls.
+// OperatorRoutes returns the patterns of all operator routes.
 func (e *Edge) OperatorRoutes() (all []string) {
 	for _, call := range operatorCalls(e) {
 		all = append(all, call.Pattern)
@@ -37,7 +37,7 @@ func NewNodeWith(s service.Service) *Node {
 // NewOutbox returns the outbox of a node.
 func NewOutbox() *Outbox { return NewNode().outbox }
 
-// Backfills returns those of these names.
+// Backfills returns the named backfills.
 func Backfills(names ...string) []cluster.Backfill {
 	return slices.DeleteFunc(NewNode().Complete(cluster.Config{}).Backfills, func(b cluster.Backfill) bool { return !slices.Contains(names, b.Name) })
 }

@@ -14,7 +14,7 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// asksFirst makes a browser's preflight and returns the headers that the page may send.
+// asksFirst sends a CORS preflight request and returns the allowed headers.
 func asksFirst(t *testing.T, url, asked string) []string {
 	t.Helper()
 	status, header, _ := askURL(t, "OPTIONS", url, "", "Origin", "https://ward.example", "Access-Control-Request-Method", "GET", "Access-Control-Request-Headers", asked)
@@ -25,7 +25,7 @@ func asksFirst(t *testing.T, url, asked string) []string {
 	return strings.Split(header.Get("Access-Control-Allow-Headers"), ", ")
 }
 
-// TestPreflight: any path of any service answers without a token, and allows each header that is asked for.
+// A preflight request succeeds on every service path without a token, and allows the requested headers.
 func TestPreflight(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -44,7 +44,7 @@ func TestPreflight(t *testing.T) {
 	}
 }
 
-// TestNoPageSpeaksForTheGateway: whatever header the node believes of a gateway, no page of another origin may send it.
+// CORS must not allow any header that the node trusts from a gateway.
 func TestNoPageSpeaksForTheGateway(t *testing.T) {
 	t.Parallel()
 	edge, err := api.New(api.Config{Cluster: &apitest.Cluster{}, Access: access.Gateway{}, Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", errors.New("none") }})

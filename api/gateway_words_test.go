@@ -10,9 +10,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestRefusalsBeforeRoutingAreInTheServicesWords: what is refused before a request is an
-// operation's, such as a path that is too long or a body that is, reads as everything that
-// the service of its path refuses.
+// Errors raised before routing, such as an oversized path or body, use the error format of the service that owns the
+// path.
 func TestRefusalsBeforeRoutingAreInTheServicesWords(t *testing.T) {
 	t.Parallel()
 	server := newRig(t, edge.Limits{BodyBytes: 1000}).serve(t)
@@ -36,7 +35,7 @@ func TestRefusalsBeforeRoutingAreInTheServicesWords(t *testing.T) {
 			{"POST", prefix, "{}", http.Header{"Content-Encoding": {"gzip"}}, 415},
 		} {
 			if strings.HasPrefix(prefix, "/messageexchange") && attempt.method == "POST" {
-				continue // its bodies are looked at when it is known whose they are
+				continue // this service authenticates before it reads the body
 			}
 			r, err := http.NewRequestWithContext(t.Context(), attempt.method, server.URL+attempt.path, strings.NewReader(attempt.body))
 			if err != nil {

@@ -17,8 +17,7 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestUnaryRequestsOnTwoThings: a client that sends one request id with each call of one action
-// of its user has each call carried out. Over HTTP the paths tell them apart, over gRPC the messages.
+// Different calls that share a request ID all execute. HTTP distinguishes them by path, and gRPC by message.
 func TestUnaryRequestsOnTwoThings(t *testing.T) {
 	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
@@ -65,8 +64,7 @@ func TestUnaryRequestsOnTwoThings(t *testing.T) {
 	})
 }
 
-// TestUnaryBodyWithoutType: a body that does not say what it is is taken over gRPC where it is taken
-// over HTTP, and refused where it is refused there.
+// gRPC accepts a body without a content type exactly where HTTP does.
 func TestUnaryBodyWithoutType(t *testing.T) {
 	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
@@ -79,8 +77,7 @@ func TestUnaryBodyWithoutType(t *testing.T) {
 	checkDetail(t, err, codes.InvalidArgument, "UNSUPPORTED_SERVICE")
 }
 
-// TestUnaryFailuresInTheServicesWords: what the edge refuses for all services is said in each one's
-// own words, as over HTTP.
+// Server errors use each service's own error codes over gRPC, as they do over HTTP.
 func TestUnaryFailuresInTheServicesWords(t *testing.T) {
 	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
@@ -94,7 +91,7 @@ func TestUnaryFailuresInTheServicesWords(t *testing.T) {
 	checkDetail(t, err, codes.InvalidArgument, `https://fhir.nhs.uk/R4/CodeSystem/Spine-ErrorOrWarningCode`)
 }
 
-// producerContext is that of calls of the organisation Y05868.
+// producerContext returns a context for calls by the organisation Y05868.
 func producerContext(t *testing.T) context.Context {
 	return requestContext(t, "nhsd-correlation-id", "c", "nhsd-client-rp-details", `{"developer.app.name":"name","developer.app.id":"app"}`,
 		"nhsd-connection-metadata", `{"nrl.ods-code":"Y05868","nrl.app-id":"app","nrl.permissions":["allow-all-pointer-types"]}`)
@@ -104,7 +101,7 @@ func fhirBody(data string) *httpbody.HttpBody {
 	return &httpbody.HttpBody{ContentType: "application/fhir+json", Data: []byte(data)}
 }
 
-// checkBothEnd ends both under one request id, once and again, and asks for them.
+// checkBothEnd deletes both resources twice under one request ID, and checks that they are gone.
 func checkBothEnd(t *testing.T, ids [2]string, end, read func(id string) error) {
 	t.Helper()
 	for _, id := range [...]string{ids[0], ids[1], ids[0], ids[1]} {

@@ -28,7 +28,7 @@ func (r *rig) dial(t testing.TB) *grpc.ClientConn {
 	return r.dialWhen(t, nil)
 }
 
-// dialWhen is dial of a node that says itself whether it is ready.
+// dialWhen is like dial, with a custom readiness check.
 func (r *rig) dialWhen(t testing.TB, ready func() error) *grpc.ClientConn {
 	t.Helper()
 	listener := bufconn.Listen(1 << 20)
@@ -48,8 +48,8 @@ func requestContext(t testing.TB, pairs ...string) context.Context {
 	return metadata.AppendToOutgoingContext(t.Context(), append([]string{"x-request-id", "60E0B220-8136-4CA5-AE46-1D97EF59D068"}, pairs...)...)
 }
 
-// TestUnary: a native call goes the way of an HTTP one: headers in metadata, the
-// same checks, the OperationOutcome as the status's detail.
+// A unary call passes the same checks as an HTTP request. Headers travel as metadata, and the OperationOutcome as a
+// status detail.
 func TestUnary(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -95,7 +95,7 @@ func checkDetail(t *testing.T, err error, code codes.Code, says string) {
 	}
 }
 
-// TestHealth: the standard health service says what the node says, to who asks and to who watches.
+// The gRPC health service reports the node's readiness through both Check and Watch.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool

@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// largePatient is a person of 6 KB, as the live service's average is.
+// largePatient stores and returns a 6 KB patient, the average size in the live service.
 func largePatient(t testing.TB, r *rig) string {
 	t.Helper()
 	address := strings.TrimSuffix(strings.Repeat(`{"id":"A","use":"temp","period":{"start":"2020-01-01"},"line":["1 High Street","A PLACE","LEEDS"],"postalCode":"LS1 6AE"},`, 48), ",")
@@ -33,9 +33,8 @@ func largePatient(t testing.TB, r *rig) string {
 	return line
 }
 
-// BenchmarkReadPatient compares reading a person of 6 KB through the edge with a
-// bare net/http handler that writes the same bytes: over loopback, as a client sees
-// it, and without a connection, where the edge's own cost is all there is.
+// BenchmarkReadPatient compares reading a 6 KB patient through the edge with a bare net/http handler that writes the
+// same bytes. It runs over loopback, and without a connection to isolate the edge's own cost.
 func BenchmarkReadPatient(b *testing.B) {
 	r := newRig(b, edge.Limits{})
 	body := []byte(largePatient(b, r))

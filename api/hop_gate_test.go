@@ -7,10 +7,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// readAllocations is what a read of a person through the whole edge may allocate: what it
-// does, and a quarter for what the cluster allocates meanwhile and the race detector adds.
-// Time is no gate on a machine that others use; this is the part of a read's cost that is
-// the same everywhere. Who raises it says why.
+// readAllocations is the allocation budget of one patient read: the measured count, plus 25% for background work and
+// the race detector. Unlike time, allocations do not depend on the machine. Justify any increase.
 const readAllocations = 100
 
 func TestReadAllocatesNoMoreThanItMay(t *testing.T) {

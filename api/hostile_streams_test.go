@@ -27,7 +27,7 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// wire is one HTTP/2 connection, spoken by hand.
+// wire is a raw HTTP/2 client connection.
 type wire struct {
 	t    *testing.T
 	conn net.Conn
@@ -52,7 +52,7 @@ func newWire(t *testing.T, address string) *wire {
 	return w
 }
 
-// block packs a call's header.
+// block returns the HPACK-encoded headers of a call.
 func (w *wire) block(path string, more ...string) []byte {
 	w.headers.Reset()
 	fields := append([]string{":method", "POST", ":scheme", "http", ":path", path, ":authority", "x", "content-type", "application/grpc", "te", "trailers"}, more...)
@@ -62,7 +62,7 @@ func (w *wire) block(path string, more ...string) []byte {
 	return bytes.Clone(w.headers.Bytes())
 }
 
-// ends reads until the other side ends the connection, or says that it goes.
+// ends reads until the server closes the connection or sends GOAWAY.
 func (w *wire) ends() bool {
 	for {
 		f, err := w.ReadFrame()
@@ -77,8 +77,7 @@ func (w *wire) ends() bool {
 
 const healthPath = "/grpc.health.v1.Health/Check"
 
-// TestHostileStreams: what HTTP/2 under gRPC can be made to say. Each attempt ends with its
-// connection or is answered, and another client is served meanwhile.
+// Each abuse of HTTP/2 gets a response or a closed connection, while another client continues to be served.
 func TestHostileStreams(t *testing.T) {
 	// Not parallel: it counts the goroutines of the whole process.
 	r := newRig(t, edge.Limits{})
@@ -99,7 +98,7 @@ func TestHostileStreams(t *testing.T) {
 			stream := 2*i + 1
 			if w.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: w.block(healthPath), EndHeaders: true}) != nil ||
 				w.WriteRSTStream(stream, http2.ErrCodeCancel) != nil {
-				break // cut off
+				break // the server closed the connection
 			}
 			if i%1000 == 0 {
 				healthy("while streams are opened and reset")
@@ -173,7 +172,7 @@ func TestHostileStreams(t *testing.T) {
 			healthy("afterwards")
 		})
 	}
-	t.Run("SETTINGS without end", func(t *testing.T) { // each is acknowledged; who does not read is waited for
+	t.Run("SETTINGS without end", func(t *testing.T) { // unread acknowledgements cause backpressure
 		w := newWire(t, address)
 		_ = w.conn.SetDeadline(time.Now().Add(time.Second))
 		for range 20_000 {
@@ -192,7 +191,7 @@ func TestHostileStreams(t *testing.T) {
 	}
 }
 
-// TestHostileCalls: what a call over gRPC can be made to say.
+// Malformed and oversized gRPC calls are rejected.
 func TestHostileCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -210,7 +209,7 @@ func TestHostileCalls(t *testing.T) {
 	if err := conn.Invoke(t.Context(), "/vertebra.v1.Nothing/AtAll", &healthv1.HealthCheckRequest{}, &healthv1.HealthCheckResponse{}); code(err) != codes.Unimplemented {
 		t.Errorf("a method that is not there: %v", err)
 	}
-	packed := &healthv1.HealthCheckRequest{Service: strings.Repeat("a", 1<<20)} // 1 KB; a node's program has gzip, too
+	packed := &healthv1.HealthCheckRequest{Service: strings.Repeat("a", 1<<20)} // compresses to 1 KB; the real binary also links gzip
 	if _, err := health.Check(t.Context(), packed, grpc.UseCompressor(gzip.Name)); code(err) != codes.Internal {
 		t.Errorf("packed by gzip: %v", err)
 	}
@@ -241,15 +240,14 @@ func TestHostileCalls(t *testing.T) {
 	}
 }
 
-// TestWatchesAreBounded: nobody has to say who they are to watch a node's health, so a connection has so many and no
-// more; another has its own, and who goes makes room.
+// Health watches are unauthenticated, so each connection has a limit on them. Ending a watch frees its slot.
 func TestWatchesAreBounded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	address, other := r.listen(t)
 	const most = 100
 	w := newWire(t, address)
-	watch := func(stream uint32) (told bool) { // that the node serves, and not that this was the last
+	watch := func(stream uint32) (told bool) { // reports whether the watch was accepted
 		_ = w.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: w.block("/grpc.health.v1.Health/Watch"), EndHeaders: true})
 		_ = w.WriteData(stream, true, []byte{0, 0, 0, 0, 0})
 		for {
@@ -279,15 +277,14 @@ func TestWatchesAreBounded(t *testing.T) {
 	}
 	_ = w.WriteRSTStream(1, http2.ErrCodeCancel)
 	next := uint32(2*most + 3)
-	for until := time.Now().Add(patience); !watch(next); next += 2 { // a watch ends in its own time
+	for until := time.Now().Add(patience); !watch(next); next += 2 { // a watch ends asynchronously
 		if time.Now().After(until) {
 			t.Fatal("who went has left no room")
 		}
 	}
 }
 
-// TestHalfAMessage: a message that does not come is waited for as long as the limits say, in a
-// call and in a stream that asks nobody who they are; also of who has called before.
+// An incomplete message times out in unary calls and in unauthenticated streams, even for a known client.
 func TestHalfAMessage(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{RequestTime: time.Millisecond})
@@ -308,7 +305,7 @@ func TestHalfAMessage(t *testing.T) {
 	}
 }
 
-// TestHalfAMessageInALocatorStream: who calls is known there and may pause, but not within a message.
+// An authenticated locator stream may pause between messages, but not within one.
 func TestHalfAMessageInALocatorStream(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{RequestTime: time.Millisecond})
@@ -333,10 +330,10 @@ func TestHalfAMessageInALocatorStream(t *testing.T) {
 	if got := w.grpcStatus(); got != codes.ResourceExhausted {
 		t.Error("half a message:", got)
 	}
-	ask() // was silent meanwhile
+	ask() // this stream was idle in between
 }
 
-// grpcStatus reads until a call's status comes.
+// grpcStatus reads frames until it receives a call's status.
 func (w *wire) grpcStatus() codes.Code {
 	w.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	for {

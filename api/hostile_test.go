@@ -20,15 +20,13 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// The tests of this file are the rows of docs/threat-model.md about hostile input, over real
-// listeners: attempt -> answer. Nothing may be answered 500, hang, or be paid for with more memory
-// than the limits say.
+// These tests cover the hostile input rows of docs/threat-model.md, over real listeners. No input may cause a 500
+// response, a hang, or memory use beyond the limits.
 
 // patience is how long a test waits for a response before it reports a hang.
 const patience = time.Minute
 
-// say sends bytes to an address and returns what comes back until the other side ends,
-// or, of an answer that it can read, the answer. 0 is a connection that was closed without
+// say sends raw bytes to address and returns the response. The status is 0 if the server closes the connection without
 // one.
 func say(t *testing.T, address, text string) (status int, body string) {
 	t.Helper()
@@ -38,7 +36,7 @@ func say(t *testing.T, address, text string) (status int, body string) {
 	}
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(patience))
-	go func() { _, _ = io.WriteString(conn, text) }() // it may be cut off while it sends
+	go func() { _, _ = io.WriteString(conn, text) }() // the server may close the connection early
 	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("no answer and no end: %.80q", text)
@@ -52,12 +50,12 @@ func say(t *testing.T, address, text string) (status int, body string) {
 
 const patientPath = "/personal-demographics/FHIR/R4/Patient"
 
-// request is one as it goes over the wire.
+// request returns the wire form of an HTTP/1.1 request.
 func request(line, headers, body string) string {
 	return line + " HTTP/1.1\r\nHost: x\r\n" + headers + "\r\n" + body
 }
 
-// TestHostileRequests: what HTTP itself can be made to say.
+// Malformed HTTP requests are rejected.
 func TestHostileRequests(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -66,7 +64,7 @@ func TestHostileRequests(t *testing.T) {
 	id := "X-Request-ID: 60E0B220-8136-4CA5-AE46-1D97EF59D068\r\n"
 	for name, test := range map[string]struct {
 		text string
-		want []int // 0 is a connection that ends
+		want []int // 0 means that the connection is closed
 	}{
 		"two lengths that differ":       {request("POST "+patientPath, "Content-Length: 5\r\nContent-Length: 6\r\n", "aaaaaa"), []int{400}},
 		"a length that is none":         {request("POST "+patientPath, "Content-Length: +5\r\n", "aaaaa"), []int{400}},
@@ -132,7 +130,7 @@ func contains(all []int, one int) bool {
 	return false
 }
 
-// innocent: an answer is no server's fault, and shows nothing of the inside.
+// innocent checks that a response is not a server error and leaks no internal details.
 func innocent(t *testing.T, name string, status int, body string) {
 	t.Helper()
 	if status == 500 || status == 502 {
@@ -145,10 +143,9 @@ func innocent(t *testing.T, name string, status int, body string) {
 	}
 }
 
-// TestNothingIsSmuggled: of a request with a length and with chunks the chunks count, and
-// what is behind them is another request, that has to say by itself who sends it, and is no
-// part of this one. (RFC 9112, 6.1, would have the connection end as well; net/http does not,
-// and takes the length away before anybody can see that it was there.)
+// If a request has both Content-Length and chunked encoding, the chunks win. Any following bytes are a separate request
+// that needs its own credentials. RFC 9112, section 6.1 also requires closing the connection, but net/http keeps it
+// open and removes Content-Length before the handler can see it.
 func TestNothingIsSmuggled(t *testing.T) {
 	t.Parallel()
 	address := newRig(t, edge.Limits{}).serve(t).Listener.Addr().String()
@@ -177,7 +174,7 @@ func TestNothingIsSmuggled(t *testing.T) {
 	}
 }
 
-// TestPathsLeadNowhere: no spelling of a path reaches what the plain one would not.
+// No alternative spelling of a path reaches more than the canonical path does.
 func TestPathsLeadNowhere(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -207,7 +204,7 @@ func TestPathsLeadNowhere(t *testing.T) {
 	}
 }
 
-// hostileBodies are bodies that are made to hurt who parses them.
+// hostileBodies returns bodies designed to exhaust or crash a parser.
 func hostileBodies() map[string]string {
 	deep := strings.Repeat("[", 200_000)
 	objects := strings.Repeat(`{"a":`, 100_000) + "1" + strings.Repeat("}", 100_000)
@@ -235,8 +232,7 @@ func hostileBodies() map[string]string {
 	}
 }
 
-// TestHostileBodies: every operation that takes a body refuses what is none, at once and in
-// words, whoever sends it.
+// Every operation that accepts a body promptly rejects a malformed one with an error message, for every caller.
 func TestHostileBodies(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -304,8 +300,7 @@ func TestHostileBodies(t *testing.T) {
 	}
 }
 
-// TestSlowClientsAreCutOff: a header or a body that does not come is waited for as long as
-// the limits say; and one that nobody reads the answer of does no harm.
+// Incomplete headers and bodies time out, and a client that does not read its response does no harm.
 func TestSlowClientsAreCutOff(t *testing.T) {
 	t.Parallel()
 	address := newRig(t, edge.Limits{HeaderTime: 100 * time.Millisecond, RequestTime: 200 * time.Millisecond}).serve(t).Listener.Addr().String()
@@ -326,8 +321,8 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 	}
 }
 
-// TestBodiesAreBounded: bodies that many send slowly take no more memory than the limits
-// say; one more is told to come back. What was announced and not sent takes none.
+// Slow uploads stay within the body memory limit, and further requests are asked to retry. Bytes that are declared but
+// not sent use no memory.
 func TestBodiesAreBounded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 1000, BodiesBytes: 10_000})
@@ -345,7 +340,7 @@ func TestBodiesAreBounded(t *testing.T) {
 	for range 20 {
 		sendSlowly("{")
 	}
-	ask := func() int { // with as much as a slow one: a smaller body may find room beside those
+	ask := func() int { // as large as a slow body, because a smaller one might still fit
 		status, _ := say(t, address, request("POST "+patientPath, "Content-Length: 1000\r\nConnection: close\r\n", "{}"+strings.Repeat(" ", 998)))
 		return status
 	}
@@ -369,7 +364,7 @@ func TestBodiesAreBounded(t *testing.T) {
 	}
 }
 
-// TestStrangersBodiesKeepNobodyOut: strangers who send large bodies slowly leave room for those of who has called before.
+// Slow uploads from unauthenticated clients leave memory for known clients.
 func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 1000, BodiesBytes: 10_000})
@@ -390,7 +385,7 @@ func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
 		status, _ = say(t, address, request("POST "+patientPath, "Content-Length: 1000\r\nConnection: close\r\n", large))
 	}
 	r.tokens[access.TokenID("renewed1")] = r.tokens[access.TokenID("known1")]
-	for _, token := range []string{"known1", "renewed1"} { // who only writes has no other first use of a token
+	for _, token := range []string{"known1", "renewed1"} { // a write-only client first uses each new token with a body
 		if answer, body := askAs(t, base, token, "POST", patientPath, large); answer.StatusCode == http.StatusTooManyRequests {
 			t.Errorf("%s: %s", token, body)
 		}
@@ -400,7 +395,7 @@ func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
 	}
 }
 
-// TestSlowFormsHoldNoPlace: who sends half of the form for a token takes no place of a call.
+// An incomplete token request does not hold an admission slot.
 func TestSlowFormsHoldNoPlace(t *testing.T) {
 	t.Parallel()
 	address := newTokenRig(t, edge.Limits{Concurrent: 1}).serve(t).Listener.Addr().String()

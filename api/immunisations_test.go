@@ -35,7 +35,7 @@ const (
 	diseases   = "protocolApplied.0.targetDisease"
 )
 
-// dose is an Immunization of a person, with a supplier's id and edits.
+// dose returns an Immunization with the given NHS number, supplier identifier and edits.
 func dose(t testing.TB, number, value string, edits ...string) string {
 	body, err := os.ReadFile("immunisations/testdata/immunization.json")
 	if err != nil {
@@ -44,7 +44,7 @@ func dose(t testing.TB, number, value string, edits ...string) string {
 	return withJSON(strings.Replace(string(body), "9991679847", number, 1), append([]string{"identifier.0.value", strconv.Quote(value)}, edits...)...)
 }
 
-// immunization is a dose that says where the person lives, wherever it can.
+// immunization returns a dose with the patient's location in every field that can hold it.
 func (w *waysOut) immunization(value string) string {
 	return dose(w, w.number, value, "contained.0.address", `[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]`, "patient.display", `"of Hidden Town"`,
 		"location.display", `"Hidden Town Surgery"`, "performer.0.actor.identifier.value", `"Y12345"`, "performer.1", `{"actor":{"display":"Hidden Town Surgery"}}`,
@@ -69,7 +69,7 @@ func newImmsRig(t *testing.T) *personaRig {
 	return newPersonaRig(t, nil, "app", "app:imms", "app:imms-flu", "user:clinician", "patient-access:"+self, "nems:A83008")
 }
 
-// signals are those of all mutations, as the events service reads them.
+// signals returns the signals of all mutations, as the events service decodes them.
 func (r *personaRig) signals() (all []events.CloudEvent) {
 	for _, e := range r.events {
 		if e.Type != fact.Signal {
@@ -124,7 +124,7 @@ func TestImmunisationLife(t *testing.T) {
 	r.call("app:imms", "DELETE", at, "").is(204)
 	r.call("app:imms", "PUT", at, next, "E-Tag", "77").is(200, ":E-Tag", "4")
 
-	// The identifier of a deleted record is free for another person's, which then keeps it.
+	// Another patient's record can take the identifier of a deleted record, and then keeps it.
 	r.call("app:imms", "DELETE", at, "").is(204)
 	other := r.call("app:imms", "POST", imms, dose(t, someone, "a")).is(201, ":E-Tag", "1").get(":Location")
 	r.call("app:imms", "PUT", at, next, "E-Tag", "4").is(422)
@@ -221,7 +221,7 @@ func TestImmunisationsOfRestrictedPeople(t *testing.T) {
 	r.call("app:imms", "GET", at, "").is(200, "contained.0.address.0.postalCode", "LS7 4QT", "location.identifier.value", "FX127")
 }
 
-// TestImmunisationRaces: of requests at once for one identifier, or one version, one succeeds.
+// Exactly one of several concurrent requests for the same identifier or version succeeds.
 func TestImmunisationRaces(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
@@ -268,7 +268,7 @@ func TestImmunisationLimitOfAPerson(t *testing.T) {
 	}
 	r.call("app:imms", "POST", imms, dose(t, self, "last")).is(201)
 	r.call("app:imms", "POST", imms, dose(t, self, "more")).is(422, "issue.0.code", "too-costly")
-	r.call("app:imms", "POST", imms, dose(t, someone, "more")).is(201) // the refusal has reserved nothing
+	r.call("app:imms", "POST", imms, dose(t, someone, "more")).is(201) // the rejected request reserved nothing
 }
 
 func TestOperatorsAddVaccineTypes(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// Clients that ping their connection as often as gRPC lets them, to notice a dead node, are not thrown off for it: neither with a
-// quiet stream nor with no call at all.
+// Clients may send keepalive pings at gRPC's maximum rate, with an idle stream or with no call, without being
+// disconnected.
 func TestQuietClientsMayPing(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"a quiet stream", "no call"} {
@@ -56,7 +56,7 @@ func pingQuietly(t *testing.T, watches bool) {
 			t.Fatal(err)
 		}
 	}
-	synctest.Wait() // gRPC lets calls through before it says that the connection is ready
+	synctest.Wait() // gRPC starts calls before it reports the connection as ready
 	quiet, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	if conn.WaitForStateChange(quiet, connectivity.Ready) {

@@ -61,8 +61,7 @@ func askURL(t testing.TB, method, url, body string, header ...string) (int, http
 	return answer.StatusCode, answer.Header, string(text)
 }
 
-// TestLimits: what is over a limit is refused with an OperationOutcome, and the
-// request's id comes back.
+// A request over a limit gets an OperationOutcome, and its request ID is echoed.
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	base := newRig(t, edge.Limits{BodyBytes: 1000, QueryBytes: 500}).serve(t).URL
@@ -82,8 +81,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestConcurrency: one call more than the limit is told to come back, and there is
-// room again afterwards.
+// A request over the concurrency limit is asked to retry, and the slot is free again afterwards.
 func TestConcurrency(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{Concurrent: 1})
@@ -114,8 +112,7 @@ func TestConcurrency(t *testing.T) {
 	}
 }
 
-// TestDeadline: X-Sync-Wait ends a call that the cluster does not answer, as an
-// unknown outcome that the same request id asks for again.
+// X-Sync-Wait ends a stalled request with an unknown outcome, which the client can retry with the same request ID.
 func TestDeadline(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -126,14 +123,13 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// TestPanic: a defect is answered as an unknown error with an id; the log line has
-// the id and where it was, and not what.
+// A panic returns an unknown error with an ID. The log has that ID and the stack, but not the panic value.
 func TestPanic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.cluster.Before = func(context.Context, string) error { panic("Smith 9000000009") }
 	status, _, body := ask(t, r.serve(t).URL, http.MethodGet, "/Patient/9000000009", "")
-	r.cluster.Before = nil // a scrape asks the cluster too
+	r.cluster.Before = nil // a metrics scrape also calls the cluster
 	id := regexp.MustCompile(`Message ID: (\w{16})`).FindStringSubmatch(body)
 	if status != 500 || id == nil || !strings.Contains(body, "UNKNOWN_ERROR") {
 		t.Fatal(status, body)
@@ -147,7 +143,7 @@ func TestPanic(t *testing.T) {
 	}
 }
 
-// TestPanicBeside: what panics beside the call, in a goroutine, ends the call only.
+// A panic in a goroutine started by a request fails only that request.
 func TestPanicBeside(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -164,7 +160,7 @@ func TestPanicBeside(t *testing.T) {
 	}
 }
 
-// TestFaultsAreLoggedWithoutTheirText: a foreign error may quote what it choked on.
+// The text of a third-party error is not logged, because it may quote patient data.
 func TestFaultsAreLoggedWithoutTheirText(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -177,8 +173,8 @@ func TestFaultsAreLoggedWithoutTheirText(t *testing.T) {
 	}
 }
 
-// TestAge: the age of an answer is in whole seconds, rounded up, and only where the
-// client allowed one; a position is handed on.
+// The Age header is rounded up to whole seconds, and is sent only if the client allows stale reads. Every response has
+// a position.
 func TestAge(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -189,7 +185,7 @@ func TestAge(t *testing.T) {
 	for _, c := range []struct{ control, position, age string }{
 		{"", "", ""}, {"no-cache", "", ""}, {"max-age=0", "", ""}, {"max-age=5", "", "2"}, {"", position, ""}, {"no-cache", position, ""},
 		{"max-age=5, no-cache", "", ""}, {"max-age=x", "", ""}, {"private, max-age=5", position, "2"},
-		{"max-age=1", "", "0"}, {"max-age=1, max-age=5", "", "0"}, {"max-age=5, max-age=1", "", "0"}, // the leader's
+		{"max-age=1", "", "0"}, {"max-age=1, max-age=5", "", "0"}, {"max-age=5, max-age=1", "", "0"}, // read from the leader
 	} {
 		_, header, _ := ask(t, base, http.MethodGet, "/Patient/9000000009", "", "Cache-Control", c.control, "Vertebra-Position", c.position)
 		if got := header.Get("Age"); got != c.age || header.Get("Vertebra-Position") == "" {
@@ -200,10 +196,9 @@ func TestAge(t *testing.T) {
 
 const newcomer = `{"resourceType":"Patient","name":[{"use":"usual","given":["Jayne"],"family":"Newcomer","period":{"start":"2020-01-01"}}],"gender":"female","birthDate":"2001-02-03","address":[{"use":"home","period":{"start":"2020-01-01"},"line":["1 High Street","","","LEEDS",""],"postalCode":"LS1 6AE"}],"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-RegisteringAuthority","extension":[{"url":"registeringAuthorityType","valueCodeableConcept":{"coding":[{"system":"https://fhir.nhs.uk/CodeSystem/UKCore-RegisteringAuthorityType","code":"x"}]}},{"url":"organisationIdentifier","valueString":"A83008"}]}]}`
 
-// TestCreatedOnce: of many requests for one new person, sent at once, one creates
-// and the others are told who it is. The first search waits until the others have
-// asked for the claim several times over: whoever does not wait for it does not get
-// through.
+// Of several concurrent requests to create the same patient, one succeeds and the others receive that patient. The
+// first search blocks until the others have tried several times to take the claim, so a request that ignored the claim
+// would be caught.
 func TestCreatedOnce(t *testing.T) {
 	t.Parallel()
 	const requests = 8
@@ -246,7 +241,7 @@ func TestCreatedOnce(t *testing.T) {
 	}
 }
 
-// TestNumberTaken: an allocated number that is somebody's is exchanged for another.
+// If an allocated NHS number is already in use, another is allocated.
 func TestNumberTaken(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -269,8 +264,8 @@ func TestNumberTaken(t *testing.T) {
 	}
 }
 
-// TestCreateResumes: wherever a creation is cut off, the same request sent again
-// ends with one person, the one that the first made where it had.
+// Wherever a create is interrupted, a retry ends with one patient. If the first attempt stored a patient, it is that
+// one.
 func TestCreateResumes(t *testing.T) {
 	t.Parallel()
 	for cut := 1; ; cut++ {
@@ -278,7 +273,7 @@ func TestCreateResumes(t *testing.T) {
 		calls := 0
 		r.cluster.Applied = func(record.Mutation) error {
 			if calls++; calls == cut {
-				return cluster.ErrOutcomeUnknown // made, and nobody was told
+				return cluster.ErrOutcomeUnknown // applied, but the response is lost
 			}
 			return nil
 		}
@@ -288,7 +283,7 @@ func TestCreateResumes(t *testing.T) {
 			if first != 201 || cut < 4 {
 				t.Errorf("%d steps, answered %d", calls, first)
 			}
-			return // all steps have been tried: claim, create and release at the least
+			return // every step has been interrupted: at least claim, create and release
 		}
 		again, _, body := ask(t, base, http.MethodPost, "/Patient", newcomer)
 		if again != 201 {
@@ -305,8 +300,7 @@ func TestCreateResumes(t *testing.T) {
 	}
 }
 
-// TestLateCreate: a creation whose outcome nobody knows keeps its claim, and cannot happen any more once
-// another request has taken that over.
+// A create with an unknown outcome keeps its claim, and cannot commit after another request has taken the claim over.
 func TestLateCreate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -332,7 +326,7 @@ func TestLateCreate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const drawn = "9990000018" // for the first
+	const drawn = "9990000018" // allocated to the first request
 	_, err = r.cluster.Decide(t.Context(), drawn, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		d, err := demographics.Create(v, n, demographics.Creation{Now: r.cluster.Time, NewID: func() string { return "8F1A21BC" },
 			Claim: demographics.Claim{Number: drawn, Until: r.cluster.Time.Add(time.Minute)}})
@@ -343,8 +337,7 @@ func TestLateCreate(t *testing.T) {
 	}
 }
 
-// TestRoutesAreDescribed walks the OpenAPI description: each operation answers at
-// its path, and no other method does.
+// Every operation in the OpenAPI document is served at its path, and no other method is.
 func TestRoutesAreDescribed(t *testing.T) {
 	t.Parallel()
 	var description struct {
@@ -362,9 +355,8 @@ func TestRoutesAreDescribed(t *testing.T) {
 		for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
 			_, described := operations[strings.ToLower(method)]
 			_, _, body := askURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
-			// Every operation checks the request id, the pointers' the next id behind it, and the
-			// signals' and the referrals' the caller before it; nothing else gets as far. An operation's name fits
-			// where an id stands.
+			// Recognise a routed request by its first check: the request ID, the correlation ID for pointers, or the
+			// token for signals and referrals. An operation name also matches an {id} path segment.
 			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token") ||
 				strings.Contains(body, "The request has no access token")
 			named := method == "GET" && strings.Contains(path, "$") || strings.Contains(path, "/_")
@@ -381,8 +373,7 @@ func TestRoutesAreDescribed(t *testing.T) {
 	}
 }
 
-// routed counts the operations of all services that answer over HTTP, once for each path: the
-// locator is for gRPC alone.
+// routed counts the HTTP bindings of all services. The locator has none.
 func routed(t *testing.T) (count int) {
 	server := grpc.NewServer()
 	defer server.Stop()
@@ -401,12 +392,11 @@ func routed(t *testing.T) (count int) {
 	return count
 }
 
-// TestOverload: while the gate is full of linearizable reads that are stuck, another
-// one and a write are told to come back, and a read that may be old is answered.
-// With that stuck too, the health checks and the operator's calls still are.
+// While stalled linearizable reads fill the admission gate, further reads and writes are asked to retry, but stale
+// reads succeed. When those stall too, health checks and operator requests still succeed.
 func TestOverload(t *testing.T) {
 	t.Parallel()
-	inBubble(t, testOverload) // the gate would divide its places anew if a quarter of a second passed
+	inBubble(t, testOverload) // the gate rebalances its slots every 250 ms
 }
 
 func testOverload(t *testing.T) {
@@ -428,7 +418,7 @@ func testOverload(t *testing.T) {
 		case entered <- struct{}{}:
 			<-leave
 			return nil
-		case <-ctx.Done(): // one that should not have come in
+		case <-ctx.Done(): // this request should not have been admitted
 			return ctx.Err()
 		}
 	}
@@ -482,8 +472,8 @@ func testOverload(t *testing.T) {
 	stuck.Wait()
 }
 
-// refuseUnread sends the head of a large write and none of its body: the refusal does
-// not wait for it. (A small one net/http reads to its end, to keep the connection.)
+// refuseUnread sends only the headers of a large write, and checks that the rejection does not wait for the body. The
+// body must be large because net/http drains small ones to reuse the connection.
 func refuseUnread(t *testing.T, base string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -506,8 +496,7 @@ func refuseUnread(t *testing.T, base string) {
 	}
 }
 
-// TestCoreWaitSheds: the limit falls while goroutines wait for a core, and calls
-// over it are told to come back.
+// High scheduling latency lowers the concurrency limit, and requests over the limit are asked to retry.
 func TestCoreWaitSheds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{Concurrent: 100, CoreWait: time.Millisecond})
@@ -529,7 +518,7 @@ func TestCoreWaitSheds(t *testing.T) {
 	}
 	r.coreWait.Store(int64(time.Second))
 	base := r.serve(t).URL
-	for limit() > 64 { // the least: two looks at the wait, a quarter of a second apart
+	for limit() > 64 { // the minimum, reached after two samples 250 ms apart
 		if status, _, body := ask(t, base, http.MethodGet, "/Patient/9000000009", ""); status != 404 {
 			t.Fatal(status, body)
 		}

@@ -23,7 +23,7 @@ import (
 	"vertebra/api/server/tokens"
 )
 
-// newTokenRig is an edge whose tokens are in the cluster.
+// newTokenRig returns a rig that stores its tokens in the cluster.
 func newTokenRig(t *testing.T, limits edge.Limits) *rig {
 	t.Helper()
 	r := &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, log: &lines{}}
@@ -53,8 +53,8 @@ func locatorCalls(t *testing.T, conn *grpc.ClientConn) map[string]error {
 	return map[string]error{"Get": get, "GetMany": many, "Write": write, "Stream": err}
 }
 
-// TestPanicWhileLocatorIdentifies: a defect in finding out who calls ends the call only, gives
-// its place back, and is logged under the id that was answered.
+// A panic during authentication fails only that call, releases its admission slot, and is logged with the ID in the
+// response.
 func TestPanicWhileLocatorIdentifies(t *testing.T) {
 	t.Parallel()
 	r := newTokenRig(t, edge.Limits{Concurrent: 1})
@@ -69,8 +69,7 @@ func TestPanicWhileLocatorIdentifies(t *testing.T) {
 	}
 }
 
-// TestStrangersAskWithinTheGate: while there is no place nobody is looked up, neither for the
-// locator nor for a method that a service does not have.
+// No token is looked up without an admission slot, even for the locator or an unknown method.
 func TestStrangersAskWithinTheGate(t *testing.T) {
 	t.Parallel()
 	r := newTokenRig(t, edge.Limits{Concurrent: 1, Wait: 50 * time.Millisecond})
@@ -105,8 +104,7 @@ func TestStrangersAskWithinTheGate(t *testing.T) {
 	<-left
 }
 
-// TestStreamEndsWithItsToken: operations that come when the token has ended are refused, as
-// calls are.
+// A stream rejects operations that arrive after its token has expired.
 func TestStreamEndsWithItsToken(t *testing.T) {
 	t.Parallel()
 	r := newTokenRig(t, edge.Limits{})

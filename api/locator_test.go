@@ -29,8 +29,7 @@ func patch(number string, version uint64, id, gender string) *vertebrav1.Operati
 		NhsNumber: number, Version: version, RequestId: id, Json: fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, gender)}}}
 }
 
-// TestStream: every operation of a batch has its own answer or its own error, in
-// place; those on one person happen in order.
+// Each operation of a batch gets its own result or error at its own index. Operations on one patient run in order.
 func TestStream(t *testing.T) {
 	t.Parallel()
 	const id = "60E0B220-8136-4CA5-AE46-1D97EF59D068"
@@ -74,8 +73,8 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// TestALoadOutlivesItsLeader: people who were on their way to a leader that is lost are stored by its successor, in the
-// same batch. A client that is asked to come again in five seconds has given up.
+// If the leader fails during a load, the server retries the batch with the new leader. A loading client would give up
+// if asked to retry in five seconds.
 func TestALoadOutlivesItsLeader(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -108,8 +107,7 @@ func TestALoadOutlivesItsLeader(t *testing.T) {
 	}
 }
 
-// TestStreamIsBounded: with as many batches unanswered as the limit allows, the
-// server takes no further one.
+// The server stops reading a stream that has the maximum number of batches in flight.
 func TestStreamIsBounded(t *testing.T) {
 	t.Parallel()
 	const limit = 3
@@ -161,7 +159,7 @@ func TestStreamIsBounded(t *testing.T) {
 	}
 }
 
-// TestGetMany: results in the order asked for, everything where no kind is named.
+// Results are in request order, and a selection without kinds returns every kind.
 func TestGetMany(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -198,8 +196,7 @@ func TestGetMany(t *testing.T) {
 	checkDetail(t, err, codes.NotFound, "INVALIDATED_RESOURCE")
 }
 
-// TestAnswersAreBounded: a few bytes that ask for the same large record again and again are
-// answered with as much as the limits say, and with an error for each that is too much.
+// A small request that repeats a large record gets results up to the response size limit, and errors for the rest.
 func TestAnswersAreBounded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{AnswerBytes: 10_000})
@@ -219,8 +216,7 @@ func TestAnswersAreBounded(t *testing.T) {
 	}
 }
 
-// TestWrite: one write alone is answered as in a stream; a message without one, and a
-// person who is nobody, are the client's mistake.
+// A unary write returns the same result as a streamed one. A missing operation or an invalid patient is a client error.
 func TestWrite(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -249,8 +245,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestReadsShareAView: the reads of a batch are read at one view of their shard; as soon
-// as the batch writes, a read has a view of its own, and shows what was written before it.
+// The reads of a batch share one view per shard. If the batch also writes, each read gets its own view and sees the
+// earlier writes.
 func TestReadsShareAView(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// lines keeps what was logged.
+// lines collects log output.
 type lines struct {
 	mu   sync.Mutex
 	text bytes.Buffer

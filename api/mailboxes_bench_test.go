@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// BenchmarkInbox lists a mailbox of a hundred thousand messages: a page costs what is on
-// it, a filter that finds little what it looks at. It runs on a node on disk.
+// BenchmarkInbox lists a mailbox of 100,000 messages on an on-disk node. The cost should follow the page size or, with
+// a selective filter, the number of messages scanned.
 func BenchmarkInbox(b *testing.B) {
 	const messages, at = 100_000, 1000
 	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Complete(cluster.Config{}).Timers})
@@ -102,7 +102,7 @@ type benchInbox struct {
 	over edge.NodeCluster
 }
 
-// openInbox makes one with so many messages.
+// openInbox creates an inbox with the given number of messages.
 func openInbox(b *testing.B, messages int) benchInbox {
 	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Complete(cluster.Config{}).Timers})
 	if err != nil {
@@ -122,7 +122,7 @@ func openInbox(b *testing.B, messages int) benchInbox {
 
 func (b benchInbox) id(i int) string { return mailboxes.MessageID("B", fmt.Sprint(i)) }
 
-// each decides about many messages at once.
+// each applies rule to a range of messages, in batches.
 func (b benchInbox) each(from, to int, rule func(v record.Reader, i int) (record.Mutation, error)) {
 	const at = 100
 	for first := from; first < to; first += at {
@@ -147,7 +147,7 @@ func (b benchInbox) acknowledge(from, to int) {
 	})
 }
 
-// list reads a page of ten and how many wait.
+// list returns a page of ten messages and the number of pending messages.
 func (b benchInbox) list(tallies *mailboxes.Tallies) (page mailboxes.Page, count int) {
 	ten, err := mailboxes.ParseListing("10", "", "")
 	if err != nil {
@@ -167,7 +167,7 @@ func (b benchInbox) list(tallies *mailboxes.Tallies) (page mailboxes.Page, count
 	return page, count
 }
 
-// BenchmarkInboxCount lists ten messages and says how many wait, which costs the same whatever waits.
+// BenchmarkInboxCount lists ten messages and counts the pending ones. The cost should not depend on the count.
 func BenchmarkInboxCount(b *testing.B) {
 	for _, messages := range []int{100, 3000, 40_000} {
 		for _, fetched := range []int{0, messages / 2} {
@@ -187,8 +187,7 @@ func BenchmarkInboxCount(b *testing.B) {
 	}
 }
 
-// BenchmarkEmptyInbox lists a mailbox whose messages were all fetched a moment ago: it costs what waits, and not what
-// there was.
+// BenchmarkEmptyInbox lists a mailbox that has just been emptied. The cost should not depend on its previous size.
 func BenchmarkEmptyInbox(b *testing.B) {
 	for _, messages := range []int{200, 2_000, 40_000} {
 		b.Run(fmt.Sprint(messages), func(b *testing.B) {

@@ -29,7 +29,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// exchangeOver is message exchange over a cluster in memory with two mailboxes.
+// exchangeOver is the mailbox service over an in-memory cluster with two mailboxes.
 type exchangeOver struct {
 	t       *testing.T
 	cluster *apitest.Cluster
@@ -66,7 +66,7 @@ func (x *exchangeOver) mailbox(id string) mailboxes.Mailbox {
 	return mailboxes.Mailbox{ID: id, ODS: "X26", Password: "password", SharedKey: "key"}
 }
 
-// do makes a request of a mailbox's owner. Headers are name and value in turn.
+// do sends a request as a mailbox's owner. Header names and values alternate.
 func (x *exchangeOver) do(method, who, path string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
 	x.t.Helper()
 	r := httptest.NewRequest(method, "/messageexchange/"+who+path, body)
@@ -93,16 +93,15 @@ func (x *exchangeOver) sent(w *httptest.ResponseRecorder) string {
 	return gjson.GetBytes(w.Body.Bytes(), "message_id").String()
 }
 
-// TestMailboxIsNew: a mailbox can send, and be sent to, as soon as it is registered.
+// A mailbox can send and receive as soon as it is registered.
 func TestMailboxIsNew(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
-	x.cluster.Behind = 2 // no node but the leader has heard of them
+	x.cluster.Behind = 2 // only the leader has the new mailboxes
 	x.sent(x.send(strings.NewReader("hello")))
 }
 
-// TestMailboxLargeBody: bodies around the size of a piece come out as they went in, and a
-// large one is never held whole.
+// Bodies near the piece size round-trip, and a large body is never buffered whole.
 func TestMailboxLargeBody(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -117,8 +116,7 @@ func TestMailboxLargeBody(t *testing.T) {
 	}
 }
 
-// TestMailboxUploadMemory: an upload allocates what the cluster in memory keeps of it, once,
-// and no body of its own.
+// An upload allocates only the copy that the in-memory cluster stores.
 func TestMailboxUploadMemory(t *testing.T) {
 	// Not parallel: it measures the memory of the whole process.
 	x := newExchange(t)
@@ -133,7 +131,7 @@ func TestMailboxUploadMemory(t *testing.T) {
 	}
 }
 
-// stalled is a body of which nothing comes.
+// stalled is a request body that never delivers any data.
 type stalled struct {
 	read chan<- struct{}
 	end  <-chan struct{}
@@ -148,7 +146,7 @@ func (s stalled) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// TestMailboxesShareTransfers: one that sends slowly, as often as it can, keeps out no other.
+// One mailbox's slow uploads do not block other mailboxes.
 func TestMailboxesShareTransfers(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -157,7 +155,7 @@ func TestMailboxesShareTransfers(t *testing.T) {
 	for range 100 {
 		uploads.Go(func() { x.send(stalled{read, end}) })
 	}
-	for range 100 { // taken, or refused and drained
+	for range 100 { // accepted, or rejected and drained
 		<-read
 	}
 	defer uploads.Wait()
@@ -165,7 +163,7 @@ func TestMailboxesShareTransfers(t *testing.T) {
 	x.sent(x.do(http.MethodPost, "B", "/outbox", strings.NewReader("hello"), "mex-to", "A", "mex-WorkflowID", "WF"))
 }
 
-// cutOff is a body whose client goes away.
+// cutOff is a request body whose client disconnects.
 type cutOff struct{ left int }
 
 func (c *cutOff) Read(p []byte) (int, error) {
@@ -177,7 +175,7 @@ func (c *cutOff) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestMailboxCutOff: what was cut off is not taken, and the chunk can be sent again.
+// A truncated chunk is not stored, and can be sent again.
 func TestMailboxCutOff(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -203,8 +201,7 @@ func TestMailboxCutOff(t *testing.T) {
 	}
 }
 
-// TestMailboxGzip: compressed content comes out as it went in, or unpacked for a client that
-// says that it must be.
+// Compressed content is returned unchanged, or decompressed if the client requires it.
 func TestMailboxGzip(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -234,8 +231,8 @@ func TestMailboxGzip(t *testing.T) {
 	x.do(http.MethodGet, "B", "/inbox/"+id, nil, "Accept-Encoding", "identity")
 }
 
-// TestMailboxSenderNoteIsRepaired: the message is there when the node dies before the
-// sender's note; the request sent again makes the note and no second message.
+// If the node crashes after it stores a message but before the sender's record of it, a retry adds that record without
+// duplicating the message.
 func TestMailboxSenderNoteIsRepaired(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -266,7 +263,7 @@ func TestMailboxSenderNoteIsRepaired(t *testing.T) {
 	}
 }
 
-// TestMailboxPersists: a piece is tried again while there is no leader.
+// The write of a piece is retried while there is no leader.
 func TestMailboxPersists(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -284,7 +281,7 @@ func TestMailboxPersists(t *testing.T) {
 	}
 }
 
-// TestMailboxReplay: a request that was answered is not answered again.
+// A replayed authorisation header is rejected.
 func TestMailboxReplay(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -299,8 +296,7 @@ func TestMailboxReplay(t *testing.T) {
 	}
 }
 
-// TestMailboxNonceOutcomeLost: a nonce that was used by a try whose outcome was lost is its
-// own request's, and nobody else's.
+// A nonce consumed by an attempt with an unknown outcome remains valid for that request only.
 func TestMailboxNonceOutcomeLost(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -325,8 +321,7 @@ func TestMailboxNonceOutcomeLost(t *testing.T) {
 	}
 }
 
-// TestMailboxRequestID: a request that is sent again makes one message; another message
-// under the same request id is another.
+// A retry does not duplicate a message, but a different message with the same request ID is delivered.
 func TestMailboxRequestID(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -366,8 +361,7 @@ func TestMailboxRequestID(t *testing.T) {
 	}
 }
 
-// TestMailboxSentAgainForNothing: a message that nobody fetched, or half of one, is not there any more. Whoever
-// sends it again, with the request id that it had, has it delivered, once.
+// After an uncollected or incomplete message has expired, a retry with the original request ID delivers it once.
 func TestMailboxSentAgainForNothing(t *testing.T) {
 	t.Parallel()
 	for name, send := range map[string]func(x *exchangeOver, request string) string{
@@ -403,8 +397,7 @@ func TestMailboxSentAgainForNothing(t *testing.T) {
 	}
 }
 
-// TestMailboxChunkAgain: a chunk that is sent again is compared with the one that is there,
-// also when the note of its message was lost with a node.
+// A resent chunk is compared with the stored one, even if the sender's record of the message was lost in a crash.
 func TestMailboxChunkAgain(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
@@ -438,7 +431,7 @@ func TestMailboxChunkAgain(t *testing.T) {
 	}
 }
 
-// TestOperatorMailboxes: an operator registers and lists mailboxes; secrets do not come out.
+// An operator can register and list mailboxes. The list omits secrets.
 func TestOperatorMailboxes(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)

@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Relatives and namesakes who are easily confused.
+// Relatives and namesakes that are easily confused.
 var (
 	twinIris     = details{nth(30), "Sowden", "Iris", "female", "1944-09-17", "BD2 3AA"}
 	twinOlive    = details{nth(31), "Sowden", "Olive", "female", "1944-09-17", "BD2 3AA"}

@@ -36,15 +36,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// merging names numbers, so that a case can be read.
+// merging gives NHS numbers one-letter names, to keep test cases readable.
 var merging = map[string]string{"a": "9000000017", "b": "9000000025", "c": "9000000033", "d": "9990000042", "e": "9000000009"}
 
-// mergedPerson is the load of somebody whose number was merged into another.
+// mergedPerson returns the load line of a patient whose number was merged into another.
 func mergedPerson(number, into string) []byte {
 	return fmt.Appendf(nil, `{"resource":%s,"pds":{"supersededBy":%q}}`, put(number, "Smith").GetPutPerson().GetJson(), into)
 }
 
-// consentOf is a Consent that may be sent.
+// consentOf returns a valid Consent.
 func consentOf(number, status string) string {
 	person := "https://demographics.spineservices.nhs.uk/STU3/Patient/" + number
 	return fmt.Sprintf(`{"resourceType":"Consent","status":%q,"patient":{"reference":%q},"dateTime":"2017-12-14T11:15:33Z",
@@ -52,7 +52,7 @@ func consentOf(number, status string) string {
 		"consentingParty":[{"reference":%[2]q}],"policy":[{"uri":"https://www.gov.uk/x"}],"purpose":[{"system":"http://snomed.info/sct","code":"370856009"}]}`, status, person)
 }
 
-// mergingRig is a rig with those who ask about opt-outs, and what releases numbers.
+// mergingRig returns a rig with tokens for the opt-out and de-identification services.
 func mergingRig(t *testing.T) (r *rig, send func(method, path, as, body string) (int, string)) {
 	r = newRig(t, edge.Limits{})
 	for _, persona := range []string{"user:ndop", "app:deid"} {
@@ -70,7 +70,7 @@ func mergingRig(t *testing.T) (r *rig, send func(method, path, as, body string) 
 	}
 }
 
-// released lists the letters whose numbers a research release has.
+// released returns the letters of the numbers that a research release includes.
 func released(t *testing.T, send func(method, path, as, body string) (int, string)) string {
 	t.Helper()
 	var got strings.Builder
@@ -87,11 +87,11 @@ func released(t *testing.T, send func(method, path, as, body string) (int, strin
 	return got.String()
 }
 
-// TestOptOutBindsEveryNumber: whom an opt-out under one of several numbers binds. a>b merges a into b, a> has a stand
-// for itself, and a! is the opt-out under a.
+// An opt-out applies to all of a patient's numbers. The step a>b merges a into b, a> loads a unmerged, and a! opts out
+// under a.
 func TestOptOutBindsEveryNumber(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ what, steps, released string }{ // as a=b is what earlier builds did for a>b
+	for _, c := range []struct{ what, steps, released string }{ // a=b merges as earlier releases did
 		{"nobody was merged", "a! a> b>", "bcde"},
 		{"before the merge", "a> b> a! a>b", "cde"},
 		{"behind the merge", "b> a>b a!", "cde"},
@@ -131,8 +131,8 @@ func TestOptOutBindsEveryNumber(t *testing.T) {
 	}
 }
 
-// TestSharingCountsForEveryNumber: who lets data be shared again does so under every number that had opted out, or is
-// told that there is an opt-out. a! opts out under a, a? lets data be shared by a new record, a+ by changing the record of a.
+// Withdrawing an opt-out either clears it under all of the patient's numbers or is rejected. The step a! opts out under
+// a, a? withdraws with a new record, and a+ withdraws by updating the record of a.
 func TestSharingCountsForEveryNumber(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ what, steps, refused, released string }{
@@ -179,8 +179,8 @@ func TestSharingCountsForEveryNumber(t *testing.T) {
 	}
 }
 
-// TestARetryLiftsNoNewerOptOut: a change that is sent again is the old one, though the person has opted out under
-// another number since; one that was cut off is completed.
+// A retried withdrawal does not clear a later opt-out under another number, but does complete an interrupted
+// withdrawal.
 func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 	t.Parallel()
 	r, _ := mergingRig(t)
@@ -228,8 +228,8 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 	}
 }
 
-// TestAccessesUnderEveryNumber: who looked at somebody's record is told of all numbers that the person had, to the person
-// and to the auditor. What was looked at under several is one access.
+// Patients and auditors see the accesses under all of a patient's numbers. An access that names several of them is
+// listed once.
 func TestAccessesUnderEveryNumber(t *testing.T) {
 	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
@@ -268,8 +268,7 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 	}
 }
 
-// TestMergeCutOff: whoever is cut off in a merge has made none, however far they came: what is noted of it says nothing
-// yet, and it may be sent again.
+// A merge that is interrupted at any step has no visible effect, and can be retried.
 func TestMergeCutOff(t *testing.T) {
 	t.Parallel()
 	old, retained := merging["a"], merging["b"]
@@ -303,8 +302,7 @@ func TestMergeCutOff(t *testing.T) {
 	}
 }
 
-// TestMergesMakeNoCircle: merges at the same moment, of the same few numbers, into each other, into others than before
-// and taken back, in every order that chance gives their steps. Each number leads to one that stands for itself.
+// Randomly interleaved merges, re-merges and unmerges of a few numbers never form a cycle.
 func TestMergesMakeNoCircle(t *testing.T) {
 	t.Parallel()
 	letters := slices.Sorted(maps.Keys(merging))[:4]
@@ -368,7 +366,8 @@ func TestMergesMakeNoCircle(t *testing.T) {
 	}
 }
 
-// mergeInSteps has a seed merged. Before each decision others have their turns; what it comes to is last, io.EOF when it is made.
+// mergeInSteps runs a merge and yields before each transaction. The last value is the result, which is io.EOF on
+// success.
 func mergeInSteps(t *testing.T, over *apitest.Cluster, seed demographics.Seed) iter.Seq[error] {
 	return func(yield func(error) bool) {
 		decide := func(of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
@@ -385,8 +384,7 @@ func mergeInSteps(t *testing.T, over *apitest.Cluster, seed demographics.Seed) i
 	}
 }
 
-// TestMergesInStep: two numbers are merged into each other by two who take their steps in turn, as in a cluster whose
-// nodes are far apart. One of them is made; they do not hold each other up until both are given up.
+// When two opposite merges run in lockstep, as they might on distant nodes, one succeeds. They must not livelock.
 func TestMergesInStep(t *testing.T) {
 	t.Parallel()
 	over := &apitest.Cluster{}
@@ -415,7 +413,7 @@ func TestMergesInStep(t *testing.T) {
 	}
 }
 
-// TestCircleIsRefused: who would merge somebody into a number that was merged into theirs is told which field is wrong.
+// A merge that would form a cycle is rejected with the name of the offending field.
 func TestCircleIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -434,8 +432,8 @@ func TestCircleIsRefused(t *testing.T) {
 	}
 }
 
-// TestUpdateOfWhatWasReadBeforeAMerge: who has read a number before it was merged does not change the record that stays, which
-// they have not seen, though both had the same version. Who has read since does.
+// An update based on a read before a merge must not change the surviving record, even if both records had the same
+// version. An update based on a later read succeeds.
 func TestUpdateOfWhatWasReadBeforeAMerge(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -467,8 +465,7 @@ func TestUpdateOfWhatWasReadBeforeAMerge(t *testing.T) {
 	}
 }
 
-// TestCreateBesideAWithdrawnNumber: who is only known under a number that was merged into a withdrawn one is known to
-// nobody, and may be created.
+// A record that was merged into an invalidated number does not prevent the patient from being created.
 func TestCreateBesideAWithdrawnNumber(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -482,7 +479,7 @@ func TestCreateBesideAWithdrawnNumber(t *testing.T) {
 	}
 }
 
-// TestLongChain: who has had a dozen numbers, each merged into the next, is found under the first.
+// A patient is found through a chain of twelve merges.
 func TestLongChain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -501,7 +498,7 @@ func TestLongChain(t *testing.T) {
 	}
 }
 
-// TestStoredCircle: numbers that an earlier build merged into each other stand for nobody, as their reader is told.
+// Reading a number in a merge cycle, which earlier releases could store, reports that it identifies no patient.
 func TestStoredCircle(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -520,7 +517,7 @@ func TestStoredCircle(t *testing.T) {
 	}
 }
 
-// TestEveryKindFollowsAChain: what is asked for alone is answered about the retained number, as the Patient is.
+// Every kind of record resolves to the surviving number, even when it is requested without the Patient.
 func TestEveryKindFollowsAChain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -538,7 +535,7 @@ func TestEveryKindFollowsAChain(t *testing.T) {
 	}
 }
 
-// TestOldMergesAreNoted: merges that earlier builds made without a note get theirs from a node of this one.
+// A backfill adds the reverse links for merges that earlier releases stored without them.
 func TestOldMergesAreNoted(t *testing.T) {
 	t.Parallel()
 	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}

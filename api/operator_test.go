@@ -17,8 +17,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The operator sees every kept version; what is wrong with the question is named,
-// and never answered with somebody.
+// An operator sees every retained version. An invalid query gets a specific error, and never a patient's data.
 func TestOperatorHistory(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -66,8 +65,8 @@ func TestOperatorHistory(t *testing.T) {
 	}
 }
 
-// TestOperatorHistoryIsWhole: a record that a system has updated daily for years has all of its versions, and an answer that
-// cannot be finished is not taken for one that is.
+// The history includes every version of a record that was updated daily for years, and a truncated response cannot be
+// mistaken for a complete one.
 func TestOperatorHistoryIsWhole(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -88,7 +87,7 @@ func TestOperatorHistoryIsWhole(t *testing.T) {
 	}
 }
 
-// TestOperatorOfEvents: what would come to nothing, since nothing has that name, is refused.
+// Operator requests about events are rejected if their target does not exist.
 func TestOperatorOfEvents(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -104,7 +103,7 @@ func TestOperatorOfEvents(t *testing.T) {
 	}
 }
 
-// TestOperatorReplaysToNobody: a name that was mistyped is refused; that nothing is delivered again would look like success.
+// A replay to an unknown recipient is rejected, because an empty replay would look like success.
 func TestOperatorReplaysToNobody(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -117,13 +116,13 @@ func TestOperatorReplaysToNobody(t *testing.T) {
 		`"mailbox":"A"`: true, `"webhook":"` + gjson.Get(hook, "id").String() + `"`: true,
 	} {
 		status, answer := r.operate(t, "POST", "events/replay", `{"since":"2026-11-20T12:00:00Z",`+whom+`}`)
-		if refused := strings.Contains(answer, "there is no such mailbox or webhook"); status != 400 || refused == there { // this cluster replays to nobody
+		if refused := strings.Contains(answer, "there is no such mailbox or webhook"); status != 400 || refused == there { // the fake cluster does not support replay
 			t.Errorf("%s: %d %s", whom, status, answer)
 		}
 	}
 }
 
-// TestOperatorListsWebhooks: so that one can be ended of which the id was lost with the answer.
+// An operator can list webhooks, and so delete one whose ID was lost.
 func TestOperatorListsWebhooks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -143,7 +142,7 @@ func TestOperatorListsWebhooks(t *testing.T) {
 	}
 }
 
-// TestOperatorFaultIsLogged: under the id that the operator was answered with.
+// An internal error is logged with the ID that the operator receives.
 func TestOperatorFaultIsLogged(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{"history", "mailboxes"} {

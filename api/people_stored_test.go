@@ -16,8 +16,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestPeopleOfEarlierBuildsAreFound: people whom an earlier build stored are found as if they were loaded now, as soon as
-// the node has gone through them.
+// After the backfill, searches find patients stored by an earlier release as if they had just been loaded.
 func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 	t.Parallel()
 	if made := demographics.Profile().Made; made != cluster.VersionTidyPeople {
@@ -96,7 +95,7 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 	})
 }
 
-// storedEarlier stores a Patient with the search record of builds that had phone numbers as they are written alone.
+// storedEarlier stores a Patient with the search record of releases that did not normalise phone numbers.
 func storedEarlier(profile *index.Profile, number record.Subject, body []byte) (record.Mutation, error) {
 	writes, err := demographics.PersonWrites(demographics.Person{Number: fhir.Number(number), Version: 1, Body: body})
 	if err != nil {

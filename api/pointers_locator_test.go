@@ -41,9 +41,8 @@ func (r *rig) grant(t testing.TB, application, organisation string, types ...str
 
 const crisisPlan, lloydGeorge = "http://snomed.info/sct|736253002", "http://snomed.info/sct|16521000000101"
 
-// TestLocatorPointers: pointers are loaded like people and read with everything else, as
-// far as the caller's application may see them on behalf of the organisation; those under each of
-// a person's numbers, whichever is asked for.
+// The locator loads pointers, and returns those that the application may see for its organisation, under all of the
+// patient's numbers.
 func TestLocatorPointers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -65,7 +64,7 @@ func TestLocatorPointers(t *testing.T) {
 		{pointerTo("Y05868-2", old), old},
 		{other, retained},
 		{pointerTo("Y05868-1", old), "rpc error: code = Aborted desc = DUPLICATE_REJECTED"},
-		{pointerTo("X26-1", old), "rpc error: code = InvalidArgument desc = BAD_REQUEST"}, // another custodian than its id says
+		{pointerTo("X26-1", old), "rpc error: code = InvalidArgument desc = BAD_REQUEST"}, // the custodian does not match the ID
 	} {
 		if got := load(line.json); got != line.want {
 			t.Errorf("%.60s: %s, want %s", line.json, got, line.want)
@@ -120,8 +119,7 @@ func TestLocatorPointers(t *testing.T) {
 	}
 }
 
-// TestPointersInABatch: a pointer that a stream loads is an access to the person whom it is
-// about, and a read of that person behind it shows it.
+// Loading a pointer in a stream is audited as an access to its patient, and a later read in the batch sees the pointer.
 func TestPointersInABatch(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -176,8 +174,7 @@ func (v damagedView) Scan(subject record.Subject, table record.Table) iter.Seq2[
 	return func(yield func(record.Record, error) bool) { yield(record.Record{}, errors.New("a damaged block")) }
 }
 
-// TestPointersThatCannotBeRead: those of a superseded number are an error then, and not left
-// out of what is answered about the retained one.
+// A failure to read a superseded number's pointers is an error. They must not be silently omitted.
 func TestPointersThatCannotBeRead(t *testing.T) {
 	t.Parallel()
 	const old, retained = "9000000017", "9000000009"
@@ -201,7 +198,7 @@ func TestPointersThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// external is a request as a client sends it that no gateway stands in front of.
+// external sends a request as a client that is not behind a gateway.
 func external(t *testing.T, method, url, body string, headers map[string]string) (*http.Response, string) {
 	t.Helper()
 	request, err := http.NewRequest(method, url, strings.NewReader(body))
@@ -223,8 +220,7 @@ func external(t *testing.T, method, url, body string, headers map[string]string)
 	return response, string(text)
 }
 
-// TestExternalClient: a client with a token and no gateway says its organisation itself,
-// and may what was granted to its application for that one.
+// A client without a gateway names its own organisation, and gets its application's permissions for that organisation.
 func TestExternalClient(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 4096})
@@ -280,8 +276,7 @@ func TestExternalClient(t *testing.T) {
 	}
 }
 
-// TestReadsRepair: an alias without its pointer is 404, at once while the pointer may still
-// come, and gone after the first read behind that.
+// An alias without a pointer reads as 404. The first read after its hold has expired deletes the alias.
 func TestReadsRepair(t *testing.T) {
 	t.Parallel()
 	l := newLocator(t)
@@ -294,7 +289,7 @@ func TestReadsRepair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	step, _ := p.Next(l.cluster.Time) // the alias; then its client crashes
+	step, _ := p.Next(l.cluster.Time) // create the alias, then crash
 	if _, err := l.cluster.Decide(t.Context(), step.Subject, step.Request, func(v record.Reader) (record.Mutation, error) { return step.Rule(v) }); err != nil {
 		t.Fatal(err)
 	}

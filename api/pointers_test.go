@@ -47,7 +47,7 @@ func newLocator(t *testing.T) *locator {
 		},
 		Applied: func(record.Mutation) error {
 			if broken(2) {
-				return cluster.ErrOutcomeUnknown // made all the same
+				return cluster.ErrOutcomeUnknown // the mutation is still applied
 			}
 			return nil
 		},
@@ -69,8 +69,8 @@ func newLocator(t *testing.T) *locator {
 	return l
 }
 
-// ask sends a request of the organisation Y05868 to one of the nodes. Each has a
-// request id of its own, which is no UUID and so never recognised again.
+// ask sends a request as the organisation Y05868 to one node. The request ID is unique and not a UUID, so it is never
+// deduplicated.
 func (l *locator) ask(t *testing.T, node int, method, path, body string) (status int, header http.Header, answer string) {
 	t.Helper()
 	r, err := http.NewRequest(method, l.base[node]+path, strings.NewReader(body))
@@ -111,8 +111,8 @@ func pointerTo(id, person string) string {
 		"content":[{"attachment":{"contentType":"application/pdf","url":"https://example.org/my-doc.pdf"}}]}`, id, person)
 }
 
-// TestPointers: what the edge adds to the rules. Paths, several issues in one
-// outcome, the way from a Location to the pointer through either node.
+// TestPointers covers the HTTP layer: paths, outcomes with several issues, and following a Location through either
+// node.
 func TestPointers(t *testing.T) {
 	t.Parallel()
 	l := newLocator(t)
@@ -159,10 +159,8 @@ func TestPointers(t *testing.T) {
 
 var pointerRounds = flag.Int("pointer-rounds", 100, "how often two clients create the same id")
 
-// TestOneIDAtTheSameMoment: clients of two nodes create a pointer of the same id
-// about different people at the same moment, while calls fail before and after they
-// had their effect. One wins at most, and once nothing fails any more exactly one
-// pointer is there.
+// Clients of two nodes concurrently create pointers with the same ID for different patients, while cluster calls fail
+// before and after taking effect. At most one wins, and exactly one pointer exists once the faults stop.
 func TestOneIDAtTheSameMoment(t *testing.T) {
 	t.Parallel()
 	people := [2]string{"9990000018", "9990000026"}
@@ -222,8 +220,7 @@ func (l *locator) about(t *testing.T, person, id string) bool {
 	return there
 }
 
-// settle uses the id again, when no alias is held any more, and looks for what is
-// there of it.
+// settle waits for all alias holds to expire, reuses the ID and checks the final state.
 func (l *locator) settle(t *testing.T, id string, people [2]string) {
 	t.Helper()
 	l.cluster.Time = l.cluster.Time.Add(alias.Hold + time.Second)

@@ -11,8 +11,8 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// TestOrdersOfRestrictedPeople: the pharmacy that the person nominated gets the order whole; another does not, whatever its
-// message says of itself. Without the address there is no signature over it either.
+// Only the nominated pharmacy receives a restricted patient's full order, whatever another pharmacy's message claims. A
+// redacted order also omits the signature, which covers the address.
 func TestOrdersOfRestrictedPeople(t *testing.T) {
 	t.Parallel()
 	const nominated, other = "VNE51", "VNFKT"
@@ -44,7 +44,7 @@ func TestOrdersOfRestrictedPeople(t *testing.T) {
 	}
 }
 
-// TestLocatorWithATokenForOneService: who names no kinds gets all that the token is for.
+// A selection without kinds returns every kind that the token covers.
 func TestLocatorWithATokenForOneService(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)

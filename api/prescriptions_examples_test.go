@@ -13,8 +13,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestTheExamplesAreTaken: the public examples of one prescription, sent one after another, lead
-// where they say.
+// The published example messages for one prescription are accepted in sequence, and reach the documented states.
 func TestTheExamplesAreTaken(t *testing.T) {
 	t.Parallel()
 	folder := testenv.External(t, "examples", "services", "eps", "spec")
@@ -39,7 +38,7 @@ func TestTheExamplesAreTaken(t *testing.T) {
 					t.Fatal(err)
 				}
 				body := string(raw)
-				if gjson.Get(body, "resourceType").String() == "Bundle" { // all of the notifications have one id
+				if gjson.Get(body, "resourceType").String() == "Bundle" { // the example notifications share one ID
 					if body, err = sjson.Set(body, "identifier.value", uuid.NewString()); err != nil {
 						t.Fatal(err)
 					}

@@ -22,7 +22,7 @@ import (
 
 const prescriptionBase = "/electronic-prescriptions/FHIR/R4"
 
-// prescriptionRig is a rig whose tokens are called as the personas.
+// prescriptionRig returns a rig that accepts persona names as tokens.
 func prescriptionRig(t *testing.T) (*rig, func(persona, method, path, body string, header ...string) (int, http.Header, string)) {
 	r := newRig(t, edge.Limits{})
 	for _, persona := range []string{"user:prescriber", "user:dispenser", "app:dispensing", "user:clinician"} {
@@ -55,7 +55,7 @@ func prescriptionRig(t *testing.T) (*rig, func(persona, method, path, body strin
 	}
 }
 
-// prescriptionMessage is one of the messages that the transcripts are made of.
+// prescriptionMessage returns a message from the transcript fixtures.
 func prescriptionMessage(t *testing.T, name string) string {
 	t.Helper()
 	body, err := os.ReadFile("../cmd/vertebra/testdata/cases/eps/" + name)
@@ -66,8 +66,7 @@ func prescriptionMessage(t *testing.T, name string) string {
 	return strings.NewReplacer("{now}", "2026-11-20T11:00:00Z", "{today+330d}", "2027-09-01", "{today}", "2026-11-20", "{uuid}", id, "{release}", id).Replace(string(body))
 }
 
-// TestWhateverIsSentIsRefusedInOrder: no body makes a route fail, and every answer is in
-// the service's own type.
+// No body causes a server error, and every response has the service's content type.
 func TestWhateverIsSentIsRefusedInOrder(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
@@ -87,7 +86,7 @@ func TestWhateverIsSentIsRefusedInOrder(t *testing.T) {
 	}
 }
 
-// TestThePathSaysWhichPrescription: the clinical tracker shows that one, whatever the query says.
+// The clinical tracker takes the prescription ID from the path, and ignores one in the query.
 func TestThePathSaysWhichPrescription(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
@@ -105,8 +104,8 @@ func TestThePathSaysWhichPrescription(t *testing.T) {
 	}
 }
 
-// TestAnOrderDoesNotTellWhereSomebodyLives: the clinical tracker shows of a restricted person's order no more than the
-// person's own record does, whichever number the order names.
+// The clinical tracker redacts a restricted patient's order like the demographic record, whichever number the order
+// names.
 func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
 	t.Parallel()
 	const ordered, retained = "9995000008", "9990000042"
@@ -141,8 +140,7 @@ func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
 	}
 }
 
-// TestALostAnswerIsGivenAgain: an order, and a release, that were made and not answered
-// are answered when the same request comes again, and are not made twice.
+// If the response to an order or a release is lost, a retry returns it without repeating the change.
 func TestALostAnswerIsGivenAgain(t *testing.T) {
 	t.Parallel()
 	for cut := 1; ; cut++ {
@@ -164,7 +162,7 @@ func TestALostAnswerIsGivenAgain(t *testing.T) {
 				if status != http.StatusServiceUnavailable || gjson.Get(answer, "issue.0.code").String() != "transient" {
 					t.Fatalf("cut at %d: %s: %d %s", cut, path, status, answer)
 				}
-				r.cluster.Time = r.cluster.Time.Add(alias.Hold) // what a try has left may be taken over
+				r.cluster.Time = r.cluster.Time.Add(alias.Hold) // let the previous attempt's hold expire
 			}
 			t.Fatalf("cut at %d: %s is never answered", cut, path)
 			return ""
@@ -184,8 +182,7 @@ func TestALostAnswerIsGivenAgain(t *testing.T) {
 	}
 }
 
-// TestAStatusUpdateIsRetried: with the same X-Request-ID and body it is answered as it was;
-// under another X-Request-ID it is a duplicate.
+// A status update with the same X-Request-ID and body gets the original response. With another ID it is a duplicate.
 func TestAStatusUpdateIsRetried(t *testing.T) {
 	t.Parallel()
 	once := prescriptionMessage(t, "update.json")
@@ -208,8 +205,7 @@ func TestAStatusUpdateIsRetried(t *testing.T) {
 	}
 }
 
-// TestAStatusUpdateIsTakenWhole: of a message that says one task twice nothing is noted, so
-// that it may be said alone afterwards.
+// A message that repeats a task stores nothing, so the task can be sent alone afterwards.
 func TestAStatusUpdateIsTakenWhole(t *testing.T) {
 	t.Parallel()
 	once := prescriptionMessage(t, "update.json")
@@ -227,8 +223,7 @@ func TestAStatusUpdateIsTakenWhole(t *testing.T) {
 	}
 }
 
-// TestPrescriptionsAfterAMerge: what was ordered before a merge and after it is the same
-// person's, for trackers and when the person has died.
+// Trackers and deaths cover a patient's prescriptions from before and after a merge.
 func TestPrescriptionsAfterAMerge(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
@@ -273,7 +268,7 @@ func TestPrescriptionsAfterAMerge(t *testing.T) {
 	}
 }
 
-// TestADeathThatIsLoadedStopsPrescriptions: also where nobody is told of the load.
+// A loaded death stops prescriptions even if the load sends no notifications.
 func TestADeathThatIsLoadedStopsPrescriptions(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
@@ -291,7 +286,7 @@ func TestADeathThatIsLoadedStopsPrescriptions(t *testing.T) {
 	}
 }
 
-// TestAnAddressIsNoDeath: who may correct an address does not stop somebody's prescriptions by a word in it.
+// Text in an address must not be mistaken for a death and stop the patient's prescriptions.
 func TestAnAddressIsNoDeath(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
@@ -308,8 +303,7 @@ func TestAnAddressIsNoDeath(t *testing.T) {
 	}
 }
 
-// TestAMessageOfAnotherIsLogged: that the token's user is another than the message's is
-// logged, whatever the message.
+// A mismatch between the token's user and the message's author is logged for every message type.
 func TestAMessageOfAnotherIsLogged(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
@@ -326,8 +320,8 @@ func TestAMessageOfAnotherIsLogged(t *testing.T) {
 	}
 }
 
-// TestACorrectedOrderIsNoRetry: an order that comes again is answered as it was, also where it
-// was put together anew; one with another dose is refused, though its message has the same id.
+// A resent order gets the original response, even if the client rebuilt it. An order with the same message ID but
+// another dose is rejected.
 func TestACorrectedOrderIsNoRetry(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
@@ -345,8 +339,8 @@ func TestACorrectedOrderIsNoRetry(t *testing.T) {
 	}
 }
 
-// TestACorrectedNotificationIsNoRetry: a notification or a claim that comes again is answered as it
-// was, also where it was put together anew; one that says anything else is refused, not thrown away.
+// A resent notification or claim gets the original response, even if the client rebuilt it. One with different content
+// is rejected, not silently dropped.
 func TestACorrectedNotificationIsNoRetry(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
@@ -397,8 +391,7 @@ func TestACorrectedNotificationIsNoRetry(t *testing.T) {
 	}
 }
 
-// TestOneParametersIDForEachRelease: a pharmacy's system that asks under the same Parameters.id each
-// time is given what has come since, and what it was given before only when a request comes again.
+// A pharmacy that always uses the same Parameters.id receives new prescriptions, and earlier ones only on a retry.
 func TestOneParametersIDForEachRelease(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
@@ -419,8 +412,8 @@ func TestOneParametersIDForEachRelease(t *testing.T) {
 	}
 }
 
-// TestOneParametersIDForEachPrescription: a pharmacy's system that makes Parameters.id of the prescription's
-// can release it again after it was returned, and gets a lost answer again whichever X-Request-ID it asks under.
+// A pharmacy that derives Parameters.id from the prescription ID can release the prescription again after returning it,
+// and recovers a lost response under any X-Request-ID.
 func TestOneParametersIDForEachPrescription(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
@@ -433,7 +426,7 @@ func TestOneParametersIDForEachPrescription(t *testing.T) {
 		}
 		return gjson.Get(answer, "id").String()
 	}
-	before := map[string]string{} // the answers by request
+	before := map[string]string{} // responses by request ID
 	for range 3 {
 		request := uuid.NewString()
 		given := release(request)

@@ -153,7 +153,7 @@ func TestQuality(t *testing.T) {
 		both(winifred, second, true)
 		both(twin, harold, false)
 		list("user:clinician", "/issues?practice=A83008&code=possible-duplicate", 200, "people.#", "2")
-		for i, born := range []string{harold.birth, other.birth} { // the clock stands: no load's delay
+		for i, born := range []string{harold.birth, other.birth} { // no need to advance the clock, because only loads are delayed
 			s.expect(s.patch(other, `{"op":"replace","path":"/birthDate","value":"`+born+`"}`), 200)
 			both(harold, other, i == 0)
 		}
@@ -232,7 +232,7 @@ func TestQuality(t *testing.T) {
 	})
 }
 
-// stored counts the records of a table in the queues' subjects of some people's slots.
+// stored counts a table's records in the queue subjects for the given patients' slots.
 func (s *spine) stored(table record.Table, of ...details) (n int) {
 	for _, d := range of {
 		i := 0

@@ -13,7 +13,7 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// operate makes an operator's call.
+// operate sends an operator request.
 func (r *rig) operate(t testing.TB, method, path, body string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -22,7 +22,7 @@ func (r *rig) operate(t testing.TB, method, path, body string) (int, string) {
 	return w.Code, w.Body.String()
 }
 
-// askAs makes a request with a token and returns the answer with its body.
+// askAs sends a request with a token and returns the response and its body.
 func askAs(t testing.TB, base, token, method, path, body string) (*http.Response, string) {
 	t.Helper()
 	q, err := http.NewRequestWithContext(t.Context(), method, base+path, strings.NewReader(body))
@@ -42,8 +42,8 @@ func askAs(t testing.TB, base, token, method, path, body string) (*http.Response
 	return answer, string(text)
 }
 
-// TestRates: what an operator says of limits is in force, is told with each answer, and is
-// refused in the contract's words; who has nothing said of them is not limited.
+// Configured rate limits are enforced and reported in every response, and rejections use the service's error codes.
+// Applications without a limit are not throttled.
 func TestRates(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -116,7 +116,7 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// TestRatesWithoutALeader: limits are those that the node has, and no read waits for newer ones where nobody can be asked.
+// Without a leader, a node applies its cached limits and does not wait for newer ones.
 func TestRatesWithoutALeader(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -133,8 +133,7 @@ func TestRatesWithoutALeader(t *testing.T) {
 	}
 }
 
-// TestOrganisationsShareTheirApplicationsLimit: an application that asks for pointers on behalf of many organisations has one
-// quota, and is written down by its name.
+// An application that reads pointers for many organisations has one quota, and is audited under its own name.
 func TestOrganisationsShareTheirApplicationsLimit(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -159,7 +158,7 @@ func TestOrganisationsShareTheirApplicationsLimit(t *testing.T) {
 	}
 }
 
-// TestAServiceDeclaresItsRate: a registrar may send a hundred events a second where operators have set no limit.
+// By default, a registrar may send 100 events per second.
 func TestAServiceDeclaresItsRate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})

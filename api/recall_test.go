@@ -34,7 +34,7 @@ func snomedConcept(code, display string) string {
 	return fmt.Sprintf(`{"coding":[{"system":"http://snomed.info/sct","code":%q,"display":%q}]}`, code, display)
 }
 
-// vaccinate returns the address and the resource of a new vaccination.
+// vaccinate creates a vaccination and returns its URL and body.
 func (s *spine) vaccinate(number, lot, code, day string) (at, body string) {
 	s.t.Helper()
 	body = dose(s.t, number, uuid.NewString(), "lotNumber", strconv.Quote(lot), "vaccineCode", snomedConcept(code, "Fluenz"), "occurrenceDateTime", `"`+day+`T10:20:00+00:00"`)
@@ -73,7 +73,7 @@ func (s *spine) recall(query string, values ...string) gjson.Result {
 	return s.expect(s.ask("app:recall", "GET", recallPath+"?"+query, ""), 200, values...)
 }
 
-// lastAccessed are the people of the newest entry of the audit log.
+// lastAccessed returns the patients of the newest audit entry.
 func (s *spine) lastAccessed() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,12 +150,12 @@ func TestRecall(t *testing.T) {
 		notify(first, "B1")
 		s.recall("medicine="+amoxicillin, "people.#.nhsNumber", `["`+prescribed+`"]`, "people.0.lot", "B1", "people.0.organisation", "VNE51")
 		s.recall("lot=b1", "people.0.code", "222222")
-		s.recall("medicine=322341003", "total", "0") // it is owed
+		s.recall("medicine=322341003", "total", "0") // not dispensed yet
 		notify(uuid.NewString(), "B2", "entry.0.resource.extension", `[{"url":"https://fhir.nhs.uk/StructureDefinition/Extension-replacementOf","valueIdentifier":{"value":"`+first+`"}}]`)
 		s.recall("lot=b1", "total", "0")
 		s.recall("lot=b2&medicine=222222", "total", "1")
 
-		var stored record.Record // as an earlier build writes it
+		var stored record.Record // in the format of an earlier release
 		s.change(prescribed, func(r record.Reader) (m record.Mutation, err error) {
 			for stored, err = range r.Scan(prescribed, record.Prescriptions) {
 				stored.Attributes, stored.Body = nil, slices.Clone(stored.Body)

@@ -41,7 +41,8 @@ func TestRecallOfPeopleThatEarlierBuildsStored(t *testing.T) {
 			})
 		}
 	}
-	// A posting that is missing spoils the counts, which shows that Patients are not read. Nobody is named for it.
+	// A missing posting skews the counts, which proves that counting does not read Patients. It must not disclose a
+	// patient.
 	s.recall("lot=1&limit=1", "total", "4")
 	s.recall("lot=1", "people.#.nhsNumber", `["`+open+`"]`)
 

@@ -22,8 +22,8 @@ var (
 	bookingClients = flag.Int("booking.clients", 8, "clients that want each of them")
 )
 
-// meetAtDecision is a fault that holds each call's nth mutation back until all calls have theirs. The first
-// claims the request id, and a booking's second holds the slot.
+// meetAtDecision returns a fault that blocks each call's nth mutation until all calls reach theirs. The first mutation
+// claims the request ID, and a booking's second holds the slot.
 func meetAtDecision(nth int32, all *sync.WaitGroup) func(context.Context, func()) error {
 	var decisions sync.Map
 	return func(ctx context.Context, _ func()) error {
@@ -35,12 +35,12 @@ func meetAtDecision(nth int32, all *sync.WaitGroup) func(context.Context, func()
 	}
 }
 
-// TestAHoldIsSettled ends a booking's node at each of its mutations, with the mutation lost, applied, or applied only after
-// the hold has run out. Or the node is so slow that it goes on after that.
+// TestAHoldIsSettled crashes a booking's node at each mutation. The mutation is lost, applied, or applied after the
+// hold has expired. It also covers a node that stalls and resumes after the expiry.
 func TestAHoldIsSettled(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		// at counts claim, hold, book, take.
+		// at selects the mutation: claim, hold, book or take.
 		at            int
 		fate          string
 		retry, booked bool
@@ -91,11 +91,11 @@ func TestAHoldIsSettled(t *testing.T) {
 	}
 }
 
-// TestOneBookingForASlot has many clients book one slot at once; some that get it cancel. A fifth of all mutations are lost, applied
-// without an answer, or applied much later, and the node of a call may die with them. The clock jumps, so holds run out under
-// calls that are still alive. After every mutation the slot has one booking at most, and in the end nothing is half done.
+// TestOneBookingForASlot has many clients book one slot concurrently, and some winners cancel. A fifth of the mutations
+// are lost, applied without a response or applied late, and may crash the node. Clock jumps expire the holds of running
+// calls. The slot must never have two bookings, and no partial state may remain at the end.
 //
-//	go test ./api -run TestOneBookingForASlot -booking.rounds 1000 -booking.clients 200
+// For a longer run, pass -booking.rounds 1000 -booking.clients 200.
 func TestOneBookingForASlot(t *testing.T) {
 	t.Parallel()
 	ended := map[string]int{}
@@ -118,7 +118,7 @@ func TestOneBookingForASlot(t *testing.T) {
 			}
 		}
 
-		var mu sync.Mutex // for all below
+		var mu sync.Mutex // guards the variables below
 		random := rand.New(rand.NewPCG(uint64(round), 0))
 		var late []func()
 		dead, kept := map[<-chan struct{}]bool{}, map[string]bool{}

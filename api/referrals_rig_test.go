@@ -34,12 +34,12 @@ const (
 	// The sandbox's services, of X26, X27 and A83008.
 	centre, helpline, pharmacy = "2000099991", "2000099992", "2000099993"
 	dosID, odsCode             = "https://fhir.nhs.uk/Id/dos-service-id", "https://fhir.nhs.uk/Id/ods-organization-code"
-	// Paths in a message and in its answer.
+	// Paths in a message and in its response.
 	msgHeader, msgFocus = "entry.0.resource.", "entry.1.resource."
 	errorCode           = "issue.0.details.coding.0.code"
 )
 
-// barsHeaders are those of an organisation's application that means a service.
+// barsHeaders returns the headers of a request from an organisation to a target service.
 func barsHeaders(organisation, target string) []string {
 	encode := func(format string, a ...any) string {
 		return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, format, a...))
@@ -48,7 +48,7 @@ func barsHeaders(organisation, target string) []string {
 		"NHSD-End-User-Organisation", encode(`{"resourceType":"Organization","identifier":[{"system":%q,"value":%q}]}`, odsCode, organisation)}
 }
 
-// referralMessage is a new referral of a person from the helpline to the centre, with edits.
+// referralMessage returns a new referral from the helpline to the centre, with edits applied.
 func referralMessage(number string, edits ...string) string {
 	body, err := os.ReadFile("referrals/testdata/referral.json")
 	if err != nil {
@@ -57,17 +57,17 @@ func referralMessage(number string, edits ...string) string {
 	return withJSON(strings.Replace(string(body), self, number, 1), append([]string{"id", strconv.Quote(uuid.NewString())}, edits...)...)
 }
 
-// updating are the edits that make a message an update of a record to a status.
+// updating returns the edits that turn a message into a status update.
 func updating(id, status string, more ...string) []string {
 	return append([]string{msgHeader + "reason.coding.0.code", `"update"`, msgFocus + "id", strconv.Quote(id), msgFocus + "status", strconv.Quote(status)}, more...)
 }
 
-// between are the edits that send a message from one service to another.
+// between returns the edits that set a message's source and destination.
 func between(from, to string, more ...string) []string {
 	return append([]string{msgHeader + "source.endpoint", strconv.Quote(dosID + "|" + from), msgHeader + "destination.0.endpoint", strconv.Quote(dosID + "|" + to)}, more...)
 }
 
-// responding are the edits that make a message the centre's response to a request.
+// responding returns the edits that turn a message into the centre's response to a request.
 func responding(request, status string, more ...string) []string {
 	return between(centre, helpline, append([]string{msgHeader + "eventCoding.code", `"servicerequest-response"`, msgFocus + "status", strconv.Quote(status),
 		msgHeader + "response", `{"code":"ok","identifier":"` + gjson.Get(request, "id").Str + `"}`}, more...)...)
@@ -99,17 +99,17 @@ func endpointBody(organisation, address string) string {
 		"managingOrganization":{"identifier":{"system":%q,"value":%q}},"address":%q}`, uuid.NewString(), odsCode, organisation, address)
 }
 
-// steppedCluster takes a decision as a cluster does, in two steps: the rule runs, and its mutation is applied if its conditions
-// still hold. Between them a fault may strike. It has a clock that can be moved while it is used.
+// steppedCluster runs a transaction in two steps, as a real cluster does: it runs the function, then applies the
+// mutation if its preconditions still hold. A fault can be injected in between. Its clock can be advanced concurrently.
 type steppedCluster struct {
 	*apitest.Cluster
 	ahead atomic.Int64
-	// fault is asked before each mutation is applied, and answers for the decision if it returns an error. It may apply the
-	// mutation itself, now or later.
+	// fault is called before each mutation is applied. If it returns an error, the transaction fails with that error.
+	// It may apply the mutation itself, immediately or later.
 	fault func(ctx context.Context, apply func()) error
 
 	mu sync.Mutex
-	// due are the records that have a timer, and applied is called with each mutation, in order.
+	// due holds the records that have a timer. applied is called with each mutation, in order.
 	due     map[record.Key]time.Time
 	applied func(record.Mutation)
 }
@@ -169,7 +169,7 @@ type barsRig struct {
 	*personaRig
 	stepped *steppedCluster
 	node    cluster.Config
-	// matched is how many events mail has looked at.
+	// matched is the number of events that mail has processed.
 	matched int
 }
 
@@ -206,7 +206,7 @@ func newBarsRig(t *testing.T) *barsRig {
 	return r
 }
 
-// as makes a request of an organisation's application that means a service.
+// as sends a request from an organisation to a target service.
 func (r *barsRig) as(organisation, target, method, path, body string, headers ...string) personaAnswer {
 	return r.call("app:bars:"+organisation, method, bars+strings.TrimPrefix(path, "https://spine.example"+bars), body, append(barsHeaders(organisation, target), headers...)...)
 }
@@ -226,7 +226,7 @@ func (r *barsRig) offer() (slot string) {
 	return r.as("X26", centre, "POST", "/Slot", slotsBody(1)).is(200).get("entry.0.resource.id")
 }
 
-// pointers are those about a person.
+// pointers searches for a patient's pointers.
 func (r *barsRig) pointers(number string) personaAnswer {
 	r.Helper()
 	return r.call("app", "GET", consumer+"?subject:identifier="+identified+number, "", "NHSD-End-User-Organisation-ODS", "A83008").is(200)
@@ -257,7 +257,7 @@ func (r *barsRig) advance(d time.Duration) {
 			}
 			rule = job(r.Context())
 		}
-		_, _ = r.stepped.Decide(r.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { // one that fails stays due
+		_, _ = r.stepped.Decide(r.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { // a failed timer stays due
 			if is, _, _ := v.Get(key); is.Version != was.Version {
 				return record.Mutation{}, nil
 			}
@@ -296,7 +296,7 @@ func (r *barsRig) mail() (notices []events.Notice, line string) {
 	return notices, strings.Join(names, ", ")
 }
 
-// mailed fails unless these are the notices since the last look.
+// mailed checks the notices since the last call to mail.
 func (r *barsRig) mailed(want string) []events.Notice {
 	r.Helper()
 	notices, got := r.mail()
@@ -306,7 +306,7 @@ func (r *barsRig) mailed(want string) []events.Notice {
 	return notices
 }
 
-// referralSamples are the service's lines of samples.
+// referralSamples returns the access samples of the referrals service.
 func referralSamples() (all []sample) {
 	add := func(operation, method, path, who string) {
 		all = append(all, sample{"referrals", operation, method, bars + path, map[bool]string{true: "{}"}[method[0] == 'P'], who, "", "booking-and-referral", "", ""})
@@ -334,7 +334,8 @@ func referralSamples() (all []sample) {
 	return all
 }
 
-// referralRequests are the service's part of requests. The organisation has two services; each request makes what it needs.
+// referralRequests returns the disclosure test's referral requests. The organisation has two services, and each request
+// creates its own fixtures.
 func referralRequests() map[string]func(*waysOut) wayOut {
 	request := func(method, path, body string) wayOut {
 		return wayOut{method: method, path: bars + path, body: body, headers: append(barsHeaders("A83008", centre), "If-Match", `W/"1"`)}

@@ -27,7 +27,7 @@ func TestReferralHeaders(t *testing.T) {
 		headers       []string
 		status        int
 		coding, issue string
-	}{ // where two are wrong, the first counts
+	}{ // with two invalid headers, the first is reported
 		{[]string{"Authorization", "", "X-Request-Id", ""}, 401, "SEND_UNAUTHORIZED", "unknown"},
 		{[]string{"Authorization", "Bearer nothing"}, 401, "SEND_UNAUTHORIZED", "security"},
 		{[]string{"Authorization", "Bearer app", "X-Request-Id", ""}, 403, "SEND_FORBIDDEN", "forbidden"},
@@ -148,7 +148,7 @@ func TestReferralLife(t *testing.T) {
 		r.call("patient-access:"+someone, "GET", bars+path, "", "X-Correlation-Id", uuid.NewString()).is(403)
 	}
 
-	// Eight years on, nothing is left of the one that has ended.
+	// After eight years, the ended referral has been deleted.
 	r.advance(8 * 366 * 24 * time.Hour)
 	r.as("X26", centre, "GET", search, "").is(200, "entry.#.resource.id", `["`+again+`"]`)
 	view, _ := r.cluster.View(t.Context(), self, cluster.Freshness{})
@@ -184,7 +184,8 @@ func TestLargeReferralMessagesAreKeptInParts(t *testing.T) {
 	attachment := strings.Repeat("x", 1000<<10)
 	r.send(referralMessage(self, "entry.4", `{"resource":{"resourceType":"Binary","contentType":"application/pdf","data":"`+attachment+`"}}`)).is(200)
 
-	// The parts of a message that is refused in its last step go after a day, and those of the one that was sent stay.
+	// The parts of a message that is rejected in its last step expire after a day. Those of the delivered message
+	// remain.
 	id := r.as("X27", centre, "GET", "/ServiceRequest?patient:identifier="+self, "").get("entry.0.resource.id")
 	r.send(referralMessage(self, updating(id, "revoked", msgFocus+"meta.lastUpdated", `"2020-01-01T00:00:00Z"`, msgFocus+"note", `[{"text":"`+attachment[:100<<10]+`"}]`)...)).is(409)
 	for _, want := range []int{6, 5} {
@@ -249,7 +250,7 @@ func TestRegisterOfServices(t *testing.T) {
 	x26("DELETE", at, "").is(200, "resourceType", "OperationOutcome")
 	x26("GET", at, "").is(404)
 
-	// The number is free for another organisation, which does not get the referrals with it.
+	// Another organisation can reuse the service ID, but does not inherit the referrals.
 	r.as("A83008", "", "POST", "/HealthcareService", serviceBody("A83008", falls, pharmacy)).is(200)
 	r.as("A83008", falls, "GET", "/ServiceRequest/"+referral, "").is(403)
 }
@@ -335,7 +336,7 @@ func TestBookingLife(t *testing.T) {
 	r.as("A83008", centre, "PUT", at, first).is(403)
 	r.as("X27", centre, "PUT", at, withJSON(first, "status", `"arrived"`)).is(403)
 	r.as("X26", centre, "PUT", at, withJSON(first, "comment", `"Bring your inhaler"`)).is(200, "meta.versionId", "2", "comment", "Bring your inhaler")
-	r.as("X27", centre, "PUT", at, first).is(409) // made from the same read
+	r.as("X27", centre, "PUT", at, first).is(409) // based on the same read
 	r.mailed("X26ABC3 booking-request|update|booked")
 
 	patient := func(number, status string) personaAnswer {
@@ -347,7 +348,7 @@ func TestBookingLife(t *testing.T) {
 	r.mailed("X26ABC1 booking-request|update|cancelled, X26ABC3 booking-request|update|cancelled")
 	r.pointers(self).is(200, "total", "2")
 
-	// The slot is free at once, and the errand of the cancellation does not take it from its next booking.
+	// The slot is free immediately, and the cancellation's follow-up task does not take it from the next booking.
 	message := func(edits ...string) string {
 		return referralMessage(someone, append([]string{msgHeader + "eventCoding.code", `"booking-request"`, "entry.1.resource",
 			appointmentBody(someone, slot, "participant.0.actor.reference", `"urn:uuid:0b8c0c5e-7a6f-4a53-9d0c-6a3f6f1d2b77"`)}, edits...)...)
@@ -393,7 +394,7 @@ func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 	for _, slot := range slots[:99] {
 		r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slot.Str)).is(200) // an organisation without a service of its own
 	}
-	// Two at once for the last place.
+	// Two requests race for the last permitted booking.
 	answers := make([]personaAnswer, 2)
 	var ruled, clients sync.WaitGroup
 	ruled.Add(len(answers))
@@ -418,7 +419,8 @@ func TestADeathEndsReferralsAndBookings(t *testing.T) {
 	old := r.send(first).is(200).get(msgFocus + "id")
 	r.merge(formerNumber, self)
 
-	// What was referred under one number is found and answered under all; what is new is kept under the retained one.
+	// An existing referral is reachable under all of the patient's numbers. New ones are stored under the surviving
+	// number.
 	r.send(referralMessage(self)).is(409)
 	r.send(referralMessage(self, responding(first, "active")...)).is(200, msgFocus+"id", old)
 	r.send(referralMessage(formerNumber, between(helpline, pharmacy)...)).is(200, "entry.2.resource.subject.reference", "Patient/"+self)

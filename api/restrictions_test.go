@@ -26,8 +26,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// restrictedLine reads a step of the tests below: aR is a load of a as restricted, a- one that does not say how, and aR>b
-// merges a into b.
+// restrictedLine converts a test step to a load line. The step aR loads a as restricted, a- loads it without a
+// confidentiality code, and aR>b also merges a into b.
 func restrictedLine(step string) string {
 	line := hiding(merging[step[:1]], step[1:2], "Quincey")
 	if step[1] == '-' {
@@ -39,11 +39,11 @@ func restrictedLine(step string) string {
 	return line
 }
 
-// TestMergeKeepsTheStricter: of several numbers of one person each answers as the most restricted of them, in whatever
-// order they are loaded, until that one is loaded as less.
+// All of a patient's numbers take the strictest confidentiality among them, in any load order, until that number is
+// reloaded with a lower one.
 func TestMergeKeepsTheStricter(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ what, steps, hidden string }{ // hidden: the letters whose address nobody is told
+	for _, c := range []struct{ what, steps, hidden string }{ // hidden lists the letters whose address is redacted
 		{"nobody is restricted", "aU bU aU>b", ""},
 		{"the one that is given up", "aR bU aR>b", "ab"},
 		{"the one that stays", "aU bR aU>b", "ab"},
@@ -71,7 +71,7 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, step := range strings.Fields(c.steps) { // beside somebody else, so that they are decided together
+		for _, step := range strings.Fields(c.steps) { // with a second patient, to use the batched path
 			err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{put(merging["e"], "Smith"),
 				{Operation: &vertebrav1.Operation_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(restrictedLine(step))}}}}})
 			if err != nil {
@@ -107,8 +107,7 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 	}
 }
 
-// TestMergesKeepRestrictions: loads of the same few numbers at the same moment, merged and not, restricted and not, in
-// every order that chance gives their steps. No number leads to one that is less restricted.
+// Under randomly interleaved loads and merges, no number resolves to a less restricted one.
 func TestMergesKeepRestrictions(t *testing.T) {
 	t.Parallel()
 	letters := slices.Sorted(maps.Keys(merging))[:3]
@@ -145,7 +144,7 @@ func TestMergesKeepRestrictions(t *testing.T) {
 				open = slices.Delete(open, i, i+1)
 			}
 		}
-		if refused { // a merge that would make a circle has restricted the numbers on its way by then
+		if refused { // a merge rejected as a cycle has already restricted its chain
 			continue
 		}
 		view, err := over.View(t.Context(), "", cluster.Freshness{})
@@ -175,7 +174,7 @@ func TestMergesKeepRestrictions(t *testing.T) {
 	}
 }
 
-// notified is the notification of a birth.
+// notified returns a birth notification.
 func notified(mother, family, day string) string {
 	observation := func(code, value string) string {
 		return fmt.Sprintf(`{"resource":{"resourceType":"Observation","code":{"coding":[{"code":%q}]},%s}}`, code, value)
@@ -189,8 +188,8 @@ func notified(mother, family, day string) string {
 	}, ",") + `]}`
 }
 
-// TestNewbornOfARestrictedMother: neither the answer to a birth nor what is found of the child tells where a restricted
-// mother lives, or whose child it is, whichever of her numbers the notification has.
+// Neither the response to a birth nor the child's record discloses a restricted mother's address or identity, whichever
+// of her numbers the notification uses.
 func TestNewbornOfARestrictedMother(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -227,8 +226,7 @@ func TestNewbornOfARestrictedMother(t *testing.T) {
 	}
 }
 
-// TestOldMergesRestrict: people whose other number is restricted, and who were merged by an earlier build, are restricted by a
-// node of this one.
+// A backfill propagates restrictions across merges that an earlier release stored.
 func TestOldMergesRestrict(t *testing.T) {
 	t.Parallel()
 	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
@@ -265,7 +263,7 @@ func TestOldMergesRestrict(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			d, err := demographics.Load(v, seed) // without a word to the other number
+			d, err := demographics.Load(v, seed) // without updating the other number
 			return d.Mutation, err
 		}); err != nil {
 			t.Fatal(err)

@@ -20,7 +20,7 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// tableOf is which table the operations of an interface are in.
+// tableOf maps each gRPC service to the name of its access policy.
 var tableOf = map[string]string{
 	"Demographics": "demographics", "Summaries": "summaries", "PointerProducer": "pointers", "PointerConsumer": "pointers", "Preferences": "preferences",
 	"Safeguarding": "safeguarding", "Deidentify": "deidentify", "EventMessages": "events", "EventSignals": "events", "Prescriptions": "prescriptions",
@@ -33,8 +33,8 @@ var tableOf = map[string]string{
 	"RecordSearch":  "recordsearch",
 }
 
-// TestHeadersOfAGatewayAreDocumented: a gateway removes from what clients send what the documentation lists. A header that is
-// believed and not listed lets every client be whoever it says.
+// A gateway strips the documented headers from client requests. A trusted header missing from that list would let
+// clients impersonate other callers.
 func TestHeadersOfAGatewayAreDocumented(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../docs/access.md")
@@ -54,14 +54,13 @@ func TestHeadersOfAGatewayAreDocumented(t *testing.T) {
 		return `{"nrl.app-id":"a","nrl.ods-code":"A83008","developer.app.name":"a","developer.app.id":"a"}`, true
 	}
 	_, _ = access.Gateway{}.Identify(t.Context(), header)
-	header("NHSD-ASID") // of the one who raises an alert
+	header("NHSD-ASID") // identifies the sender of an alert
 	if _, err := pointers.ParseRequester(header); err != nil || believed < 15 {
 		t.Error(believed, err)
 	}
 }
 
-// TestRulesNameEveryOperation: every operation of every interface has one line, and every
-// line is about an operation that there is.
+// Every operation has exactly one access rule, and every rule names an existing operation.
 func TestRulesNameEveryOperation(t *testing.T) {
 	t.Parallel()
 	rules := api.Rules()
@@ -79,7 +78,7 @@ func TestRulesNameEveryOperation(t *testing.T) {
 			}
 		}
 	}
-	server := grpc.NewServer() // for its list
+	server := grpc.NewServer() // only to list the services
 	defer server.Stop()
 	newStrictRig(t).edge.RegisterGRPC(server, nil)
 	for name, info := range server.GetServiceInfo() {
@@ -123,16 +122,15 @@ const (
 	eitherDispense = dispensing + " " + dispensingApp
 )
 
-// sample is a request for an operation, and who may make it: W a healthcare worker, A an
-// application, P a privileged one, S a patient about oneself. It is the contracts' tables
-// once more, in other words than the code's.
+// sample is a request with the callers that may make it: W for a healthcare worker, A for an application, P for a
+// privileged application and S for the patient. The samples restate the permissions in docs/services independently of
+// the code.
 type sample struct {
 	table, operation, method, path, body string
 	who                                  string
-	// scopes are those of which the token needs one; api is the API of which it needs a scope
-	// for its mode.
+	// The token needs one of scopes, or the scope of api for its access mode.
 	scopes, api string
-	// headers are further ones; activity is what the role of a worker needs.
+	// headers holds extra headers. activity is the code that a worker's role must have.
 	headers  string
 	activity string
 }
@@ -242,7 +240,7 @@ var letters = map[access.Mode]string{access.HealthcareWorker: "W", access.Applic
 var apiScopes = map[access.Mode]string{access.HealthcareWorker: "urn:nhsd:apim:user-nhs-id:aal2:", access.Application: "urn:nhsd:apim:app:level3:",
 	access.PrivilegedApplication: "urn:nhsd:apim:app:level3:", access.Patient: "urn:nhsd:apim:user-nhs-login:P9:"}
 
-// callerOf is a caller of a mode with scopes.
+// callerOf returns a caller with the given mode and scopes.
 func callerOf(mode access.Mode, scopes ...string) access.Caller {
 	c := access.Caller{Mode: mode, Application: "app", Organisation: "A83008", Scopes: scopes}
 	switch mode {
@@ -254,7 +252,7 @@ func callerOf(mode access.Mode, scopes ...string) access.Caller {
 	return c
 }
 
-// tokenOf is a token that stands for a caller.
+// tokenOf issues a token for c.
 func (r *strictRig) tokenOf(t *testing.T, c access.Caller) string {
 	t.Helper()
 	token := fmt.Sprint("token-", r.signed.Add(1))
@@ -264,7 +262,7 @@ func (r *strictRig) tokenOf(t *testing.T, c access.Caller) string {
 	return token
 }
 
-// refused reports whether a sample's request is refused to a caller.
+// refused reports whether c is denied the sample's request.
 func (r *strictRig) refused(t *testing.T, s sample, c access.Caller) (bool, string) {
 	t.Helper()
 	headers := []string{"Authorization", "Bearer " + r.tokenOf(t, c), "Content-Type", "application/fhir+json", "X-Correlation-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068",
@@ -312,7 +310,7 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 				}
 			}
 			if s.scopes == "" && s.api == "" {
-				continue // whoever has a token
+				continue // any token is enough
 			}
 			wrong := []string{"x", s.api, "urn:nhsd:apim:app:level3:other", "urn:nhsd:apim:user-nhs-id:aal3:other"}
 			if s.api != "" {
@@ -342,13 +340,13 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 	}
 }
 
-// ofOtherMode reports whether a scope of prescriptions is for another kind of caller: the
-// service takes either form, since the kind of token is looked at first.
+// ofOtherMode reports whether a prescriptions scope belongs to another access mode. The service accepts either form,
+// because it checks the token's mode first.
 func ofOtherMode(scope string, mode access.Mode) bool {
 	return strings.HasPrefix(scope, "urn:") && !strings.HasPrefix(scope, strings.TrimSuffix(apiScopes[mode], "aal2:"))
 }
 
-// TestRulesActivities: what a user of ours may do depends on the activities of the role.
+// A user's permissions depend on the activities of their role.
 func TestRulesActivities(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)
@@ -377,7 +375,7 @@ func TestRulesActivities(t *testing.T) {
 	}
 }
 
-// TestRulesLocator: what a batch reads and writes is what the services' tables open.
+// The locator enforces each service's access policy on the operations of a batch.
 func TestRulesLocator(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)
@@ -437,7 +435,7 @@ func TestRulesLocator(t *testing.T) {
 	}
 }
 
-// TestRulesWithoutRole: a user who lost every role is refused wherever workers may come, in whatever role they say to be.
+// A user without roles is denied every healthcare worker operation, whichever role the request names.
 func TestRulesWithoutRole(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)

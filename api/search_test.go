@@ -11,8 +11,8 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// TestMergedTwice: who was merged, and merged again, is found by what any of the records has, as one
-// person under the last number. That is no more than one result for an application.
+// A patient that was merged twice is found by the details of any of the records, under the surviving number. This
+// counts as a single match for an application.
 func TestMergedTwice(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
@@ -30,7 +30,7 @@ func TestMergedTwice(t *testing.T) {
 	}
 }
 
-// TestWhoIsFoundIsWrittenDown: those who are answered with, and nobody where there are too many.
+// A search audits the patients that it returns, and none if there are too many matches.
 func TestWhoIsFoundIsWrittenDown(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}

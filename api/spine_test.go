@@ -29,24 +29,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// spine is a whole node on disk with several shards, its timers and its services. It is its own cluster, tokens and audit log, so
-// that a test can come between.
+// spine is a complete on-disk node with several shards, timers and services. It implements the cluster, token store and
+// audit log interfaces so that tests can intercept them.
 type spine struct {
 	backend.Node
 	t       testing.TB
 	edge    *api.Edge
 	handler http.Handler
 	metrics *prometheus.Registry
-	// older is whether some node lacks the newest services.
+	// older simulates a node of an earlier release in the cluster.
 	older atomic.Bool
-	// backfilling is whether a backfill is still running.
+	// backfilling simulates an unfinished backfill.
 	backfilling atomic.Bool
 
 	mu       sync.Mutex
 	callers  map[string]access.Caller
 	accesses []audit.Entry
 	events   []record.Event
-	// around, where it is not nil, stands in for each decision of the edge.
+	// If set, around wraps each transaction of the edge.
 	around func(subject record.Subject, decide func(context.Context) error) error
 }
 
@@ -174,7 +174,7 @@ func (s *spine) await(what string, holds func() bool) {
 	testenv.Eventually(s.t, what, holds)
 }
 
-// pass moves the clock, and has the timers run.
+// pass advances the clock and runs the due timers.
 func (s *spine) pass(d time.Duration) {
 	s.t.Helper()
 	if err := s.AdvanceClock(s.t.Context(), d); err != nil {
@@ -205,7 +205,7 @@ func (s *spine) ask(as, method, path, body string, headers ...string) *httptest.
 	return w
 }
 
-// expect checks the status of an answer and what it has at some paths, which are followed by their values.
+// expect checks a response's status, and pairs of a JSON path and its expected value.
 func (s *spine) expect(w *httptest.ResponseRecorder, status int, values ...string) gjson.Result {
 	s.t.Helper()
 	answer := gjson.Parse(w.Body.String())
@@ -259,7 +259,7 @@ func (s *spine) measured(name string) (sum float64) {
 	return sum
 }
 
-// nth is a test number for each n.
+// nth returns the nth test NHS number.
 func nth(n int) string {
 	for last := 0; ; last++ {
 		if number, ok := fhir.NumberFor(fmt.Sprintf("9997%04d%d", n, last)); ok {
@@ -268,10 +268,11 @@ func nth(n int) string {
 	}
 }
 
-// details are those of a person. given has blanks between the names.
+// details holds a patient's demographics. Given names are separated by spaces.
 type details struct{ number, family, given, gender, birth, postcode string }
 
-// line is the load of the person. members are added to the Patient, and beside to what stands beside it.
+// line returns the patient's load line. The fields in members go into the Patient, and those in beside into the
+// enclosing object.
 func (d details) line(security, members, beside string) string {
 	return fmt.Sprintf(`{"resource":{"resourceType":"Patient","id":%q,"meta":{"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":%q}]},`+
 		`"name":[{"id":"n1","use":"usual","family":%q,"given":["%s"]}],"gender":%q,"birthDate":%q,"address":[{"id":"a1","use":"home","line":["7 Mill Row","Halifax"],"postalCode":%q}]%s},"pds":{%s}}`,

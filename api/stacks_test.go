@@ -22,14 +22,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// How many of our own functions a call may stand in, generated ones among them, when the rule of a PATCH begins and when a GET
-// reads its record. Each is a place where a reader who follows the call has to look.
+// Limits on the depth of Vertebra's own stack frames, including generated code, when a PATCH starts its transaction
+// function and when a GET reads its record. Shallow stacks keep a request easy to follow.
 const (
 	mostToRule   = 12
 	mostToRecord = 10
 )
 
-// TestCallsAreShallow takes stacks of a node that answers until one has the function in question.
+// TestCallsAreShallow samples the stacks of a serving node until one contains the target function.
 func TestCallsAreShallow(t *testing.T) {
 	// Not parallel: it reads the stacks of the whole process.
 	node, err := cluster.Start(t.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20})
@@ -81,8 +81,8 @@ func TestCallsAreShallow(t *testing.T) {
 
 var frame = regexp.MustCompile(`(?m)^vertebra/[a-z0-9/]+\.[^\n]*\)$`)
 
-// stackOf has calls made until a goroutine that answers one over HTTP stands in the function, and returns our own functions
-// from there on.
+// stackOf repeats call until an HTTP handler goroutine is seen in the function reached, and returns Vertebra's frames
+// from there up.
 func stackOf(t *testing.T, reached string, call func()) (frames []string) {
 	stop := make(chan struct{})
 	var calls sync.WaitGroup

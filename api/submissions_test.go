@@ -47,7 +47,7 @@ func (s *spine) submissionReport(localID string) (said string) {
 	return said
 }
 
-// activities returns the identifiers of what was submitted about a person.
+// activities returns the identifiers of a patient's submitted resources.
 func (s *spine) activities(number string) (ids []string) {
 	view, err := s.View(s.t.Context(), record.Subject(number), cluster.Freshness{})
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *spine) activities(number string) (ids []string) {
 	return ids
 }
 
-// encounter is a line about a number, and tracedEncounter one with a contained Patient.
+// encounter returns a submission line for an NHS number. tracedEncounter uses a contained Patient instead.
 func encounter(id, number, status string) string {
 	return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],"status":%q,"subject":{"identifier":{"value":%q}}}`+"\n", id, status, number)
 }

@@ -24,7 +24,7 @@ const (
 	summaryFind = "/DocumentReference?patient=https://fhir.nhs.uk/Id/nhs-number|9000000009"
 )
 
-// summaryOf is a summary that may be uploaded.
+// summaryOf returns a valid summary.
 func summaryOf(number, id string) string {
 	return fmt.Sprintf(`{"resourceType":"Bundle","identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"type":"document",`+
 		`"timestamp":"2020-12-14T13:23:10+00:00","entry":[{"resource":{"resourceType":"Composition","meta":{"lastUpdated":"2020"},`+
@@ -34,13 +34,13 @@ func summaryOf(number, id string) string {
 		`"section":[{"title":"Allergies"}]}},{"resource":{"resourceType":"Patient","id":"P1","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%q}]}}]}`, id, number)
 }
 
-// permissionOf is a body of $setPermission.
+// permissionOf returns a $setPermission body.
 func permissionOf(number, code string) string {
 	return `{"resourceType":"Parameters","parameter":[{"name":"setPermissions","part":[{"name":"nhsNumber","valueString":"` + number +
 		`"},{"name":"permissionCode","valueCoding":{"system":"https://fhir.nhs.uk/CodeSystem/SCR-ACSPermission","code":"` + code + `"}}]}]}`
 }
 
-// summaryRig is a rig with people and a user whose token was given out.
+// summaryRig returns a rig with test patients and a signed-in user.
 func summaryRig(t *testing.T) (*rig, func(method, path, body string, header ...string) (int, http.Header, string)) {
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
@@ -72,8 +72,7 @@ func summaryRig(t *testing.T) (*rig, func(method, path, body string, header ...s
 	}
 }
 
-// TestSummaryUploadedOnce: a retry of a request is answered as the first was, and the
-// same event in another request is a duplicate.
+// A retried upload gets the original response. The same event in another request is a duplicate.
 func TestSummaryUploadedOnce(t *testing.T) {
 	t.Parallel()
 	r, ask := summaryRig(t)
@@ -96,8 +95,7 @@ func TestSummaryUploadedOnce(t *testing.T) {
 	}
 }
 
-// TestSummaryOfWhoWasMerged: who lets nobody see the summary is not shown by what a number holds that was
-// merged into the person's.
+// A patient's dissent also hides a summary stored under a superseded number.
 func TestSummaryOfWhoWasMerged(t *testing.T) {
 	t.Parallel()
 	const old, between, retained = "9990000042", "9990000026", "9990000034"
@@ -129,8 +127,8 @@ func TestSummaryOfWhoWasMerged(t *testing.T) {
 	}
 }
 
-// TestSummaryUnderEveryNumber: a summary is the person's, whichever number it came under, and the newest is shown. A
-// step is a summary that is uploaded (a1: the first, under a), loaded with the year in which it was made (a1@2019), or a merge.
+// The newest summary under any of a patient's numbers is returned. The step a1 uploads summary 1 under a, a1@2019 loads
+// it with that year, and other steps are merges.
 func TestSummaryUnderEveryNumber(t *testing.T) {
 	t.Parallel()
 	ids := []string{"", summaryID, "5EDA7E46-A386-44A7-A70C-589145D28C06", "00000000-0000-4000-8000-000000000003"}
@@ -186,7 +184,7 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 				if last := merging[c.asked[len(c.asked)-1:]]; held.GetHeld().GetNhsNumber() != last {
 					t.Errorf("%c: held under %s", letter, held.GetHeld().GetNhsNumber())
 				}
-				for i, id := range ids[1:] { // by the address that was found, which has the number that was asked for
+				for i, id := range ids[1:] { // as in the search result's URL, which has the requested number
 					_, _, got := ask("GET", "/Bundle?composition.identifier="+id+"&composition.subject:Patient.identifier=https://fhir.nhs.uk/Id/nhs-number|"+number, "")
 					if i+1 != c.shown {
 						if gjson.Get(got, "total").Int() != 0 {
@@ -206,8 +204,7 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 	}
 }
 
-// TestLocatorHoldsNoRefusedSummary: who refused under a number that was merged since has no summary shown with
-// everything else, whichever number is asked for.
+// Dissent under a superseded number hides the summary from the locator under every number.
 func TestLocatorHoldsNoRefusedSummary(t *testing.T) {
 	t.Parallel()
 	const old, retained = "9990000042", "9000000009"
@@ -239,8 +236,7 @@ func TestLocatorHoldsNoRefusedSummary(t *testing.T) {
 	}
 }
 
-// TestSummaryOutcomeUnknown: what cannot be known in time is said in the words of the
-// contract, with when to ask again.
+// An unknown outcome is reported with the service's error code and a retry time.
 func TestSummaryOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	r, ask := summaryRig(t)
@@ -265,7 +261,7 @@ func TestSummaryOutcomeUnknown(t *testing.T) {
 	}
 }
 
-// TestSummaryCallers: nobody is taken on trust, as demographics takes them.
+// Unlike demographics, the summaries service always requires a valid token.
 func TestSummaryCallers(t *testing.T) {
 	t.Parallel()
 	_, ask := summaryRig(t)
@@ -288,7 +284,7 @@ func TestSummaryCallers(t *testing.T) {
 	}
 }
 
-// TestSummaryAlert: an alert is kept, with the system that raised it.
+// An alert is stored with the system that raised it.
 func TestSummaryAlert(t *testing.T) {
 	t.Parallel()
 	r, ask := summaryRig(t)
@@ -319,8 +315,7 @@ func TestSummaryAlert(t *testing.T) {
 	}
 }
 
-// TestLocatorHoldsSummaries: a summary is loaded over the stream and is one of the
-// records of everything that is held.
+// The locator loads a summary over its stream, and returns it with the patient's other records.
 func TestLocatorHoldsSummaries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})

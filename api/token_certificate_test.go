@@ -30,7 +30,7 @@ import (
 
 const pseudonymiseBody = `{"domain":"dars-0001","type":"nhs-number","values":["9990000018"]}`
 
-// selfSigned is a certificate that nobody vouches for: which it is, is all that counts here.
+// selfSigned returns a self-signed certificate. Only its fingerprint matters here.
 func selfSigned(t *testing.T) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -45,8 +45,7 @@ func selfSigned(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// TestTokenBoundToCertificate: a token of an application that is bound to its certificates
-// is none over a connection with another one or with none, over HTTP and gRPC alike.
+// A certificate-bound token is rejected on a connection with another certificate or with none, over HTTP and gRPC.
 func TestTokenBoundToCertificate(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)

@@ -23,7 +23,7 @@ import (
 	"vertebra/cluster"
 )
 
-// provider is an identity provider that publishes its keys, or has them given.
+// provider is a fake identity provider. Its keys can be published or configured directly.
 type provider struct {
 	issuer string
 	mu     sync.Mutex
@@ -58,7 +58,7 @@ func (p *provider) set() []json.RawMessage {
 	return keys
 }
 
-// fetch is what its web server answers.
+// fetch simulates the provider's web server.
 func (p *provider) fetch(_ context.Context, url string) ([]byte, error) {
 	p.mu.Lock()
 	p.asked++
@@ -98,7 +98,7 @@ func signWith(t *testing.T, key *rsa.PrivateKey, kid string, claims map[string]a
 	return text + "." + base64.RawURLEncoding.EncodeToString(signature)
 }
 
-// worker are the claims of a healthcare worker with the roles of those ids.
+// worker returns the claims of a healthcare worker with the given role IDs.
 func (r *strictRig) worker(issuer string, roles ...string) map[string]any {
 	var held []map[string]any
 	for _, id := range roles {
@@ -113,7 +113,7 @@ func (r *strictRig) patient(issuer, number string) map[string]any {
 		"identity_proofing_level": "P9", "vot": "P9.Cp.Cd"}
 }
 
-// exchange asks for a token with an id_token, or with more.
+// exchange sends a token exchange request. more adds or overrides form fields.
 func (r *strictRig) exchange(t *testing.T, more map[string]string) (int, string) {
 	t.Helper()
 	form := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:token-exchange"}, "subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"},
@@ -125,7 +125,7 @@ func (r *strictRig) exchange(t *testing.T, more map[string]string) (int, string)
 	return status, body
 }
 
-// user is a token for whom the claims are about.
+// user exchanges the claims for an access token.
 func (r *strictRig) user(t *testing.T, p *provider, claims map[string]any) string {
 	t.Helper()
 	status, body := r.exchange(t, map[string]string{"subject_token": p.sign(t, "k1", claims)})
@@ -135,7 +135,7 @@ func (r *strictRig) user(t *testing.T, p *provider, claims map[string]any) strin
 	return gjson.Get(body, "access_token").String()
 }
 
-// operate makes an operator's call.
+// operate sends an operator request.
 func (r *strictRig) operate(t *testing.T, method, path string, body any) (int, string) {
 	t.Helper()
 	text, err := json.Marshal(body)
@@ -149,7 +149,7 @@ func (r *strictRig) operate(t *testing.T, method, path string, body any) (int, s
 
 const userScopes = "urn:nhsd:apim:user-nhs-id:aal3:personal-demographics-service urn:nhsd:apim:user-nhs-login:P9:personal-demographics-service"
 
-// newExchangeRig is a strict rig whose app-1 is for users of a provider with given keys.
+// newExchangeRig returns a strict rig in which app-1 accepts the users of a provider with configured keys.
 func newExchangeRig(t *testing.T, kind access.Provider) (*strictRig, *provider) {
 	t.Helper()
 	r, p := newStrictRig(t), newProvider(t, "https://id.example")
@@ -167,8 +167,7 @@ func (r *strictRig) read(t *testing.T, token, number string, headers ...string) 
 	return status, body
 }
 
-// TestExchange: an id_token is exchanged for a user's token, and that for the next ones,
-// each refresh token once.
+// An ID token is exchanged for a user's tokens, and each refresh token works once.
 func TestExchange(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
@@ -198,7 +197,7 @@ func TestExchange(t *testing.T) {
 	if status, body := r.read(t, gjson.Get(body, "access_token").String(), "9990000018"); status != 404 {
 		t.Error("with a token that was made new:", status, body)
 	}
-	// The first again: it was stolen, or the second was. Neither counts any more.
+	// Reuse of the first token means that one of the two was stolen, so both are revoked.
 	for _, token := range []string{first, second, "garbage", "a.b"} {
 		if status, body := refresh(token); status != 401 || gjson.Get(body, "error").String() != "invalid_grant" {
 			t.Error(status, body)
@@ -215,8 +214,7 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// TestRefreshTriedAgain: a refresh that found no leader, at whichever step, leaves the user's
-// session as it was.
+// A refresh that loses its leader at any step leaves the session unchanged.
 func TestRefreshTriedAgain(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
@@ -235,7 +233,7 @@ func TestRefreshTriedAgain(t *testing.T) {
 		refresh := map[string]string{"grant_type": "refresh_token", "refresh_token": gjson.Get(body, "refresh_token").String()}
 		status, answer := r.exchange(t, refresh)
 		if status == 200 && step > 1 {
-			return // there is no such step
+			return // every step has been tried
 		}
 		if status != 503 {
 			t.Fatal(step, status, answer)
@@ -247,7 +245,7 @@ func TestRefreshTriedAgain(t *testing.T) {
 	}
 }
 
-// TestExchangeRefreshNeedsIssuer: whose provider is believed no more gets no new token.
+// A refresh fails once the session's identity provider is no longer trusted.
 func TestExchangeRefreshNeedsIssuer(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
@@ -258,7 +256,7 @@ func TestExchangeRefreshNeedsIssuer(t *testing.T) {
 	}
 }
 
-// TestSessionRole: one role need not be named, of several one has to be, and it is the user's.
+// A user with one role need not name it. A user with several must name one of them.
 func TestSessionRole(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
@@ -277,7 +275,7 @@ func TestSessionRole(t *testing.T) {
 	}
 }
 
-// TestPatientToken: a patient reads one's own record.
+// Patients can read their own record.
 func TestPatientToken(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.NHSLogin)
@@ -289,8 +287,8 @@ func TestPatientToken(t *testing.T) {
 	}
 }
 
-// TestPublishedKeys: what an identity provider publishes is found by discovery, kept, and
-// let go when it is gone; what cannot be fetched is 403 only where nothing is kept.
+// A provider's keys are discovered, cached, and dropped when it withdraws them. A failed fetch causes 403 only if no
+// keys are cached.
 func TestPublishedKeys(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t, "https://id.example")
@@ -309,7 +307,7 @@ func TestPublishedKeys(t *testing.T) {
 	p.down = true
 	ask("k1", "403public_key error")
 	p.down = false
-	ask("k1", "403public_key error") // not again at once: somebody else's server is asked
+	ask("k1", "403public_key error") // fetches from the third party are rate limited
 	r.cluster.Time = r.cluster.Time.Add(time.Minute)
 	ask("k1", "200")
 	asked := p.asked
@@ -317,7 +315,7 @@ func TestPublishedKeys(t *testing.T) {
 	if p.asked != asked {
 		t.Error("fetched for every token")
 	}
-	// Another key, and the old one is gone: the new counts at once, and the old no more.
+	// After a rotation the new key is accepted immediately, and the old key is rejected.
 	old := p.sign(t, "k1", r.worker(p.issuer, "1"))
 	p.rotate(t, "k2")
 	r.cluster.Time = r.cluster.Time.Add(time.Minute)
@@ -325,7 +323,7 @@ func TestPublishedKeys(t *testing.T) {
 	if status, body := r.exchange(t, map[string]string{"subject_token": old}); status != 401 {
 		t.Error("signed with a key that left:", status, body)
 	}
-	// Out of reach for an hour: what is kept counts. For two days: nothing is kept.
+	// Cached keys survive an outage of an hour, but not one of two days.
 	p.down = true
 	r.cluster.Time = r.cluster.Time.Add(time.Hour)
 	ask("k2", "200")
@@ -333,7 +331,7 @@ func TestPublishedKeys(t *testing.T) {
 	ask("k2", "403public_key error")
 }
 
-// TestPublishedKeysOfApplication: the same for an application's.
+// An application's published keys are fetched in the same way.
 func TestPublishedKeysOfApplication(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t, "https://app.example")
@@ -358,7 +356,7 @@ func TestPublishedKeysOfApplication(t *testing.T) {
 	}
 }
 
-// TestOrganisations: a system is one organisation's.
+// A system belongs to only one organisation.
 func TestOrganisations(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)

@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// rolesRig is a rig with two applications whose users an identity provider vouches for that cannot be asked for roles.
+// rolesRig has two applications and an identity provider that cannot be queried for roles.
 type rolesRig struct {
 	*strictRig
 	p *provider
@@ -33,7 +33,7 @@ func newRolesRig(t *testing.T, front func(*apitest.Cluster) edge.Cluster) rolesR
 	return r
 }
 
-// signIn exchanges an id_token that was issued so many seconds after noon, and lists the roles of those ids.
+// signIn exchanges an ID token with the given role IDs. issued is its issue time, in seconds after noon.
 func (r rolesRig) signIn(t *testing.T, app, user string, issued int, roles ...string) (status int, refresh string) {
 	t.Helper()
 	claims := r.worker(r.p.issuer, roles...)
@@ -67,7 +67,7 @@ func (r rolesRig) refreshed(t *testing.T, refresh string) (next, roles, token st
 	return gjson.Get(body, "refresh_token").String(), strings.Join(ids, " "), token
 }
 
-// TestLastStatedRoles: a session goes by the newest id_token of its user, whatever became of that sign-in.
+// A session uses the roles of its user's newest ID token, even if that sign-in failed.
 func TestLastStatedRoles(t *testing.T) {
 	t.Parallel()
 	type in struct {
@@ -107,7 +107,7 @@ func TestLastStatedRoles(t *testing.T) {
 			if roles != c.want {
 				t.Errorf("refreshed with the roles %q, not %q", roles, c.want)
 			}
-			want := map[bool]int{true: 400, false: 404}[c.want == "" || strings.Contains(c.want, " ")] // nobody has the number
+			want := map[bool]int{true: 400, false: 404}[c.want == "" || strings.Contains(c.want, " ")] // the patient does not exist
 			if status, body := r.read(t, token, "9990000018"); status != want {
 				t.Error("reads:", status, body)
 			}
@@ -118,8 +118,7 @@ func TestLastStatedRoles(t *testing.T) {
 	}
 }
 
-// TestStatedRolesOutliveSessions: the record is there as long as a session may be that began before it was last written,
-// and ends by itself.
+// The record of a user's roles outlives every session that began before its last write, and then expires.
 func TestStatedRolesOutliveSessions(t *testing.T) {
 	t.Parallel()
 	r := newRolesRig(t, func(c *apitest.Cluster) edge.Cluster { return c })
@@ -136,7 +135,7 @@ func TestStatedRolesOutliveSessions(t *testing.T) {
 		issued int
 		role   []string
 		status int
-	}{{0, nil, 400}, {-60, []string{"11"}, 200}} { // the second states nothing new, and begins a session
+	}{{0, nil, 400}, {-60, []string{"11"}, 200}} { // the second token is older, but starts a session
 		due = nil
 		if status, _ := r.signIn(t, "app-1", "1", c.issued, c.role...); status != c.status {
 			t.Fatal(status)
@@ -148,7 +147,7 @@ func TestStatedRolesOutliveSessions(t *testing.T) {
 	}
 }
 
-// upgrading is a cluster in which a node has an older build.
+// upgrading is a cluster that includes a node of an earlier release.
 type upgrading struct {
 	*apitest.Cluster
 	version int
@@ -156,7 +155,7 @@ type upgrading struct {
 
 func (u *upgrading) Writes(version int) bool { return version <= u.version }
 
-// TestStatedRolesBeginWithTheCluster: an older node takes a token without roles for a gateway's, so there is none yet.
+// No token without roles is issued during an upgrade, because an older node would mistake it for a gateway's caller.
 func TestStatedRolesBeginWithTheCluster(t *testing.T) {
 	t.Parallel()
 	var u *upgrading

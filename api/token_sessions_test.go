@@ -17,8 +17,8 @@ import (
 	"vertebra/api/server/tokens"
 )
 
-// TestSessionsOfAUserEnd: refresh tokens at once, access tokens on every node soon after, and nobody else's. The user
-// may sign in again, also within the same instant.
+// Ending a user's sessions revokes refresh tokens immediately, and access tokens on every node soon after. Other users
+// are unaffected. The user can sign in again, even at the same instant.
 func TestSessionsOfAUserEnd(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.CIS2)
@@ -43,7 +43,7 @@ func TestSessionsOfAUserEnd(t *testing.T) {
 	gone, goneRefresh := signIn("111")
 	second, _ := signIn("111")
 	other, otherRefresh := signIn("222")
-	if got := []int{reads(gone), reads(second), reads(other)}; !slices.Equal(got, []int{404, 404, 404}) { // nobody has the number
+	if got := []int{reads(gone), reads(second), reads(other)}; !slices.Equal(got, []int{404, 404, 404}) { // the patient does not exist
 		t.Fatal(got)
 	}
 	if status, body := end("111"); status != 200 {
@@ -53,7 +53,7 @@ func TestSessionsOfAUserEnd(t *testing.T) {
 	if status := refresh(goneRefresh); status != 401 {
 		t.Error("refreshed:", status)
 	}
-	// A node that looks at a token for the first time, and one that has known it.
+	// Check a node that has not seen the token, and one that has cached it.
 	elsewhere := tokens.Store{Cluster: r.cluster, Cache: &tokens.Cache{}}
 	if _, found, err := elsewhere.Token(t.Context(), access.TokenID(gone)); found || err != nil {
 		t.Error("another node takes the token:", found, err)
@@ -65,7 +65,7 @@ func TestSessionsOfAUserEnd(t *testing.T) {
 	if got := []int{refresh(otherRefresh), refresh(againRefresh)}; !slices.Equal(got, []int{200, 200}) {
 		t.Error(got)
 	}
-	// Without the control group at hand, what was known holds.
+	// The cached state applies while the control group is unreachable.
 	r.cluster.Time = r.cluster.Time.Add(2 * time.Second)
 	r.cluster.Leaderless, r.cluster.Behind = true, 1000
 	if got := []int{reads(gone), reads(again)}; got[0] != 401 && got[0] != 503 || got[1] == 401 {
@@ -77,7 +77,7 @@ func TestSessionsOfAUserEnd(t *testing.T) {
 	}
 }
 
-// TestSessionsOfAPatientEnd: a patient is named by the NHS number.
+// A patient's sessions are identified by NHS number.
 func TestSessionsOfAPatientEnd(t *testing.T) {
 	t.Parallel()
 	r, p := newExchangeRig(t, access.NHSLogin)
@@ -91,7 +91,7 @@ func TestSessionsOfAPatientEnd(t *testing.T) {
 	}
 }
 
-// TestEndOfSessionsIsWrittenDown with whose they were, while a node's older build is in the cluster too.
+// Ending a user's sessions is audited with the user's ID, even in a mixed-version cluster.
 func TestEndOfSessionsIsWrittenDown(t *testing.T) {
 	t.Parallel()
 	written := &writtenDown{}
@@ -108,8 +108,8 @@ func TestEndOfSessionsIsWrittenDown(t *testing.T) {
 	}
 }
 
-// TestRefreshedRoles: a refreshed token has the roles that the identity provider lists now. A user without any goes on no
-// longer, and one whose provider is silent has the roles that it named last.
+// A refreshed token has the roles that the identity provider currently lists. The session ends if there are none. If
+// the provider is unreachable, the last known roles apply.
 func TestRefreshedRoles(t *testing.T) {
 	t.Parallel()
 	var answer func(w http.ResponseWriter)
@@ -134,7 +134,7 @@ func TestRefreshedRoles(t *testing.T) {
 		answer  func(http.ResponseWriter)
 		status  int
 		role    string // of the refreshed token
-		refresh int    // once more, with the roles of the sign-in
+		refresh int    // status of a second refresh, with the original roles restored
 	}{
 		{"another role", roles("22"), 200, "22", 200},
 		{"no role", roles(), 401, "", 401},

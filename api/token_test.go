@@ -37,7 +37,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// strictRig is an edge that takes tokens and nothing else.
+// strictRig is an edge that authenticates only by token.
 type strictRig struct {
 	cluster *apitest.Cluster
 	edge    *api.Edge
@@ -53,13 +53,13 @@ func newStrictRig(t *testing.T) *strictRig {
 	return newStrictRigBehind(t, func(c *apitest.Cluster) edge.Cluster { return c })
 }
 
-// newStrictRigFetching is newStrictRig where keys that are published are fetched so.
+// newStrictRigFetching is like newStrictRig, but uses fetch to download published keys.
 func newStrictRigFetching(t *testing.T, fetch func(context.Context, string) ([]byte, error)) *strictRig {
 	t.Helper()
 	return startStrictRig(t, &strictRig{fetch: fetch}, func(c *apitest.Cluster) edge.Cluster { return c })
 }
 
-// newStrictRigBehind is newStrictRig with something between its edge and its cluster.
+// newStrictRigBehind is like newStrictRig, but wraps the cluster with front.
 func newStrictRigBehind(t *testing.T, front func(*apitest.Cluster) edge.Cluster) *strictRig {
 	t.Helper()
 	return startStrictRig(t, &strictRig{}, front)
@@ -122,7 +122,7 @@ func (r *strictRig) ask(t *testing.T, assertion string) (int, http.Header, strin
 	return askURL(t, "POST", r.base+"/oauth2/token", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 }
 
-// token is a token for an application.
+// token obtains an access token for an application.
 func (r *strictRig) token(t *testing.T, apiKey string) string {
 	t.Helper()
 	status, _, body := r.ask(t, r.assertion(t, apiKey, fmt.Sprint("jti-", r.signed.Add(1))))
@@ -139,8 +139,7 @@ func (r *strictRig) pseudonymise(t *testing.T, token string) (int, string) {
 	return status, body
 }
 
-// TestTokenGivenOutAndUsed: a token is the application's for ten minutes, and for what
-// it is registered for; an assertion is good once.
+// A token is valid for ten minutes, for the application's registered scopes. An assertion works only once.
 func TestTokenGivenOutAndUsed(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -169,8 +168,8 @@ func TestTokenGivenOutAndUsed(t *testing.T) {
 	}
 }
 
-// TestTokenLimits: who asks for tokens too often is refused in the words for that, and the
-// assertion can be sent again; what anybody signs in another's name costs that one nothing.
+// A rate-limited token request does not consume its assertion. Forged assertions do not count against the application's
+// limit.
 func TestTokenLimits(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -202,7 +201,7 @@ func TestTokenLimits(t *testing.T) {
 	}
 }
 
-// losing loses the outcome of each first decision with its leader, and takes it again.
+// losing runs every transaction twice, as if the first outcome had been lost with the leader.
 type losing struct{ *apitest.Cluster }
 
 func (l losing) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (edge.Decided, error) {
@@ -212,8 +211,7 @@ func (l losing) Decide(ctx context.Context, subject record.Subject, request reco
 	return l.Cluster.Decide(ctx, subject, request, rule)
 }
 
-// TestTokenOutcomeLost: an assertion that is used for the first time is not refused for
-// what was done of the same call; the second use is.
+// An internal retry does not count as reuse of an assertion, but a second request does.
 func TestTokenOutcomeLost(t *testing.T) {
 	t.Parallel()
 	r := newStrictRigBehind(t, func(c *apitest.Cluster) edge.Cluster { return losing{c} })
@@ -224,8 +222,7 @@ func TestTokenOutcomeLost(t *testing.T) {
 	}
 }
 
-// TestTokenKeysRotate: a key that is added counts at once, one that is removed no more,
-// without any node being started again.
+// Adding or removing a key takes effect immediately, without a restart.
 func TestTokenKeysRotate(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -244,7 +241,7 @@ func TestTokenKeysRotate(t *testing.T) {
 	}
 }
 
-// TestTokenRequestForms: what is no form is answered as OAuth has it, and never by more.
+// A malformed token request gets only the standard OAuth error.
 func TestTokenRequestForms(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -267,9 +264,7 @@ func TestTokenRequestForms(t *testing.T) {
 	}
 }
 
-// TestNothingWithoutAToken walks everything that is described, over HTTP and gRPC: without
-// a token, with one that is none, with the word that the sandbox takes, and with the
-// headers of a gateway, nobody is answered.
+// Every documented route rejects a missing token, an invalid token, the sandbox token and gateway headers.
 func TestNothingWithoutAToken(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
@@ -285,7 +280,7 @@ func TestNothingWithoutAToken(t *testing.T) {
 			continue // mailboxes have keys of their own
 		}
 		if strings.HasSuffix(path, "/FHIR/R4/metadata") {
-			continue // what the prescription service can do, and nothing of anybody
+			continue // the capability statement has no patient data
 		}
 		target := strings.NewReplacer("{nhsNumber}", "9000000009", "{planType}", "LAC", "{id}", "A83008-1").Replace(path)
 		for method := range operations {
@@ -307,12 +302,12 @@ func TestNothingWithoutAToken(t *testing.T) {
 	}
 }
 
-// TestNoCallWithoutAToken is the same for gRPC, the locator included.
+// Every gRPC method requires a token, including those of the locator.
 func TestNoCallWithoutAToken(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
 	conn := (&rig{edge: r.edge}).dial(t)
-	server := grpc.NewServer() // for its list
+	server := grpc.NewServer() // only to list the services
 	defer server.Stop()
 	r.edge.RegisterGRPC(server, nil)
 	for name, info := range server.GetServiceInfo() {
@@ -321,13 +316,13 @@ func TestNoCallWithoutAToken(t *testing.T) {
 		}
 		for _, method := range info.Methods {
 			if method.Name == "DescribePrescriptions" {
-				continue // its metadata
+				continue // the capability statement is public
 			}
 			stream, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/"+name+"/"+method.Name)
 			if err == nil {
 				err = stream.SendMsg(&emptypb.Empty{})
 				_ = stream.CloseSend()
-				if err == nil || errors.Is(err, io.EOF) { // which is: refused already, and why is to be received
+				if err == nil || errors.Is(err, io.EOF) { // EOF means rejected; RecvMsg returns the status
 					err = stream.RecvMsg(&emptypb.Empty{})
 				}
 			}

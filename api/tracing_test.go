@@ -24,7 +24,7 @@ const (
 	clientParent = "00-" + clientTrace + "-" + clientSpan + "-01"
 )
 
-// traced is a rig whose edge makes spans.
+// traced returns a rig that records spans.
 func traced(t *testing.T) (*rig, *tracetest.SpanRecorder) {
 	t.Helper()
 	recorder := tracetest.NewSpanRecorder()
@@ -34,7 +34,7 @@ func traced(t *testing.T) (*rig, *tracetest.SpanRecorder) {
 	return r, recorder
 }
 
-// told is a span as a test compares it.
+// told formats a span for comparison.
 func told(s sdktrace.ReadOnlySpan) string {
 	text := fmt.Sprintf("%s %s %s", s.SpanKind(), s.Name(), s.Status().Code)
 	for _, a := range s.Attributes() {
@@ -43,8 +43,7 @@ func told(s sdktrace.ReadOnlySpan) string {
 	return text
 }
 
-// TestSpans: a span for each request, in the client's trace, that says how the request
-// ended and nothing of what was in it.
+// Each request adds a span to the client's trace, with its outcome but none of its content.
 func TestSpans(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -95,8 +94,7 @@ func TestSpans(t *testing.T) {
 	}
 }
 
-// TestSpansOverGRPC: a call is a span in the client's trace; a batch is one too, and its
-// operations are spans within it.
+// Each gRPC call and each batch is a span in the client's trace. A batch's operations are its child spans.
 func TestSpansOverGRPC(t *testing.T) {
 	t.Parallel()
 	r, recorder := traced(t)
@@ -149,7 +147,7 @@ func TestSpansOverGRPC(t *testing.T) {
 	}
 }
 
-// TestSpansAreOff: without a tracer a client's traceparent makes nothing.
+// Without a tracer, the traceparent header is ignored.
 func TestSpansAreOff(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})

@@ -21,11 +21,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the edge answers into the transcripts")
 
-// TestTranscripts runs the conversations of testdata/*.txt against an edge behind
-// a real listener. Lines that begin with > are sent, those with < are what came
-// back: status, headers in order, body; = says how the cluster is from there on. A file is one conversation, over the people
-// of testdata/people.ndjson. After a change that is meant, run with -rewrite and
-// read the difference.
+// TestTranscripts replays each testdata/*.txt file against a real listener, with the patients of
+// testdata/people.ndjson. Lines that start with > are sent. Lines with < are the expected status, sorted headers and
+// body. Lines with = change the cluster's state. After an intended change, run with -rewrite and review the diff.
 func TestTranscripts(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
@@ -60,7 +58,7 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-// converse plays a transcript and returns it as it went.
+// converse replays a transcript and returns it with the actual responses.
 func (r *rig) converse(t *testing.T, base, transcript string) string {
 	t.Helper()
 	var out, request strings.Builder
@@ -70,7 +68,7 @@ func (r *rig) converse(t *testing.T, base, transcript string) string {
 			request.WriteString(strings.TrimPrefix(strings.TrimPrefix(line, ">"), " "))
 			out.WriteString(line)
 		case strings.HasPrefix(line, "<"):
-			// Written anew.
+			// Replaced by the actual response.
 		case strings.HasPrefix(line, "="):
 			r.arrange(t, strings.Fields(line)[1:])
 			out.WriteString(line)
@@ -88,10 +86,9 @@ func (r *rig) converse(t *testing.T, base, transcript string) string {
 	return out.String()
 }
 
-// arrange puts the cluster into the state that a line describes: "behind 1 stale 7s
-// leaderless" says that the replica at hand lacks one mutation, is seven seconds old,
-// and that no leader can be reached. "merged 9000000017 9000000009" is a load that merges the first
-// number into the second, "parted 9000000017" one that has it stand for itself, again or at first.
+// arrange applies a state line. "behind 1 stale 7s leaderless" means that the local replica lacks one mutation, is
+// seven seconds old and cannot reach a leader. "merged 9000000017 9000000009" merges the first number into the second,
+// and "parted 9000000017" loads a number unmerged.
 func (r *rig) arrange(t *testing.T, words []string) {
 	t.Helper()
 	r.cluster.Behind, r.cluster.Stale, r.cluster.Leaderless = 0, 0, false
@@ -135,7 +132,7 @@ func (r *rig) loadOne(t *testing.T, number, into string) {
 	}
 }
 
-// exchange sends one request and returns its answer as lines of a transcript.
+// exchange sends one request and returns the response as transcript lines.
 func exchange(t *testing.T, base, text string) string {
 	t.Helper()
 	head, body, _ := strings.Cut(text, "\n\n")

@@ -37,7 +37,7 @@ const (
 	// secretOpenReferral and secretEndedReferral are the contents of referrals and bookings with and without a pointer.
 	secretOpenReferral
 	secretEndedReferral
-	// secretPersonal is what identifies an unrestricted patient, including any text that a person typed.
+	// secretPersonal is the data that identifies an unrestricted patient, including any free text.
 	secretPersonal
 )
 
@@ -70,7 +70,7 @@ func (p secretPatient) identity() secretClass {
 type secret struct {
 	class   secretClass
 	patient secretPatient
-	// name says what the value is, for example "phone".
+	// name describes the value, for example "phone".
 	name, value string
 }
 

@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// exported is all that an extract with names has of the person, and must be something of each service.
+// exported returns the patient's lines in an identifiable export, and checks that every service contributes.
 func (w *waysOut) exported() (lines string) {
 	view, err := w.cluster.View(w.Context(), record.Subject(w.number), cluster.Freshness{})
 	if err != nil {
@@ -46,7 +46,7 @@ func (w *waysOut) exported() (lines string) {
 	return lines
 }
 
-// bulkSamples ask for what is refused once the caller is let in: the rig has no moments.
+// bulkSamples returns requests that fail after authorisation, because the rig does not support snapshots.
 func bulkSamples() (all []sample) {
 	const id = "/00000000000000000000000000000000"
 	for _, s := range [][4]string{

@@ -14,22 +14,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// The mailboxes of a waysOut: MAILBOX has subscribed to what there is, SENDER writes to it about the person, and OTHER has to
-// do with neither.
+// exchanging lists the test's mailboxes. MAILBOX subscribes to every event, SENDER sends it messages about the patient,
+// and OTHER is unrelated.
 var exchanging = []string{"MAILBOX", "SENDER", "OTHER"}
 
 func mailboxNamed(id string) mailboxes.Mailbox {
 	return mailboxes.Mailbox{ID: id, ODS: map[string]string{"MAILBOX": "A83008", "SENDER": "X26", "OTHER": "RR8"}[id], Password: "password", SharedKey: "key"}
 }
 
-// letter is a message that SENDER writes, with the person's details wherever the sender may put a text.
+// letter returns a message from SENDER with the patient's details in every free-text field.
 func (w *waysOut) letter(chunks string) wayOut {
 	w.written++
 	return wayOut{method: "POST", path: "/messageexchange/SENDER/outbox", body: story, headers: []string{"Mex-To", "MAILBOX", "Mex-Workflowid", "LETTERS", "Mex-Chunk-Range", chunks,
 		"Mex-Subject", "Of 1 Secret Street", "Mex-Filename", "Quillon.txt", "Mex-Localid", fmt.Sprint("LS1 6AE ", w.written), "Mex-Partnerid", "01632960587"}}
 }
 
-// post sends a letter and returns its id.
+// post sends a message and returns its ID.
 func (w *waysOut) post(chunks string) string {
 	w.Helper()
 	ok, answer := w.exchange("SENDER", mailboxes.FormatV2, w.letter(chunks))
@@ -39,7 +39,7 @@ func (w *waysOut) post(chunks string) string {
 	return gjson.Get(answer[strings.LastIndex(answer, " {")+1:], "message_id").String()
 }
 
-// exchange makes a request that the owner of a mailbox has signed, or nobody.
+// exchange sends a mailbox request, signed by caller if there is one.
 func (w *waysOut) exchange(caller string, format mailboxes.Format, r wayOut) (bool, string) {
 	w.Helper()
 	signed := ""
@@ -50,7 +50,8 @@ func (w *waysOut) exchange(caller string, format mailboxes.Format, r wayOut) (bo
 	return w.ask("mailboxes", "", "HTTP", r)
 }
 
-// exchanges are a request for each operation of message exchange, about a mailbox and a letter to MAILBOX.
+// exchanges returns a request builder for each mailbox operation. A builder takes a mailbox and the ID of a message to
+// MAILBOX.
 func exchanges() map[string]func(w *waysOut, of, letter string) wayOut {
 	at := func(method, path string, headers ...string) func(*waysOut, string, string) wayOut {
 		return func(_ *waysOut, of, letter string) wayOut {
@@ -83,8 +84,8 @@ func exchanges() map[string]func(w *waysOut, of, letter string) wayOut {
 	}
 }
 
-// askMailboxes makes every request of message exchange, in both forms, as each mailbox and without one, about each mailbox. What one
-// organisation writes to another is told to those two, and what the node itself puts into a mailbox tells nobody.
+// askMailboxes sends every mailbox request in both formats, for each mailbox, as each owner and anonymously. Only the
+// sender and the recipient may see a message, and messages from the node itself must disclose nothing.
 func (w *waysOut) askMailboxes(check func(what, answer string), good func(string)) {
 	letter, asking := w.post("1:1"), exchanges()
 	for _, line := range api.Rules()["mailboxes"] {
@@ -120,7 +121,7 @@ func (w *waysOut) askMailboxes(check func(what, answer string), good func(string
 	}
 }
 
-// deliver does what the outbox of a node does with the events that there are, and returns what it carried.
+// deliver processes the pending events as a node's outbox does, and returns the delivered content.
 func (w *waysOut) deliver() string {
 	var carried strings.Builder
 	for ; ; w.delivered++ {

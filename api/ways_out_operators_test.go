@@ -12,10 +12,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// told to operators in full, which docs/threat-model.md names.
+// wholeRecord is the one operator route that returns unredacted records. See docs/threat-model.md.
 const wholeRecord = "POST /admin/v1/history"
 
-// operating is a request for each call of operators: the query of those that read, and the body of others.
+// operating returns the query, for reads, or the body to send to each operator route.
 func operating(w *waysOut) map[string]string {
 	return map[string]string{
 		wholeRecord:                         `{"nhsNumber":"` + w.number + `"}`,
@@ -54,7 +54,7 @@ func operating(w *waysOut) map[string]string {
 	}
 }
 
-// askOperators makes every call of operators.
+// askOperators calls every operator route.
 func (w *waysOut) askOperators(check func(what, answer string), good func(string)) {
 	asking := operating(w)
 	for _, call := range w.edge.OperatorRoutes() {
@@ -82,7 +82,7 @@ func (w *waysOut) askOperators(check func(what, answer string), good func(string
 	}
 }
 
-// posting is a cluster whose operators can ask for dead letters: here they are all that was delivered.
+// posting is a cluster that reports every delivered notice as a dead letter.
 type posting struct {
 	*apitest.Cluster
 	w *waysOut

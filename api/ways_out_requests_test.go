@@ -13,20 +13,20 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// What the services are sent about the person of a waysOut: copies of all that the own record hides, and relatives.
+// Resources that repeat the patient's redacted details and relatives, for submission to other services.
 const (
 	relative = `{"resourceType":"RelatedPerson","id":"r","patient":{"reference":"Patient/me"},"name":[{"family":"Quillon","given":["Thomas"]}],"telecom":[{"system":"phone","value":"01632960111"}],"address":[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]}`
 	practice = `{"resourceType":"Organization","id":"gp","identifier":[{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"Y12345"}],"name":"Hidden Town Surgery"}`
 	story    = `<div>Lives at 1 secret street, ls16ae. Ring 01632 960587 or Thomas Quillon on 01632 960111.</div>`
 )
 
-// person is the load of the person, with more of what a load may say.
+// person returns the patient's load line, with extra fields.
 func (w *waysOut) person(more string) string {
 	line := strings.Replace(hiding(w.number, w.code, "Quincey"), `"versionId":"1",`, "", 1)
 	return strings.TrimSuffix(line, "}") + more + "}"
 }
 
-// copied is a Patient as others write it.
+// copied returns the Patient as another system would embed it.
 func (w *waysOut) copied(id string) string {
 	return fmt.Sprintf(`{"resourceType":"Patient","id":%q,"identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%q}],"text":{"status":"generated","div":%q},
 		"name":[{"use":"usual","family":"Quincey","given":["Jane"]}],"gender":"female","birthDate":"1984-03-02","address":[{"use":"home","line":["1 Secret Street","Hidden Town"],"postalCode":"LS1 6AE"},
@@ -57,7 +57,7 @@ func (w *waysOut) summary() string {
 		uuid.NewString(), w.copied("me"), practice, relative, uuid.NewString(), story)
 }
 
-// prescription is a message of the transcripts about the person's newest prescription, which an order makes.
+// prescription returns a fixture message about the patient's newest prescription. An order starts a new one.
 func (w *waysOut) prescription(name string) string {
 	if name == "order.json" {
 		w.ids++
@@ -69,7 +69,7 @@ func (w *waysOut) prescription(name string) string {
 	return strings.ReplaceAll(body, "9995000008", w.number)
 }
 
-// following is a message about what a new release has given out.
+// following orders and releases a prescription, and returns a message that refers to the release.
 func (w *waysOut) following(name string) string {
 	w.ordered()
 	_, answer := w.ask("Prescriptions/ReleasePrescriptions", "worker", "HTTP", wayOut{method: "POST", path: eps + "/Task/$release", body: w.prescription("release.json")})
@@ -77,7 +77,7 @@ func (w *waysOut) following(name string) string {
 	return w.behind(name)
 }
 
-// behind is a message that names the last release.
+// behind returns a message that refers to the last release.
 func (w *waysOut) behind(name string) string {
 	body := w.prescription(name)
 	for _, path := range []string{"focus.identifier.value", "entry.0.resource.response.identifier"} {
@@ -88,7 +88,7 @@ func (w *waysOut) behind(name string) string {
 	return body
 }
 
-// prescriptionID is the nth id of a practice, with its check character.
+// prescriptionID returns a practice's nth prescription ID, with its check character.
 func prescriptionID(n int) string {
 	id, sum := fmt.Sprintf("%06X-A83008-%05X", n, n), 0
 	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ+"
@@ -98,7 +98,7 @@ func prescriptionID(n int) string {
 	return id + digits[(38-sum)%37:][:1]
 }
 
-// handedOver is a dispense notification that all items were handed over.
+// handedOver marks every item of a dispense notification as dispensed.
 func handedOver(body string) string {
 	for path, code := range map[string]string{"entry.1.resource.extension.0.valueCoding.code": "0006", "entry.2.resource.extension.0.valueCoding.code": "0006", "entry.2.resource.type.coding.0.code": "0001"} {
 		body, _ = sjson.Set(body, path, code)
@@ -125,7 +125,7 @@ func signals(status string) string {
 
 const identified = "https://fhir.nhs.uk/Id/nhs-number|"
 
-// reading is a request whose path ends in what names the person.
+// reading returns a builder for a GET request. It replaces NUMBER in the path with the NHS number.
 func reading(path string, headers ...string) func(*waysOut) wayOut {
 	return func(w *waysOut) wayOut {
 		return wayOut{method: "GET", path: strings.ReplaceAll(path, "NUMBER", w.number), headers: headers}
@@ -143,7 +143,7 @@ func saying(s string) func(*waysOut) string { return func(*waysOut) string { ret
 
 const plain = "application/json"
 
-// requests are one for each operation, such as somebody gets a good answer to.
+// requests returns a builder for each operation. Each request succeeds for at least one caller.
 func requests() map[string]func(*waysOut) wayOut {
 	system := identified + "NUMBER"
 	subscription := `{"resourceType":"Subscription","status":"requested","contact":[{"system":"url","value":"https://directory.spineservices.nhs.uk/STU3/Organization/A83008","use":"work"}],"reason":"Direct care",

@@ -40,17 +40,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestWaysOut puts where a person lives, and who is near, into everything that any service holds, and then makes every
-// request that there is: of each service as each kind of caller, over HTTP and gRPC, of each mailbox as its owner and as others,
-// and of the operators. Of a restricted person nothing of it may be in any answer, event, message, log line, metric or entry of the
-// log of accesses, except for those that docs/threat-model.md names.
+// TestWaysOut stores a patient's address and relatives in every service, and then sends every possible request: as each
+// kind of caller over HTTP and gRPC, to each mailbox as its owner and as others, and as an operator. A restricted
+// patient's details must not appear in any response, event, message, log line, metric or audit entry, except as
+// docs/threat-model.md allows.
 //
-// The operations are those that the node itself registers. One for which no request is known, or that gives no caller a good answer,
-// fails the test: it would be a way out that was never looked at.
+// The operations come from the node's own registry. The test fails if one has no request or never succeeds, because it
+// would be an unchecked disclosure path.
 func TestWaysOut(t *testing.T) {
 	t.Parallel()
 	people := map[string]string{"U": "9990000034", "R": "9990000042", "V": "9990000026"}
-	leaky := map[string]bool{} // operations that tell of an unrestricted person: the test sees what it looks for
+	leaky := map[string]bool{} // positive control: operations that disclose an unrestricted patient
 	good := map[string]bool{}
 	for code, number := range people {
 		w := newWaysOut(t, code, number)
@@ -71,7 +71,7 @@ func TestWaysOut(t *testing.T) {
 			operation, _, _ := strings.Cut(what, " ")
 			for name, caller := range w.callers {
 				if caller.Mode == access.PrivilegedApplication && code == "R" {
-					continue // sees all of a restricted person: contract 1.4
+					continue // a privileged application sees restricted patients in full
 				}
 				for _, over := range [...]string{"HTTP", "gRPC"} {
 					r := ask(w)
@@ -84,7 +84,7 @@ func TestWaysOut(t *testing.T) {
 			}
 		}
 		succeeded := func(operation string) { good[operation] = true }
-		if code != "V" { // of them an extract has nothing
+		if code != "V" { // exports omit very restricted patients
 			check("extracts", w.exported())
 		}
 		check("deliveries", w.deliver())
@@ -108,7 +108,7 @@ func TestWaysOut(t *testing.T) {
 	}
 }
 
-// TestAnInvalidatedNumber: nothing new is taken for it, and what is held under it stays to be read, without whose it was.
+// An invalidated number accepts no new records. Its existing records remain readable, without the patient's details.
 func TestAnInvalidatedNumber(t *testing.T) {
 	t.Parallel()
 	w := newWaysOut(t, "U", "9990000034")
@@ -129,13 +129,13 @@ func TestAnInvalidatedNumber(t *testing.T) {
 	}
 }
 
-// hidden is what must not be told, in whatever case: where somebody lives, and relatives.
+// hidden lists the addresses and relatives that must not be disclosed. Matching ignores case.
 var hidden = append([]string{"Older Road", "M1 1AE", "Quillon", "01632960111"}, whereabouts...)
 
-// formerNumber is another number of the person, under which nothing is restricted.
+// formerNumber is a superseded, unrestricted number of the patient.
 const formerNumber = "9000000017"
 
-// waysOut is one node and one person of whom it holds everything.
+// waysOut is a node that holds every kind of record for one patient.
 type waysOut struct {
 	*testing.T
 	*rig
@@ -145,9 +145,9 @@ type waysOut struct {
 	callers            map[string]access.Caller
 	outbox             *delivery.Outbox
 	accesses           *archive.Shipper
-	ids, written       int    // prescriptions and people that were made, and letters
-	deaths             int    // registrations that were made
-	referred           int    // referrals that were made
+	ids, written       int    // prescriptions and patients created; messages sent
+	deaths             int    // death registrations sent
+	referred           int    // referrals created
 	child              string // the number of the person's newborn
 	release            string
 	asking             map[string]func(*waysOut) wayOut
@@ -155,14 +155,14 @@ type waysOut struct {
 	mu     sync.Mutex
 	events []cluster.Event
 
-	// delivered is how many events the outbox has looked at, letters are what it delivered, and given the ids of messages that came
-	// into mailboxes so.
+	// delivered counts the events that the outbox has processed. letters holds its deliveries, and given the IDs of the
+	// resulting mailbox messages.
 	delivered int
 	letters   []cluster.DeadLetter
 	given     []string
 }
 
-// unsynced are files that need not outlive the machine.
+// unsynced is a file system that skips fsync.
 type unsynced struct{ machineFiles }
 
 type unsyncedFile struct{ audit.File }
@@ -240,7 +240,7 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	if w.child = gjson.Get(born[max(0, strings.Index(born, `{"resourceType"`)):], "id").String(); !ok {
 		t.Errorf("a birth: %.500s", born)
 	}
-	// What is asked for with an address must not be in the log either.
+	// An address in a query must not reach the log either.
 	if ok, answer := w.ask("Demographics/SearchPatients", "worker", "HTTP", reading(pds+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")(w)); !ok {
 		t.Errorf("a search by postcode: %.500s", answer)
 	}
@@ -248,7 +248,7 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	return w
 }
 
-// applied keeps the events of a mutation, and tells the outbox what the control group says.
+// applied records a mutation's events, and passes control group changes to the outbox.
 func (w *waysOut) applied(m record.Mutation) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -263,7 +263,7 @@ func (w *waysOut) applied(m record.Mutation) error {
 	return nil
 }
 
-// told returns what an answer tells of where the person is; "" for nothing.
+// told returns the hidden detail that a response discloses, or "".
 func (w *waysOut) told(answer string) string {
 	answer = strings.ToLower(answer)
 	i := slices.IndexFunc(hidden, func(s string) bool { return strings.Contains(answer, strings.ToLower(s)) })
@@ -273,7 +273,7 @@ func (w *waysOut) told(answer string) string {
 	return hidden[i]
 }
 
-// operations are all that the node registers, as Interface/Method.
+// operations returns every registered operation as Service/Method.
 func (w *waysOut) operations() (all []string) {
 	for name, info := range w.server.GetServiceInfo() {
 		if short, ours := strings.CutPrefix(name, "vertebra.v1."); ours {
@@ -286,7 +286,7 @@ func (w *waysOut) operations() (all []string) {
 	return all
 }
 
-// everyWayOut names what there is to ask: operations of services and of message exchange, and the operators' calls.
+// everyWayOut lists all service operations, mailbox operations and operator routes.
 func everyWayOut() []string {
 	all := slices.Collect(maps.Keys(requests()))
 	for operation := range exchanges() {
@@ -297,7 +297,7 @@ func everyWayOut() []string {
 	return all
 }
 
-// ship has the log of accesses put where it is asked for.
+// ship ships the audit log to the cluster, where it can be queried.
 func (w *waysOut) ship() {
 	w.Helper()
 	for more := true; more; {
@@ -308,7 +308,7 @@ func (w *waysOut) ship() {
 	}
 }
 
-// measured are the metrics.
+// measured returns all metrics as text.
 func (w *waysOut) measured() string {
 	families, err := w.metrics.Gather()
 	if err != nil {
@@ -321,14 +321,14 @@ func (w *waysOut) measured() string {
 	return text.String()
 }
 
-// wayOut is one request. Those without a path are gRPC's own.
+// wayOut is one request. A request without a path exists only in gRPC.
 type wayOut struct {
 	method, path, body string
 	headers            []string
 	message            proto.Message
 }
 
-// header is what nearly every service wants to be told.
+// header returns the headers that most services require, plus those of r.
 func (w *waysOut) header(caller string, r wayOut) http.Header {
 	h := http.Header{}
 	for i, all := 0, append([]string{"Authorization", "Bearer " + caller, "Content-Type", "application/fhir+json", "X-Request-ID", uuid.NewString(), "X-Correlation-ID", uuid.NewString(),
@@ -339,7 +339,7 @@ func (w *waysOut) header(caller string, r wayOut) http.Header {
 	return h
 }
 
-// ask makes a request and reports whether the answer is a good one.
+// ask sends a request and reports whether it succeeded.
 func (w *waysOut) ask(operation, caller, over string, r wayOut) (bool, string) {
 	w.Helper()
 	h := w.header(caller, r)
@@ -363,7 +363,7 @@ func (w *waysOut) ask(operation, caller, over string, r wayOut) (bool, string) {
 	return answer.StatusCode < 300, fmt.Sprint(answer.StatusCode, " ", answer.Header, " ", string(text))
 }
 
-// call makes the same request over gRPC, by the annotations that say how HTTP is read.
+// call sends r over gRPC, converting it with the method's HTTP annotations.
 func (w *waysOut) call(operation string, h http.Header, r wayOut) (bool, string) {
 	service, name, _ := strings.Cut(operation, "/")
 	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName("vertebra.v1." + service))
@@ -398,7 +398,7 @@ func (w *waysOut) call(operation string, h http.Header, r wayOut) (bool, string)
 		text, _ := proto.Marshal(status.Convert(err).Proto())
 		return false, string(text)
 	}
-	text, _ := proto.Marshal(out) // JSON is in it as it is
+	text, _ := proto.Marshal(out) // embeds JSON bodies verbatim
 	header, _ := stream.Header()
 	return true, fmt.Sprint(map[string][]string(header), " ", string(text))
 }
@@ -411,7 +411,7 @@ func made(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 	return kind.New().Interface()
 }
 
-// fill sets what the path, the query and the body say.
+// fill populates m from the path, query and body of r.
 func fill(m protoreflect.Message, rule *annotations.HttpRule, r wayOut, contentType string) {
 	path, query, _ := strings.Cut(r.path, "?")
 	template := rule.GetGet() + rule.GetPost() + rule.GetPut() + rule.GetPatch() + rule.GetDelete()
@@ -436,7 +436,7 @@ func fill(m protoreflect.Message, rule *annotations.HttpRule, r wayOut, contentT
 	}
 }
 
-// idIn returns what stands behind a prefix in the answer to a request that a worker makes.
+// idIn runs an operation as a healthcare worker, and returns the response text between two delimiters.
 func (w *waysOut) idIn(operation, before, behind string) string {
 	w.Helper()
 	_, answer := w.ask(operation, "worker", "HTTP", w.asking[operation](w))
@@ -448,7 +448,7 @@ func (w *waysOut) idIn(operation, before, behind string) string {
 	return id
 }
 
-// version is the person's, for If-Match.
+// version returns the patient's version, for If-Match.
 func (w *waysOut) version() string {
 	v, err := w.cluster.View(w.Context(), record.Subject(w.number), cluster.Freshness{})
 	if err != nil {

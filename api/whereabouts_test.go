@@ -17,10 +17,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// whereabouts are what says where the people of TestWhereabouts live.
+// whereabouts lists the strings that reveal a test patient's location.
 var whereabouts = []string{"Secret Street", "LS1 6AE", "ls16ae", "01632960587", "secret@example.org", "Y12345", "Z99999", "FX999", "Hidden Town", "Scotland"}
 
-// hiding is a person of a confidentiality with everything that says where.
+// hiding returns a patient with the given confidentiality code and every location field set.
 func hiding(number, code, family string) string {
 	return fmt.Sprintf(`{"resource":{"resourceType":"Patient","id":%[1]q,"identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%[1]q}],
 		"meta":{"versionId":"1","security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":%[2]q}]},
@@ -35,14 +35,13 @@ func hiding(number, code, family string) string {
 			{"url":"https:\/\/fhir.nhs.uk\/StructureDefinition\/Extension-PDS-RemovalFromRegistration","extension":[{"url":"removalFromRegistrationCode","valueCodeableConcept":{"coding":[{"code":"SCT","display":"Transferred to Scotland"}]}}]}]}}`, number, code, family)
 }
 
-// TestWhereabouts tries each way in which it could be found out where a restricted person
-// lives: by looking, by searching, by counting, by creating somebody alike, by changing what
-// may be there, and in batches.
+// TestWhereabouts tries to learn a restricted patient's address through reads, searches, counts, duplicate creation,
+// patches and batches.
 func TestWhereabouts(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)
 	people := map[string]string{"9990000042": "R", "9990000026": "V", "9990000034": "U"}
-	families := map[string]string{"R": "Quincey", "V": "Brathwaite", "U": "Zettler"} // none is found for another
+	families := map[string]string{"R": "Quincey", "V": "Brathwaite", "U": "Zettler"} // no two match each other
 	for number, code := range people {
 		seed, err := demographics.ParseSeed([]byte(hiding(number, code, families[code])))
 		if err != nil {
@@ -82,7 +81,7 @@ func TestWhereabouts(t *testing.T) {
 			if found != 1 {
 				t.Errorf("%s is not found by name as %s: %s", code, mode, answer)
 			}
-			if code == "U" { // that the criteria find whom they should shows that the others hide
+			if code == "U" { // positive control: the criteria find an unrestricted patient
 				for _, where := range []string{"address-postalcode=LS1 6AE", "general-practitioner=Y12345", "managing-organization=Z99999"} {
 					if found, answer := total("&" + strings.ReplaceAll(where, " ", "%20")); found != 1 {
 						t.Errorf("%s: %s", where, answer)
@@ -103,12 +102,12 @@ func TestWhereabouts(t *testing.T) {
 				}
 			}
 			_, answer = ask("GET", "/Patient/"+number, "")
-			if mode != access.PrivilegedApplication || code == "V" { // contract 1.4: R in full
+			if mode != access.PrivilegedApplication || code == "V" { // a privileged application sees R in full
 				leaks("a read", answer)
 				_, answer = ask("GET", "/Patient/"+number+"/RelatedPerson", "")
 				leaks("relatives", answer)
 			}
-			// What a patch would find there must not be told by whether it fits.
+			// The result of a patch must not reveal a hidden value.
 			patch := func(value string) string {
 				_, answer := ask("PATCH", "/Patient/"+number, `{"patches":[{"op":"test","path":"/address/0/postalCode","value":"`+value+`"},{"op":"replace","path":"/address/0/postalCode","value":"LS1 1AA"}]}`,
 					"Content-Type", "application/json-patch+json", "If-Match", `W/"1"`)
@@ -117,7 +116,7 @@ func TestWhereabouts(t *testing.T) {
 			if right, wrong := patch("LS1 6AE"), patch("ZZ1 1ZZ"); right != wrong {
 				t.Errorf("a patch tells: %s or %s", right, wrong)
 			}
-			// Nor by whether somebody alike may be created.
+			// Neither must the duplicate check of a create.
 			if mode == access.HealthcareWorker {
 				create := func(postcode string) string {
 					status, answer := ask("POST", "/Patient", creating(families[code], postcode), "Content-Type", "application/json")
@@ -149,8 +148,7 @@ func TestWhereabouts(t *testing.T) {
 	}
 }
 
-// TestWhereaboutsInARepeatedAnswer: what was answered when everybody might know where somebody lives is
-// not answered again when the caller may no longer know.
+// A retry does not return an address that has been restricted since the original response.
 func TestWhereaboutsInARepeatedAnswer(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)
@@ -182,18 +180,17 @@ func TestWhereaboutsInARepeatedAnswer(t *testing.T) {
 	}
 }
 
-// TestWhereaboutsOfAMergedNumber: what was recorded under a number that was merged into a restricted
-// person's, when nobody had to hide it, does not tell where that person lives: neither by a search nor
-// by whether somebody alike may be created.
+// An unrestricted record that was merged into a restricted one does not reveal the address through a search or a
+// duplicate check.
 func TestWhereaboutsOfAMergedNumber(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{"R", "V"} {
-		tried := func(postcode string) (search, create string) { // each in a cluster of its own: a create changes what is there
+		tried := func(postcode string) (search, create string) { // a new cluster each time, because a create changes it
 			r := newRulesRig(t)
 			people := &rig{cluster: r.cluster}
 			people.put(t, hiding("9990000042", code, "Quincey"))
 			people.put(t, strings.TrimSuffix(hiding("9990000034", "U", "Zettler"), "}")+`,"pds":{"supersededBy":"9990000042"}}`)
-			for i, number := range []string{"9000000009", "9000000017", "9000000025"} { // which were merged into each other before
+			for i, number := range []string{"9000000009", "9000000017", "9000000025"} { // a chain of merges
 				by := []string{"9000000017", "9000000025", "9990000034"}[i]
 				people.put(t, strings.TrimSuffix(hiding(number, "U", "Zettler"), "}")+`,"pds":{"supersededBy":"`+by+`"}}`)
 			}
@@ -212,7 +209,7 @@ func TestWhereaboutsOfAMergedNumber(t *testing.T) {
 	}
 }
 
-// creating is the body of a create of somebody with a name at a postcode.
+// creating returns the body of a request to create a patient.
 func creating(family, postcode string) string {
 	return `{"resourceType":"Patient","name":[{"use":"usual","given":["Jane"],"family":"` + family + `","period":{"start":"1984-03-02"}}],"gender":"female","birthDate":"1984-03-02",
 		"address":[{"use":"home","period":{"start":"2001-02-03"},"line":["","12 Boar Lane","","Leeds",""],"postalCode":"` + postcode + `",
