@@ -2,8 +2,8 @@ package placement
 
 import "slices"
 
-// spread moves a voter out of a data centre that has two more of its shard than
-// another could have.
+// spread moves a voter out of a data centre that has at least two more of the shard's voters than another eligible data
+// centre.
 func (d *draft) spread() (change, bool) {
 	for _, s := range d.movable() {
 		if !d.healthy(s.ID, Server{}) {
@@ -19,18 +19,17 @@ func (d *draft) spread() (change, bool) {
 	return change{}, false
 }
 
-// hop is a replica of a shard that could stand on another node without standing worse.
+// hop is a possible move of one replica that does not worsen the shard's spread across data centres.
 type hop struct {
 	shard ShardID
-	to    int // index of the node
+	to    int // index into draft.nodes
 }
 
-// level finds the next hop by which the fullest node gives to an emptier one, maybe
-// through others: of nodes with 3, 2 and 1 replicas the first may have no shard that
-// the last could take. The last hop of the shortest such way comes first; each
-// shortens the way that is left, so it comes to an end.
+// level returns the next move that shifts load from the fullest node to an emptier one. This may take a chain of moves:
+// given nodes with 3, 2 and 1 replicas, the first may hold no shard that the last can accept. level returns the last
+// hop of the shortest chain. Each move shortens the remaining chain, so balancing terminates.
 func (d *draft) level(role Role) (change, bool) {
-	// By node, what could be moved from it.
+	// hops[i] lists the possible moves away from node i.
 	hops := make([][]hop, len(d.nodes))
 	for _, s := range d.movable() {
 		if !d.healthy(s.ID, Server{}) || role == Learner && s.Everywhere {
@@ -63,7 +62,8 @@ func (d *draft) level(role Role) (change, bool) {
 	return change{}, false
 }
 
-// relieve looks for the shortest way from a node to one that is emptier by enough.
+// relieve searches breadth-first for a chain of moves from a node to a sufficiently emptier one, and returns the last
+// move.
 func (d *draft) relieve(from int, hops [][]hop, role Role) (change, bool) {
 	seen, full := make([]bool, len(d.nodes)), d.nodes[from]
 	seen[from] = true
@@ -73,7 +73,7 @@ func (d *draft) relieve(from int, hops [][]hop, role Role) (change, bool) {
 			if seen[h.to] {
 				continue
 			}
-			// Even with one replica more it is to be less full than the first is now.
+			// After gaining a replica, the target must still be less full than the source is now.
 			to := d.nodes[h.to]
 			if (d.count[role][to.Server()]+1)*full.capacity() < d.count[role][full.Server()]*to.capacity() {
 				return change{shard: h.shard, add: to.Server(), as: role, remove: d.nodes[at].Server(), reason: "balance"}, true
@@ -85,7 +85,7 @@ func (d *draft) relieve(from int, hops [][]hop, role Role) (change, bool) {
 	return change{}, false
 }
 
-// standsAsWell: the shard is spread as well with m as with n.
+// standsAsWell reports whether moving a replica from n to m keeps the shard at least as well spread.
 func (d *draft) standsAsWell(s Shard, n, m Node, role Role) bool {
 	if role == Learner {
 		return n.DataCentre == m.DataCentre

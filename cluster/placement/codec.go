@@ -8,29 +8,27 @@ import (
 	"slices"
 )
 
-// format is the version of the control group's records that this build writes. A
-// build refuses what is newer; the cluster version keeps builds from writing what older
-// ones of the cluster cannot read.
+// format is the version of the control group records that this release writes. Newer formats are rejected. The cluster
+// version prevents a node from writing a format that another node cannot read.
 const format = 1
 
-// The errors of the codec.
+// Errors returned by the decoders.
 var (
-	// ErrFormat: a later build wrote the record.
+	// ErrFormat means that a newer release wrote the record.
 	ErrFormat = errors.New("placement: record of a later build")
-	// ErrMalformed: a record that no build wrote.
+	// ErrMalformed means that the record is invalid.
 	ErrMalformed = errors.New("placement: malformed record")
 )
 
-// The records' keys in the control group are these words, behind the prefix of its
-// subjects; a node's is followed by its id.
+// Keys of the records in the control group, without the control subject prefix. NodeKey is followed by the node ID.
 const (
 	PlacementKey = "placement"
 	SettingsKey  = "placement-settings"
 	NodeKey      = "node/"
 )
 
-// shardRecord is a shard with its replicas, as it is stored: a thousand shards take
-// about 200 kB, which one mutation may have.
+// shardRecord is the stored form of a shard and its replicas. The records of a thousand shards must fit in one
+// mutation.
 type shardRecord struct {
 	Shard
 	Members  []Server `json:"voters"`
@@ -60,8 +58,7 @@ type settingsRecord struct {
 	Settings
 }
 
-// EncodePlacement returns the placement as it is stored. The same placement gives the
-// same bytes.
+// EncodePlacement returns the stored form of p. The encoding is deterministic.
 func EncodePlacement(p Placement) ([]byte, error) {
 	r := placementRecord{Format: format, Version: p.Version, NextMove: p.NextMove, Moves: p.Moves, Splits: p.Splits}
 	r.Merges, r.Formed, r.Retired = p.Merges, p.Formed, p.Retired
@@ -111,8 +108,7 @@ func DecodePlacement(body []byte) (Placement, error) {
 	return p, nil
 }
 
-// EncodeNode returns a node as it is stored: what the operator and the node said, and
-// not what gossip says now.
+// EncodeNode returns the stored form of n, which omits the fields that come from gossip.
 func EncodeNode(n Node) ([]byte, error) { return json.Marshal(nodeRecord{format, n}) }
 
 // DecodeNode is the inverse of EncodeNode. The error is ErrFormat or ErrMalformed.
@@ -127,7 +123,7 @@ func DecodeNode(body []byte) (Node, error) {
 	return r.Node, nil
 }
 
-// EncodeSettings returns the settings as they are stored.
+// EncodeSettings returns the stored form of s.
 func EncodeSettings(s Settings) ([]byte, error) { return json.Marshal(settingsRecord{format, s}) }
 
 // DecodeSettings is the inverse of EncodeSettings. The error is ErrFormat or
@@ -138,9 +134,8 @@ func DecodeSettings(body []byte) (Settings, error) {
 	return r.Settings, err
 }
 
-// decode reads the format first: what a later build wrote may look like anything. A
-// member that this build does not know is an error, since writing the record again
-// would lose it.
+// decode unmarshals a record. It checks the format first, because a newer format may have any shape. An unknown field
+// is an error, since rewriting the record would drop it.
 func decode(body []byte, into any) error {
 	var head struct {
 		Format int `json:"format"`

@@ -1,21 +1,14 @@
-// Package placement decides which nodes hold which shards, and how to get from one
-// placement to the next. It is pure: values in, values out, no clock, goroutine or socket.
-// The control group stores what it decides, and the leader of each shard carries it out.
+// Package placement decides which nodes hold which shards, and how to get from one placement to the next. It uses no
+// clock, goroutine or socket. The control group stores its decisions, and each shard's leader carries them out.
 //
-// The contract:
+//   - [Initial] places the shards of a new cluster. [Plan] compares a placement with the nodes and returns the next few
+//     moves, at most one per shard. Repeated planning converges.
+//   - [Move.Next] returns the next step of a move. The step depends only on the raft configuration and the control
+//     group's state, so any node can resume a move after a crash.
+//   - No step leaves a shard without a majority of live voters, even if a node involved in the move fails immediately
+//     afterwards. DESIGN.md lists the limits of this guarantee.
+//   - Equal inputs give equal results on every node.
+//   - [Status] describes the cluster for the command line, the console and tests.
 //
-//   - Initial places a new cluster. Plan compares a placement with the nodes and says which
-//     moves come next: at most one for each shard, and few at a time. Repeated, it comes to
-//     rest and then says nothing.
-//   - Next says the one step that a move needs now. It follows from raft's configuration
-//     and the control group, never from earlier steps, so any node can ask again after any
-//     crash.
-//   - No step leaves a shard without a majority of live voters, not even if a node of the
-//     move dies right after it.
-//   - Equal values give equal answers on every node.
-//   - Status renders everything as text, the same for the command line, the console and
-//     tests.
-//
-// Every function may be called from any goroutine. Arguments are not changed, and results
-// share no memory that is written to.
+// All functions are safe for concurrent use. They do not modify their arguments, and results share no mutable memory.
 package placement

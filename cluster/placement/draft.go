@@ -6,27 +6,26 @@ import (
 	"time"
 )
 
-// draft is a placement as it will be when all moves that are under way are done; the
-// planner changes it step by step.
+// draft is the planner's working copy: the placement as it will be once all pending moves have finished.
 type draft struct {
 	settings Settings
 	now      time.Time
-	nodes    []Node // by id
+	nodes    []Node // sorted by ID
 	shards   []Shard
 	replicas map[ShardID][]Replica
-	// count is how many replicas of each role a server will have; learners of a shard that
-	// is everywhere do not count, nobody can choose them.
+	// count is the number of replicas per role and server. It excludes learners of an Everywhere shard, which cannot be
+	// balanced.
 	count map[Role]map[Server]int
-	// settled are the shards that get no further move in this plan.
+	// settled holds the shards that get no further move in this plan.
 	settled map[ShardID]bool
-	// busy are the nodes to which nothing more is moved for balance in this plan. To find that out for each shard
-	// took longer than a plan may, from 200 shards on.
+	// busy holds the nodes that receive no further balancing move in this plan. Rediscovering them for each shard is
+	// too slow with hundreds of shards.
 	busy map[string]bool
-	// merges are those that are under way.
+	// merges lists the merges in progress.
 	merges []Merge
 }
 
-// change is a move before it has a number.
+// change is a proposed move that has no ID yet.
 type change struct {
 	shard       ShardID
 	add, remove Server
@@ -34,7 +33,7 @@ type change struct {
 	reason      string
 }
 
-// Blocked is something that ought to be done and cannot be now.
+// Blocked describes a required change that is currently impossible.
 type Blocked struct {
 	Shard  ShardID `json:"shard"`
 	Server Server  `json:"server,omitzero"`
@@ -67,7 +66,7 @@ func (d *draft) shard(id ShardID) (Shard, bool) {
 	return d.shards[i], true
 }
 
-// set gives a server a role in a shard; the empty role takes its replica away.
+// set assigns a server's role in a shard. The empty role removes the replica.
 func (d *draft) set(s Shard, server Server, role Role) {
 	old := d.role(s.ID, server)
 	d.replicas[s.ID] = slices.DeleteFunc(d.replicas[s.ID], func(r Replica) bool { return r.Server == server })
@@ -94,7 +93,7 @@ func (d *draft) role(shard ShardID, server Server) Role {
 	return ""
 }
 
-// apply makes a change as if it were done already.
+// apply updates the draft as if c had completed.
 func (d *draft) apply(c change) {
 	s, known := d.shard(c.shard)
 	if !known {
@@ -112,10 +111,10 @@ func (d *draft) apply(c change) {
 	}
 }
 
-// demotes: who leaves the voters of a shard that is everywhere still follows it.
+// demotes reports whether server stays on as a learner when it stops being a voter of s.
 func (d *draft) demotes(s Shard, server Server) bool { return s.Everywhere && !d.gone(server) }
 
-// node returns the node that runs as the server now.
+// node returns the server's node, provided that the incarnation is still current.
 func (d *draft) node(server Server) (Node, bool) {
 	i, found := slices.BinarySearchFunc(d.nodes, server.Node, func(n Node, id string) int { return cmp.Compare(n.ID, id) })
 	if !found || d.nodes[i].Incarnation != server.Incarnation {
@@ -124,8 +123,8 @@ func (d *draft) node(server Server) (Node, bool) {
 	return d.nodes[i], true
 }
 
-// gone: the server never comes back, or has been away for too long. A node that came
-// back under another incarnation has left its old replicas behind.
+// gone reports whether the server was removed, has been lost for the grace period, or was superseded by a new
+// incarnation.
 func (d *draft) gone(server Server) bool {
 	n, known := d.node(server)
 	return !known || n.State == Removed || n.State == Lost && d.now.Sub(n.Since) >= d.settings.Grace
@@ -136,13 +135,13 @@ func (d *draft) draining(server Server) bool {
 	return known && n.State == Draining
 }
 
-// dead: the server's vote does not count now.
+// dead reports whether the server is currently unable to vote.
 func (d *draft) dead(server Server) bool {
 	n, known := d.node(server)
 	return !known || !n.live()
 }
 
-// writtenOff: nobody waits for the server to answer again. One that drains is not wanted back.
+// writtenOff reports whether the planner has stopped waiting for the server: it is gone, or it is down and draining.
 func (d *draft) writtenOff(server Server) bool {
 	return d.gone(server) || d.draining(server) && d.dead(server)
 }
@@ -168,9 +167,8 @@ func (d *draft) with(shard ShardID, role Role) (servers []Server) {
 
 func (d *draft) wanted(s Shard) int { return cmp.Or(s.Voters, d.settings.Voters) }
 
-// healthy: every voter of the shard answers, but for one that may be dead. A shard that
-// lacks another is repaired, and moved for nothing less: a promotion would have to wait
-// anyway.
+// healthy reports whether all voters of the shard other than but are live. An unhealthy shard is moved only for repair,
+// since a promotion would have to wait anyway.
 func (d *draft) healthy(shard ShardID, but Server) bool {
 	for _, server := range d.with(shard, Voter) {
 		if server != but && d.dead(server) {
@@ -180,7 +178,7 @@ func (d *draft) healthy(shard ShardID, but Server) bool {
 	return true
 }
 
-// crowd is how many voters of the shard stand in a data centre, one server left out.
+// crowd counts the shard's voters in a data centre, excluding the server without.
 func (d *draft) crowd(shard ShardID, centre string, without Server) (voters int) {
 	for _, server := range d.with(shard, Voter) {
 		if server != without && d.centre(server) == centre {
@@ -199,8 +197,8 @@ func (d *draft) mayTake(n Node, s Shard, role Role) bool {
 	return has == "" || has == Learner && s.Everywhere && role == Voter
 }
 
-// target finds the node for a voter of the shard in place of another: where fewest
-// voters of the shard stand, then where fewest replicas are for the node's capacity.
+// target picks a node for a new voter that replaces without. It prefers the data centre with the fewest voters of the
+// shard, then the node with the fewest replicas relative to its capacity.
 func (d *draft) target(s Shard, without Server) (best Node, found bool) {
 	for _, n := range d.nodes {
 		if !d.mayTake(n, s, Voter) {
@@ -215,7 +213,7 @@ func (d *draft) target(s Shard, without Server) (best Node, found bool) {
 	return best, found
 }
 
-// compareFill compares how full two nodes would be with one replica more each.
+// compareFill compares how full two nodes would be if each gained a replica.
 func (d *draft) compareFill(a, b Node, role Role) int {
 	return cmp.Compare((d.count[role][a.Server()]+1)*b.capacity(), (d.count[role][b.Server()]+1)*a.capacity())
 }

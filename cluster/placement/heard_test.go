@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// heard is the last that a server heard of who votes.
+// heard is the latest voter configuration that a server has received.
 type heard struct {
 	index  uint64
 	voters []Server
@@ -17,7 +17,7 @@ type heard struct {
 
 func (w *world) hears(s Server) bool { return w.live(s) && !w.deaf[s] }
 
-// tell has the servers of a group that its leader reaches hear who votes now.
+// tell replicates the current configuration to the servers that the leader can reach.
 func (w *world) tell(g *Group) {
 	if w.deaf == nil {
 		return
@@ -39,7 +39,7 @@ func (w *world) tell(g *Group) {
 	g.CaughtUp = slices.DeleteFunc(slices.Clone(g.CaughtUp), late)
 }
 
-// deafen has a leader no longer reach a server, or reach it again, if every group keeps a majority.
+// deafen toggles whether leaders can reach s, unless a group would lose its quorum.
 func (w *world) deafen(s Server) {
 	w.deaf[s] = !w.deaf[s]
 	for _, g := range w.groups {
@@ -50,8 +50,8 @@ func (w *world) deafen(s Server) {
 	w.elect()
 }
 
-// elects reports whether voters that are all well have a leader among them in the end. A voter elects nobody whom it
-// does not know to vote, nor whose log is shorter than its own. At worst those have the longest whom fewest know.
+// elects reports whether the given live voters can elect a leader. A voter rejects a candidate that is missing from its
+// configuration or has a shorter log. In the worst case, the least widely known candidates have the longest logs.
 func (w *world) elects(g Group, voters []Server) bool {
 	known := w.heard[g.Shard]
 	votes := func(candidate Server, of []Server) (votes int) {
@@ -76,14 +76,14 @@ func (w *world) elects(g Group, voters []Server) bool {
 	return false
 }
 
-// leaderless returns voters that would be a majority, well, and without a leader for good, if one other was lost.
+// leaderless returns a live quorum that could never elect a leader if one other voter were lost, or nil.
 func (w *world) leaderless(g Group) []Server {
 	voters := votersOf(g)
 	gone := func(s Server) bool {
 		return !slices.ContainsFunc(w.nodes, func(n Node) bool { return n.Server() == s && n.State != Removed })
 	}
 	if len(voters)%2 == 0 || slices.ContainsFunc(voters, gone) {
-		return nil // between two steps of a move, or before a repair, one more may be one too many
+		return nil // during a move or before a repair, another failure may be fatal
 	}
 	for i := range voters {
 		left := slices.Delete(slices.Clone(voters), i, i+1)
@@ -94,8 +94,8 @@ func (w *world) leaderless(g Group) []Server {
 	return nil
 }
 
-// Whatever happens, and whoever does not hear of it: if then a voter is lost for good, the others find a leader once
-// they are well. And no move waits for ever.
+// Under any sequence of events and stale configurations, the remaining voters can elect a leader after one is lost, and
+// every move finishes.
 func TestVotersThatAreWellFindALeader(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		settings := Settings{Voters: rapid.SampledFrom([]int{3, 5}).Draw(t, "voters"), Moves: 4}
@@ -130,8 +130,8 @@ func TestVotersThatAreWellFindALeader(t *testing.T) {
 	})
 }
 
-// Of five voters one is lost for good and another hears nothing, though it answers. That one more may be lost before
-// the shard stops is what the repair is for: it must not wait until the other hears.
+// One of five voters is lost, and another is up but receives no log. The repair restores fault tolerance, so it must
+// not wait for the stale voter.
 func TestALostVoterIsReplacedWhileAnotherHearsNothing(t *testing.T) {
 	w := newWorld(t, newNodes("a", "a", "a", "a", "a", "a"), newShards(2), Settings{Voters: 5})
 	w.deaf, w.heard = map[Server]bool{}, map[ShardID]map[Server]heard{}
@@ -147,15 +147,15 @@ func TestALostVoterIsReplacedWhileAnotherHearsNothing(t *testing.T) {
 	}
 }
 
-// Six voters go on without two, as five do, but only if the other four know each other. So a shard that is to have more
-// than five waits until all have heard who votes.
+// Six voters tolerate two failures, like five, but only if the other four know each other. A shard therefore grows
+// beyond five voters only when all have the current configuration.
 func TestNoVoterMoreWhileAnotherHearsNothing(t *testing.T) {
 	w := newWorld(t, newNodes("a", "a", "a", "a", "a", "a", "a"), newShards(1), Settings{Voters: 5})
 	w.deaf, w.heard = map[Server]bool{}, map[ShardID]map[Server]heard{}
 	g := w.groups[1]
 	deaf := votersOf(*g)[0]
 	w.deafen(deaf)
-	g.Index++ // what it does not hear
+	g.Index++ // the change that the stale voter misses
 	w.settings.Voters = 7
 	for hears, want := range []int{5, 7} {
 		if hears > 0 {

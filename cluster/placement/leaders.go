@@ -3,16 +3,14 @@ package placement
 import "slices"
 
 const (
-	// nearMargin is the share of a shard's writes that a data centre may have less of than
-	// the best and still count as near. Leaders are evenly spread among near voters.
+	// nearMargin is how far a data centre's share of a shard's writes may trail the largest share and still count as
+	// near the writers. Leaders are spread evenly among near voters.
 	nearMargin = 0.25
-	// stayMargin is for the data centre where the leader is: shares that go up and down
-	// around one border must not make it wander.
+	// stayMargin replaces nearMargin for the current preferred leader. The hysteresis stops leadership from flapping.
 	stayMargin = 0.4
 )
 
-// leaders says where each shard's leader is preferred. It begins with who is preferred
-// now and shifts as few as it must.
+// leaders returns the preferred leader of each shard, changing as few of the current preferences as possible.
 func (d *draft) leaders(p Placement) []Leader {
 	near := make([][]int, len(d.shards))
 	chosen := make([]int, len(d.shards))
@@ -41,8 +39,8 @@ func (d *draft) leaders(p Placement) []Leader {
 	return leaders
 }
 
-// nearVoters lists the nodes that may lead the shard and stand near its writers: only the one that an
-// operator wants there, as long as it may.
+// nearVoters returns the indexes of the eligible leaders near the shard's writers. If an operator has pinned an
+// eligible node, it returns only that node.
 func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	leaving := Server{}
 	if m, under := p.MoveOf(shard); under && !m.Abandoned {
@@ -52,7 +50,7 @@ func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	for _, n := range d.settings.Origins[shard] {
 		writes += n
 	}
-	may := map[int]float64{} // by node, the share of the shard's writes that came from its data centre
+	may := map[int]float64{} // node index to its data centre's share of the shard's writes
 	best := 0.0
 	for i, n := range d.nodes {
 		if n.takes() && !n.Load.Slow && n.Server() != leaving && slices.Contains(p.Replicas, Replica{shard, n.Server(), Voter}) {
@@ -78,8 +76,8 @@ func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	return near
 }
 
-// shiftLeader shifts leaders along the shortest way from a node that leads at least
-// two more than another. Without such a way no other choice is more even.
+// shiftLeader shifts leaders along the shortest chain from a node to one that leads at least two fewer shards. It
+// returns false if there is no such chain, in which case the assignment is as even as possible.
 func (d *draft) shiftLeader(near [][]int, chosen, led []int) bool {
 	order := make([]int, len(led))
 	for i := range order {
@@ -100,7 +98,8 @@ func (d *draft) shiftLeader(near [][]int, chosen, led []int) bool {
 	return false
 }
 
-// shorterLed returns, for each node on the way, the shard that comes to it.
+// shorterLed finds the shortest such chain that starts at from. The result maps each node on it to the shard that the
+// node would take over, and is nil if there is no chain.
 func shorterLed(from int, near [][]int, chosen, led []int) (way map[int]int, to int) {
 	way = map[int]int{}
 	for queue := []int{from}; len(queue) > 0; queue = queue[1:] {
@@ -123,8 +122,8 @@ func shorterLed(from int, near [][]int, chosen, led []int) (way map[int]int, to 
 	return nil, 0
 }
 
-// HandOver returns to whom the leader of the group should hand leadership now, if
-// anybody: the preferred node, when it is another live voter that may lead now.
+// HandOver returns the server to which g should transfer leadership: the preferred node, if it is a live, eligible
+// voter and is not already the leader.
 func (p Placement) HandOver(g Group, nodes []Node) (Server, bool) {
 	v := viewGroup(g, nodes)
 	if slices.ContainsFunc(nodes, func(n Node) bool { return n.ID == p.Leader(g.Shard) && (n.Load.Slow || n.Load.ReadOnly) }) {

@@ -2,8 +2,8 @@ package placement
 
 import "slices"
 
-// tendLearners gives learners to the data centres that only read, and takes them where they
-// have no place: from nodes that are gone, and, but for a shard that is everywhere, in data centres with voters.
+// tendLearners adds learners in read-only data centres. It removes learners from nodes that are gone and, except for
+// Everywhere shards, from all other data centres.
 func (d *draft) tendLearners() (change, bool) {
 	for _, s := range d.open() {
 		for _, server := range d.with(s.ID, Learner) {
@@ -26,8 +26,8 @@ func (d *draft) tendLearners() (change, bool) {
 	return change{}, false
 }
 
-// follow makes every node that runs follow the shards that are everywhere. It comes before
-// all else: a node takes no other shard before it knows the placement from there.
+// follow adds every running node as a learner of the Everywhere shards. It has the highest priority because a node
+// cannot open any other shard until it has read the placement from the control group.
 func (d *draft) follow() (change, bool) {
 	for _, s := range d.open() {
 		if !s.Everywhere {
@@ -43,9 +43,8 @@ func (d *draft) follow() (change, bool) {
 	return change{}, false
 }
 
-// tendCentre brings the learners of a shard in one data centre to their number. One
-// that drains counts until another has its place, and goes if nobody there can take it: no
-// vote is lost with it.
+// tendCentre brings a shard to the configured number of learners in one data centre. A draining learner is replaced if
+// possible and otherwise just removed, which costs no vote.
 func (d *draft) tendCentre(s Shard, centre string) (change, bool) {
 	learners := d.with(s.ID, Learner)
 	learners = slices.DeleteFunc(learners, func(server Server) bool { return d.centre(server) != centre })

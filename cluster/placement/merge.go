@@ -7,20 +7,21 @@ import (
 	"time"
 )
 
-// Merge is a shard that is to give all its slots to a neighbour, and end. It says what shall be; how far it has come is read from
-// the shards' states.
+// Merge is a plan to hand all of a shard's slots to an adjacent shard and retire it. Progress is not recorded here but
+// derived from the state of the shards.
 type Merge struct {
 	Shard ShardID `json:"shard"`
-	// Into is the shard that goes on. For each slot the log index only rises, so it is the one with the longer log.
+	// Into is the surviving shard. It is the one with the longer log, because a slot's log index must never decrease.
 	Into ShardID `json:"into"`
 	// Started is when the merge was planned, in cluster time.
 	Started time.Time `json:"started"`
 }
 
-// MaxLogGap is the most that the log of the shard that goes on may be behind the other. Only a recovery makes such a gap.
+// MaxLogGap is how far the surviving shard's log index may trail that of the absorbed shard. Only a recovery creates so
+// large a gap.
 const MaxLogGap = 1 << 32
 
-// MergeOf returns the merge under way in which a shard ends or goes on.
+// MergeOf returns the merge in progress that involves the shard on either side.
 func (p Placement) MergeOf(id ShardID) (Merge, bool) {
 	i := slices.IndexFunc(p.Merges, func(m Merge) bool { return m.Shard == id || m.Into == id })
 	if i < 0 {
@@ -29,7 +30,7 @@ func (p Placement) MergeOf(id ShardID) (Merge, bool) {
 	return p.Merges[i], true
 }
 
-// WithMerge returns the placement with a merge of two of its shards, or why there can be none.
+// WithMerge returns p with the merge added, or an error if the shards cannot be merged.
 func (p Placement) WithMerge(merge Merge) (Placement, error) {
 	a, _ := p.Shard(merge.Shard)
 	b, _ := p.Shard(merge.Into)
@@ -54,8 +55,8 @@ func (p Placement) WithMerge(merge Merge) (Placement, error) {
 	return p, nil
 }
 
-// TurnMerges returns the placement with those merges the other way round whose logs a recovery has put too far apart. A shard is
-// never frozen across such a gap.
+// TurnMerges reverses each merge whose surviving shard trails by more than MaxLogGap after a recovery. This is safe
+// because a shard is never frozen across such a gap.
 func (p Placement) TurnMerges(groups []Group) (_ Placement, changed bool) {
 	for i, m := range p.Merges {
 		if into := groupOf(p, groups, m.Into).Changed; into > 0 && groupOf(p, groups, m.Shard).Changed > into+MaxLogGap {
@@ -66,7 +67,7 @@ func (p Placement) TurnMerges(groups []Group) (_ Placement, changed bool) {
 	return p, changed
 }
 
-// retire takes a shard that was absorbed out of a placement that the caller has cloned.
+// retire removes an absorbed shard. The caller must have cloned p.
 func (p *Placement) retire(id ShardID) {
 	p.Shards = slices.DeleteFunc(p.Shards, func(s Shard) bool { return s.ID == id })
 	p.Replicas = slices.DeleteFunc(p.Replicas, func(r Replica) bool { return r.Shard == id })
@@ -77,8 +78,8 @@ func (p *Placement) retire(id ShardID) {
 	p.Retired = max(p.Retired, id)
 }
 
-// align moves a replica of a shard that is to end to where its neighbour has one. Repairs come first, in both shards, and neither
-// is moved for balance.
+// align moves a replica of a shard that will be absorbed to a node that holds the surviving shard. Repairs of either
+// shard take priority, and neither shard is moved for balance.
 func (d *draft) align() (change, bool) {
 	for _, m := range d.merges {
 		s, known := d.shard(m.Shard)
@@ -98,7 +99,7 @@ func (d *draft) align() (change, bool) {
 	return change{}, false
 }
 
-// movable lists the shards that may get a move for balance.
+// movable returns the shards that may be moved for balance.
 func (d *draft) movable() []Shard {
 	return slices.DeleteFunc(d.open(), func(s Shard) bool {
 		_, merging := Placement{Merges: d.merges}.MergeOf(s.ID)

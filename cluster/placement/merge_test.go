@@ -28,7 +28,7 @@ func mergingPlacement(t *testing.T) (Placement, []Node) {
 	return p, nodes
 }
 
-// The shard that ends goes to its neighbour's nodes, and stays there whatever that does to the balance.
+// The shard to be absorbed moves to its neighbour's nodes and stays there regardless of balance.
 func TestAMergeGivesBothShardsTheSameServers(t *testing.T) {
 	p, nodes := mergingPlacement(t)
 	servers := func(id ShardID) (all []Server) {

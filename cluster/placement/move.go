@@ -6,104 +6,101 @@ import (
 	"time"
 )
 
-// Move is one change of a shard's replicas that is under way: a replica added, one
-// taken away, or the first in place of the second. It says what shall be; how far it
-// has come is read from raft's configuration.
+// Move is a pending change that adds, removes or replaces one replica of a shard. Progress is not recorded here but
+// derived from the raft configuration.
 type Move struct {
 	ID    uint64  `json:"id"`
 	Shard ShardID `json:"shard"`
-	// Add is the server that gets a replica, or no server.
+	// Add, if set, is the server that gains a replica.
 	Add Server `json:"add,omitzero"`
-	// As is the role that Add ends with.
+	// As is the final role of Add.
 	As Role `json:"as,omitempty"`
-	// Remove is the server that gives its replica up, or no server.
+	// Remove, if set, is the server that loses its replica.
 	Remove Server `json:"remove,omitzero"`
-	// Demote: Remove stays as a learner.
+	// Demote keeps Remove as a learner.
 	Demote bool `json:"demote,omitempty"`
-	// Keep: Add followed the shard before the move, and does so still if it is abandoned.
+	// Keep means that Add was a learner before the move, and stays one if the move is abandoned.
 	Keep bool `json:"keep,omitempty"`
 	// Reason is shown to operators.
 	Reason string `json:"reason"`
-	// Abandoned: what was added is taken away again, unless it has arrived. The move is over
-	// where it would have to wait for a node.
+	// Abandoned rolls the move back: Add is removed unless it already has its final role. An abandoned move ends rather
+	// than wait for a node.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// Started is when the move was planned, in cluster time.
 	Started time.Time `json:"started"`
 }
 
-// Group is what is known of a shard's raft group, as its leader has it.
+// Group is the state of a shard's raft group as reported by its leader.
 type Group struct {
 	Shard ShardID
-	// Index is the log index of the configuration that Servers is.
+	// Index is the log index of the configuration in Servers.
 	Index   uint64
 	Servers []Replica
 	Leader  Server
-	// CaughtUp are the learners that have nearly everything: a promotion of one of them
-	// does not make writes wait.
+	// CaughtUp lists the learners that can be promoted without stalling writes.
 	CaughtUp []Server
-	// Behind are the voters that may not have heard yet that Servers are the group's. They elect nobody
-	// whom they do not know to have a vote.
+	// Behind lists the voters that may not have received this configuration. They do not vote for a candidate that is
+	// not a voter in their own configuration.
 	Behind []Server
-	// Holding are the servers, in the group or not, that say they still have data of it.
+	// Holding lists the servers that still have data of the shard, whether or not they are members.
 	Holding []Server
-	// Bytes is about what the shard's records took on the leader's disk lately, in that Generation.
+	// Bytes is a recent estimate of the shard's size on the leader's disk, taken in Generation.
 	Generation uint32 `json:",omitempty"`
 	Bytes      uint64 `json:",omitempty"`
-	// SplitWaits is what a split or a merge of the shard waits for, if it does.
+	// SplitWaits, if set, explains why a split or merge of the shard is waiting.
 	SplitWaits string `json:",omitempty"`
-	// Changed is the log index up to which the shard may have changed; it stands still once the shard is frozen.
+	// Changed is the highest log index at which the shard may have changed. It stops advancing once the shard is
+	// frozen.
 	Changed uint64 `json:",omitempty"`
 }
 
-// StepKind is what a step does.
+// StepKind identifies the action of a [Step].
 type StepKind string
 
-// The steps of a move. Each may be carried out twice.
+// The steps of a move. All are idempotent.
 const (
-	// AddLearner: have the server erase what it may still hold of an earlier stay and open
-	// an empty replica, then add it to the group as a learner.
+	// AddLearner has the server erase any leftover data and open an empty replica, then adds it as a learner.
 	AddLearner StepKind = "add learner"
-	// CatchUp: wait until the learner has nearly everything.
+	// CatchUp waits until the learner is nearly up to date.
 	CatchUp StepKind = "catch up"
-	// Promote: make the learner a voter.
+	// Promote makes the learner a voter.
 	Promote StepKind = "promote"
-	// HandOver: the leader is about to leave; another voter must lead first.
+	// HandOver transfers leadership away from a voter that is about to leave.
 	HandOver StepKind = "hand over"
-	// Demote: make the voter a learner.
+	// Demote makes the voter a learner.
 	Demote StepKind = "demote"
-	// Remove: take the server out of the group.
+	// Remove removes the server from the group.
 	Remove StepKind = "remove"
-	// Release: wait until the server has erased its copy.
+	// Release waits until the server has erased its replica.
 	Release StepKind = "release"
-	// Hold: a step now could cost the shard its majority, or the new server is away; wait
-	// for nodes to come back.
+	// Hold waits for nodes to recover, because the next step could lose the quorum or the new server is down.
 	Hold StepKind = "hold"
-	// Done: nothing is left to do; the move may be forgotten.
+	// Done means that the move is complete and can be deleted.
 	Done StepKind = "done"
 )
 
-// Step is what a move needs now.
+// Step is the next action of a move.
 type Step struct {
 	Kind StepKind `json:"kind"`
-	// Server is whom it is done to.
+	// Server is the target of the action.
 	Server Server `json:"server,omitzero"`
 }
 
-// Next returns the step that the move needs now. It depends on the group and the
-// nodes alone, so it may be asked again at any time, by anybody.
+// Next returns the next step of the move. The step depends only on g and nodes, so any node can recompute it at any
+// time.
 //
-// A dead voter is removed before its successor is promoted, and a live one after:
-// with voters a, b and the dead c, promoting d makes a majority of three out of a, b
-// and d, and the death of d would lose it; without c first, it would not.
+// A dead voter is removed before its successor is promoted, and a live voter afterwards. Take live voters a and b and a
+// dead voter c. Promoting d first raises the quorum to three, so a failure of d would stop the shard. Removing c first
+// keeps the quorum at two.
 //
-// While nobody who is live leaves, a voter that has not heard who votes may as well be dead: it is waited for
-// only if the others could not go on without it, or if their number would become even. That asks for one vote more and
-// survives no more deaths.
+// Unless a live voter is leaving, a voter with a stale configuration is treated as dead. The move waits for it only if
+// the others have no quorum without it, or if a promotion would make the number of voters even, which raises the quorum
+// without tolerating more failures.
 func (m Move) Next(g Group, nodes []Node) Step {
 	v := viewGroup(g, nodes)
 	step := m.next(v)
 	if step.Kind == Hold && !v.live[m.Remove] {
-		without := v // as if the voters that have not heard of the last change were dead
+		without := v // treats voters with a stale configuration as dead
 		without.live = maps.Clone(v.live)
 		for _, s := range g.Behind {
 			if without.live[s] {
@@ -126,8 +123,7 @@ func (m Move) next(v groupView) Step {
 	case m.Add == Server{}:
 		return m.retire(v)
 	case v.role(m.Add) == m.As:
-		// The old replica goes next, unless the new server died while the old one is there: then the new one goes
-		// again.
+		// Remove the old replica next. If the new voter has died and the old one is still live, roll back instead.
 		switch {
 		case m.As == Voter && !v.live[m.Add] && v.role(m.Remove) == Voter && v.live[m.Remove]:
 			return v.leave(m.Add, Remove)
@@ -137,17 +133,17 @@ func (m Move) next(v groupView) Step {
 			return m.retire(v)
 		}
 	case m.Abandoned && v.role(m.Add) == Learner && !m.Keep:
-		return v.leave(m.Add, Remove) // the move added it, and no majority counts on it yet
+		return v.leave(m.Add, Remove) // added by this move, and not yet part of any quorum
 	case m.Abandoned:
 		return m.end(v, m.Add)
 	case !v.live[m.Add]:
-		return Step{Hold, m.Add} // a restart must not cost what was copied; Plan gives up in time
+		return Step{Hold, m.Add} // keep the copied data across a restart; Plan times the move out
 	default:
 		return m.advance(v)
 	}
 }
 
-// advance brings the new replica on its way.
+// advance returns the next step towards giving Add its final role.
 func (m Move) advance(v groupView) Step {
 	switch {
 	case v.role(m.Add) == "":
@@ -165,7 +161,7 @@ func (m Move) advance(v groupView) Step {
 	return Step{Promote, m.Add}
 }
 
-// retire takes the old replica away, or makes it a learner.
+// retire returns the next step towards removing or demoting the old replica.
 func (m Move) retire(v groupView) Step {
 	if v.role(m.Remove) == "" {
 		return m.end(v, m.Remove)
@@ -179,7 +175,7 @@ func (m Move) retire(v groupView) Step {
 	return v.leave(m.Remove, Remove)
 }
 
-// end waits until a live server has erased what it has no right to hold any more.
+// end finishes the move, after waiting for the departed server to erase its data if it is live.
 func (m Move) end(v groupView, left Server) Step {
 	if v.role(left) == "" && v.live[left] && slices.Contains(v.group.Holding, left) {
 		return Step{Release, left}
@@ -187,7 +183,7 @@ func (m Move) end(v groupView, left Server) Step {
 	return Step{Kind: Done}
 }
 
-// groupView is a group with what the nodes say about its servers.
+// groupView combines a group with the health of its servers.
 type groupView struct {
 	group         Group
 	live, full    map[Server]bool
@@ -223,13 +219,13 @@ func (v groupView) caughtUp(s Server) bool { return slices.Contains(v.group.Caug
 
 func majority(voters int) int { return voters/2 + 1 }
 
-// survivesPromotion: one more voter, and then the death of a node of the move, leave
-// a majority. A lone voter can only grow by taking the risk.
+// survivesPromotion reports whether a quorum would remain if a voter were added and a node of the move then failed. A
+// group with one voter cannot grow without that risk, so it is exempt.
 func (v groupView) survivesPromotion() bool {
 	return v.alive >= majority(v.voters+1) || v.voters == 1 && v.alive == 1
 }
 
-// leave is a step that takes a vote away, if that may be done now.
+// leave returns the step that removes or demotes s, or the wait or leadership transfer that must come first.
 func (v groupView) leave(s Server, kind StepKind) Step {
 	votes := v.role(s) == Voter
 	if votes && !v.survivesLeaving(s) {
@@ -244,10 +240,13 @@ func (v groupView) leave(s Server, kind StepKind) Step {
 	return Step{kind, s}
 }
 
-// uninformed returns a live voter that has to hear of the last change before votes change again; one that leaves
-// need not. Raft's voters elect nobody whom they do not know to vote. When the leader died, such a voter could be
-// one of two that are left of three, the other one new to it and with a longer log: nobody would ever lead again.
-// A voter without room on its disk may hear nothing for long and is not waited for: moves may be what helps it.
+// uninformed returns a voter that must receive the latest configuration before the voters change again. The leaving
+// voter, but, is exempt.
+//
+// A voter does not vote for a candidate that its own configuration lacks. If the leader of three voters failed, the
+// survivors could be a stale voter and a new one with a longer log, and neither could ever be elected.
+//
+// A voter with a full disk is exempt too: it may stay behind for long, and moves may be the way to free its disk.
 func (v groupView) uninformed(but Server) (Server, bool) {
 	for _, s := range v.group.Behind {
 		if s != but && (v.live[s] || v.live[but]) && !v.full[s] {
@@ -257,9 +256,9 @@ func (v groupView) uninformed(but Server) (Server, bool) {
 	return Server{}, false
 }
 
-// relieve has a move that waits for a voter that drains take that one away instead: who leaves need not have heard
-// anything. A shard has one move at a time, so the drain would wait for the move, and both for ever if the voter never
-// hears. While another voter is dead it is that one's turn.
+// relieve redirects a move that is waiting for a stale, draining voter so that it removes that voter, which needs no
+// current configuration to leave. A shard has one move at a time, so the drain and the move could otherwise both wait
+// forever. Replacing a dead voter takes priority.
 func (m *Move) relieve(g Group, nodes []Node, everywhere bool) {
 	v, step := viewGroup(g, nodes), m.Next(g, nodes)
 	if step.Kind != Hold || step.Server == m.Add || step.Server == m.Remove || v.alive < v.voters {
@@ -270,8 +269,7 @@ func (m *Move) relieve(g Group, nodes []Node, everywhere bool) {
 	}
 }
 
-// survivesLeaving: the voters that stay have a live majority, now to agree to the
-// change and afterwards without the one that left.
+// survivesLeaving reports whether the group has a live quorum both before and after s leaves.
 func (v groupView) survivesLeaving(s Server) bool {
 	stay := v.alive
 	if v.live[s] {
@@ -280,9 +278,8 @@ func (v groupView) survivesLeaving(s Server) bool {
 	return v.voters > 1 && v.alive >= majority(v.voters) && stay >= majority(v.voters-1)
 }
 
-// Observe returns the placement with what a group's leader says about it: raft's
-// configuration is the truth, and a move that is done is forgotten. What is older than
-// is known changes nothing.
+// Observe returns p updated with a group leader's report. It adopts the raft configuration, which is authoritative, and
+// deletes a finished move. It ignores a report older than the stored configuration.
 func (p Placement) Observe(g Group, nodes []Node) (_ Placement, changed bool) {
 	i := slices.IndexFunc(p.Shards, func(s Shard) bool { return s.ID == g.Shard })
 	if i < 0 || g.Index < p.Shards[i].Configured {
@@ -304,7 +301,7 @@ func (p Placement) Observe(g Group, nodes []Node) (_ Placement, changed bool) {
 		}
 	}
 	if slices.Equal(next.Replicas, p.Replicas) && slices.Equal(next.Moves, p.Moves) && !p.Shards[i].Unobserved() {
-		return p, false // a later index of the same servers is not worth a write
+		return p, false // a newer index alone is not worth a write
 	}
 	next.Version++
 	return next, true

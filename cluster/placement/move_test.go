@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// steps carries a move out and writes down its steps, to its end or until it waits.
+// steps runs a move until it finishes or waits, and returns the steps taken.
 func steps(w *world, m Move) (transcript []string) {
 	for range 20 {
 		step := m.Next(*w.groups[m.Shard], w.nodes)
@@ -102,7 +102,7 @@ func TestMoveSteps(t *testing.T) {
 	}
 }
 
-// TestObserveDoesNotGoBack: a leader that was, and tells late, changes nothing.
+// A late report from a former leader is ignored.
 func TestObserveDoesNotGoBack(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(1), Settings{})
 	g := *w.groups[1]
@@ -130,8 +130,8 @@ func TestServerText(t *testing.T) {
 	}
 }
 
-// BenchmarkPlan is a look at a cluster that is at rest, and at a large one that gets a node. Who plans has five
-// seconds, and repairs nothing where that is not enough.
+// BenchmarkPlan plans for a balanced cluster, and for a large one that gains a node. A planning round has five seconds,
+// and no repair happens if it takes longer.
 func BenchmarkPlan(b *testing.B) {
 	for _, c := range []struct {
 		name                      string

@@ -10,25 +10,25 @@ import (
 	"time"
 )
 
-// State says what may be done with a node. It is the operator's word, or the
-// control group's, and it is stored; whether the node answers now is Node.Down.
+// State is a node's stored lifecycle state, set by an operator or by the control group. Current reachability is in
+// Node.Down.
 type State string
 
 // The states of a node.
 const (
-	// Joining: known, and not yet ready to be given shards.
+	// Joining nodes are known but not yet ready to receive shards.
 	Joining State = "joining"
-	// Active: may hold shards and lead them.
+	// Active nodes may hold and lead shards.
 	Active State = "active"
-	// Draining: keeps what it holds until others have it, and leads nothing.
+	// Draining nodes lead no shards, and keep each replica until it has been replaced.
 	Draining State = "draining"
-	// Lost: was not heard from. It keeps its place for Settings.Grace since Node.Since.
+	// Lost nodes are unreachable. Their replicas are replaced Settings.Grace after Node.Since.
 	Lost State = "lost"
-	// Removed: never comes back under its incarnation; what it held is replaced at once.
+	// Removed nodes never return under the same incarnation. Their replicas are replaced immediately.
 	Removed State = "removed"
 )
 
-// Addresses is where a node is reached, each "host:port".
+// Addresses holds a node's addresses, each in the form "host:port".
 type Addresses struct {
 	HTTP   string `json:"http,omitempty"`
 	GRPC   string `json:"grpc,omitempty"`
@@ -36,14 +36,15 @@ type Addresses struct {
 	Gossip string `json:"gossip,omitempty"`
 }
 
-// IsEveryHost reports whether an address means all of a machine's: one to listen at, and not to call.
+// IsEveryHost reports whether address has an empty or unspecified host, which suits a listener but cannot be
+// advertised.
 func IsEveryHost(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "" || ip != nil && ip.IsUnspecified())
 }
 
-// Load is how busy a node said it is when it was last heard.
+// Load is a node's most recent report of its load and health.
 type Load struct {
 	WritesPerSecond float64 `json:"writesPerSecond,omitempty"`
 	ReadsPerSecond  float64 `json:"readsPerSecond,omitempty"`
@@ -51,17 +52,16 @@ type Load struct {
 	CPU           float64 `json:"cpu,omitempty"`
 	DiskUsedBytes uint64  `json:"diskUsedBytes,omitempty"`
 	DiskFreeBytes uint64  `json:"diskFreeBytes,omitempty"`
-	// ReadOnly: the disk is full or failing. The node is given nothing and leads nothing.
+	// ReadOnly means that the disk is full or failing. The node receives no replicas and leads no shards.
 	ReadOnly bool `json:"readOnly,omitempty"`
-	// Slow: the node takes too long to write, or its clock is behind. It leads nothing until
-	// that has passed.
+	// Slow means that the node's writes are slow or its clock is behind. It leads no shards until it recovers.
 	Slow bool `json:"slow,omitempty"`
-	// ClockAhead and ClockBehind: the machine's clock is over five minutes from most others'.
+	// ClockAhead and ClockBehind mean that the node's clock differs from most others by over five minutes.
 	ClockAhead  bool `json:"clockAhead,omitempty"`
 	ClockBehind bool `json:"clockBehind,omitempty"`
 }
 
-// Node is one process as the control group knows it.
+// Node is the control group's record of a cluster member.
 type Node struct {
 	ID          string    `json:"id"`
 	Incarnation string    `json:"incarnation"`
@@ -72,28 +72,27 @@ type Node struct {
 	Since time.Time `json:"since"`
 	// Capacity is the node's share of shards relative to others; 0 counts as 1.
 	Capacity int `json:"capacity,omitempty"`
-	// Version is the build that the node runs.
+	// Version is the release that the node runs.
 	Version string `json:"version,omitempty"`
-	// Load is gossip's; it is not stored.
+	// Load comes from gossip and is not stored.
 	Load Load `json:"-"`
-	// Down: the node does not answer now. It is gossip's word and is not stored.
+	// Down means that gossip currently cannot reach the node. It is not stored.
 	Down bool `json:"-"`
 }
 
-// Server returns the node's name in raft's groups.
+// Server returns the node's identity in raft groups.
 func (n Node) Server() Server { return Server{n.ID, n.Incarnation} }
 
 func (n Node) capacity() int { return max(n.Capacity, 1) }
 
-// live: the node's vote counts now.
+// live reports whether the node is currently able to vote.
 func (n Node) live() bool { return !n.Down && n.State != Removed && n.State != Lost }
 
 // takes reports whether the node may be given a shard.
 func (n Node) takes() bool { return n.State == Active && !n.Down && !n.Load.ReadOnly }
 
-// Witness returns the node with what gossip says about it: an active node that is
-// down becomes lost, a lost one that answers under its own incarnation active again.
-// Other states are the operator's and stay.
+// Witness returns n updated with its reachability according to gossip. An active node that is down becomes lost, and a
+// lost node that is up becomes active. Other states belong to the operator and do not change.
 func (n Node) Witness(down bool, now time.Time) (_ Node, changed bool) {
 	n.Down = down
 	switch {
@@ -105,14 +104,13 @@ func (n Node) Witness(down bool, now time.Time) (_ Node, changed bool) {
 	return n, changed
 }
 
-// Server is a node under one incarnation: what raft calls a server. A node whose
-// disk was emptied comes back as another one.
+// Server is a raft server: one incarnation of a node. A node whose disk was wiped returns as a different server.
 type Server struct {
 	Node        string
 	Incarnation string
 }
 
-// ErrServer: a text that is no server's name.
+// ErrServer is returned for a malformed server name.
 var ErrServer = errors.New("placement: want node@incarnation")
 
 // ParseServer is the inverse of Server.String.
@@ -135,7 +133,7 @@ func (s Server) String() string {
 // MarshalText implements encoding.TextMarshaler.
 func (s Server) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler. The empty text is no server.
+// UnmarshalText implements encoding.TextUnmarshaler. Empty text yields the zero Server.
 func (s *Server) UnmarshalText(text []byte) (err error) {
 	*s = Server{}
 	if len(text) > 0 {
@@ -144,8 +142,7 @@ func (s *Server) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// sortedNodes returns a copy in the order of ids: decisions must not depend on the
-// order in which nodes are listed.
+// sortedNodes returns a copy sorted by ID, so that decisions do not depend on the input order.
 func sortedNodes(nodes []Node) []Node {
 	sorted := slices.Clone(nodes)
 	slices.SortFunc(sorted, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })

@@ -2,7 +2,7 @@ package placement
 
 import "time"
 
-// Intent is a change that an operator considers.
+// Intent is a change that an operator wants to preview.
 type Intent struct {
 	// Verb is the command of `vertebra cluster`: add or drain for Node, move, transfer, split or merge for Shard.
 	Verb  string
@@ -14,20 +14,20 @@ type Intent struct {
 	From, To string
 }
 
-// Outlook is where planning leads if no node changes meanwhile.
+// Outlook is the predicted result of planning, assuming that no node changes state.
 type Outlook struct {
-	// Moves are those that are not under way yet, in the order in which they would be planned.
+	// Moves lists the moves that have not started yet, in planning order.
 	Moves []Move
-	// Blocked is what would still be wanted after them, and cannot be had.
+	// Blocked lists the required changes that would remain impossible.
 	Blocked []Blocked
-	// Split is the one that would begin; zero for other changes.
+	// Split is the split that would start, if any.
 	Split Split
-	// Merge is the one that would begin; zero for other changes.
+	// Merge is the merge that would start, if any.
 	Merge Merge
 }
 
-// Foresee plans to the end, as if the moves under way, the asked ones and then each further one succeeded at once. Plan decides
-// by the same rules, but some moves at a time, so it may pair shards and nodes differently.
+// Foresee plans to completion, as if the pending moves, the requested moves and all later ones succeeded instantly.
+// [Plan] uses the same rules but issues a few moves at a time, so it may pair shards and nodes differently.
 func Foresee(p Placement, nodes []Node, settings Settings, now time.Time, asked ...Move) Outlook {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
 	d.merges = p.Merges
@@ -37,7 +37,7 @@ func Foresee(p Placement, nodes []Node, settings Settings, now time.Time, asked 
 		}
 	}
 	o := Outlook{Moves: asked}
-	// Planning ends by itself. The bound keeps a mistake in its rules from holding a core for ever.
+	// Planning converges. The bound only stops a bug in the rules from looping forever.
 	for c, ok := d.next(); ok && len(o.Moves) <= len(p.Shards)*len(nodes); c, ok = d.next() {
 		o.Moves = append(o.Moves, Move{Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason})
 		d.apply(c)

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// What is foreseen of a drain comes true: it ends, or it is stuck with the same shards.
+// The simulation of a drain agrees with real planning: both finish, or both are blocked on the same shards.
 func TestForeseeAgreesWithPlanning(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		centres := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 3, 6).Draw(t, "centres")

@@ -15,24 +15,22 @@ type Shard struct {
 	Generation uint32  `json:"generation"`
 	Low        uint16  `json:"low"`
 	High       uint16  `json:"high"`
-	// Voters is how many voters the shard shall have; 0 means Settings.Voters.
+	// Voters is the desired number of voters; 0 means Settings.Voters.
 	Voters int `json:"voters,omitempty"`
-	// Everywhere: every node that is no voter follows the shard as a learner. The control
-	// group is such a shard.
+	// Everywhere makes every node that is not a voter a learner of the shard. It is set for the control group.
 	Everywhere bool `json:"everywhere,omitempty"`
-	// Configured is the log index of the configuration that the replicas were last taken
-	// from: an older one, told late, is not believed.
+	// Configured is the log index of the last observed raft configuration. Older reports are ignored.
 	Configured uint64 `json:"configured,omitempty"`
 }
 
-// Role is what a replica does in its group.
+// Role is a replica's role in its raft group.
 type Role string
 
 // The roles of a replica.
 const (
-	// Voter counts for the majority.
+	// Voter replicas count towards the quorum.
 	Voter Role = "voter"
-	// Learner follows and does not count.
+	// Learner replicas receive the log but do not vote.
 	Learner Role = "learner"
 )
 
@@ -43,25 +41,25 @@ type Replica struct {
 	Role   Role
 }
 
-// Leader is where a shard's leader is preferred: a hint, never a proof.
+// Leader names a shard's preferred leader, which need not be its actual leader.
 type Leader struct {
 	Shard ShardID `json:"shard"`
 	Node  string  `json:"node"`
 }
 
-// Placement is which servers hold which shards, as raft's configurations had it
-// when the control group was last told, and the moves that are under way.
+// Placement records which servers hold which shards, according to the last observed raft configurations, and the
+// changes in progress.
 type Placement struct {
-	// Version counts the changes of the record.
+	// Version increases with each change.
 	Version  uint64
 	Shards   []Shard
-	Replicas []Replica // by shard, voters first, then by server
-	Leaders  []Leader  // by shard
-	Moves    []Move    // by id
-	Splits   []Split   // by the new shard
+	Replicas []Replica // sorted by shard, then voters first, then by server
+	Leaders  []Leader  // sorted by shard
+	Moves    []Move    // sorted by ID
+	Splits   []Split   // sorted by new shard
 	Merges   []Merge
-	// Formed is how many data shards the cluster began with, and Retired the highest number of a shard that was absorbed. Both
-	// may be 0 until there is a merge.
+	// Formed is the initial number of data shards, and Retired is the highest ID of an absorbed shard. Both may be 0
+	// until the first merge.
 	Formed  int
 	Retired ShardID
 	// NextMove is the id that the next move gets.
@@ -106,7 +104,7 @@ func (p Placement) Leader(id ShardID) string {
 	return p.Leaders[i].Node
 }
 
-// MoveOf returns the move of a shard that is under way.
+// MoveOf returns the shard's pending move, if any.
 func (p Placement) MoveOf(id ShardID) (Move, bool) {
 	i := slices.IndexFunc(p.Moves, func(m Move) bool { return m.Shard == id })
 	if i < 0 {
@@ -132,31 +130,30 @@ func compareReplicas(a, b Replica) int {
 	)
 }
 
-// Settings is what an operator may say about placement. The zero value of a member
-// is a sensible default.
+// Settings holds the operator's placement options. Zero fields take their defaults.
 type Settings struct {
-	// Voters of a shard that does not say; 0 means 3.
+	// Voters is the default number of voters per shard; 0 means 3.
 	Voters int `json:"voters,omitempty"`
-	// ReadingCentres are data centres that only read: they get learners and no voters.
+	// ReadingCentres lists the read-only data centres, which get learners but no voters.
 	ReadingCentres []string `json:"readingCentres,omitempty"`
-	// LearnersPerCentre of each shard in each of them; 0 means 1.
+	// LearnersPerCentre is the number of learners per shard in each read-only data centre; 0 means 1.
 	LearnersPerCentre int `json:"learnersPerCentre,omitempty"`
-	// Moves is how many may be under way at once; 0 means 2.
+	// Moves limits concurrent moves; 0 means 2.
 	Moves int `json:"moves,omitempty"`
-	// MovesPerNode is how many of them may bring a shard to one node; 0 means 1.
+	// MovesPerNode limits concurrent moves to one node; 0 means 1.
 	MovesPerNode int `json:"movesPerNode,omitempty"`
-	// Grace is how long a lost node keeps its place; 0 means ten minutes.
+	// Grace is how long a node may be lost before its replicas are replaced; 0 means ten minutes.
 	Grace time.Duration `json:"grace,omitempty"`
-	// AutoSplit: a split that is due is begun without an operator.
+	// AutoSplit starts recommended splits automatically.
 	AutoSplit bool `json:"autoSplit,omitempty"`
-	// Origins says where each shard's writes came from lately: any unit, as long as it is
-	// the same for all data centres of a shard. It is measured and not stored.
+	// Origins holds each shard's recent write volume by data centre, in any unit that is consistent within the shard.
+	// It is measured, not stored.
 	Origins map[ShardID]map[string]float64 `json:"-"`
-	// Kept are the nodes that an operator has lately made leaders.
+	// Kept holds the leaders that an operator has recently pinned.
 	Kept map[ShardID]string `json:"-"`
 }
 
-// DefaultVoters is how many voters a shard has where the settings do not say.
+// DefaultVoters is the default for Settings.Voters.
 const DefaultVoters = 3
 
 const (
@@ -165,7 +162,7 @@ const (
 	defaultGrace        = 10 * time.Minute
 )
 
-// Replicas is how many voters a shard has that does not say.
+// Replicas returns the default number of voters per shard.
 func (s Settings) Replicas() int { return cmp.Or(s.Voters, DefaultVoters) }
 
 func (s Settings) withDefaults() Settings {

@@ -7,24 +7,22 @@ import (
 	"time"
 )
 
-// ErrNoNodes: no node can hold a voter.
+// ErrNoNodes is returned when no node can hold a voter.
 var ErrNoNodes = errors.New("placement: no node can take a shard")
 
-// Decision is what Plan found.
+// Decision is the result of [Plan].
 type Decision struct {
-	// Placement is the one that was given, with the moves and the preferred leaders that it
-	// gets now; store it if Changed.
+	// Placement includes the new moves and preferred leaders. The caller should store it if Changed is set.
 	Placement Placement
-	// New are the moves that were added.
+	// New lists the added moves.
 	New []Move
-	// Blocked is what ought to be done and cannot be.
+	// Blocked lists the required changes that are currently impossible.
 	Blocked []Blocked
-	// Changed: Placement differs from what was given.
+	// Changed reports whether Placement differs from the input.
 	Changed bool
 }
 
-// Initial places shards on nodes that hold nothing yet. Plan has no moves for what it
-// returns.
+// Initial places shards on empty nodes. The result is balanced, so [Plan] adds no moves to it.
 func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error) {
 	d := newDraft(shards, nil, nodes, settings, time.Time{})
 	for c, ok := d.next(); ok; c, ok = d.next() {
@@ -41,7 +39,7 @@ func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error)
 	return p, nil
 }
 
-// traffic is how many moves are under way, and towards which nodes.
+// traffic counts pending moves, in total and by target node.
 type traffic struct {
 	moves int
 	to    map[string]int
@@ -52,11 +50,12 @@ func (t *traffic) add(to Server) {
 	t.to[to.Node]++
 }
 
-// Plan says which moves come next and where leaders are preferred. It adds moves until
-// as many are under way as the settings allow; call it again when one is done or a node
-// changed. What matters more comes first: a node that does not know the placement yet, a
-// dead voter, a missing one, a node that drains, learners, merges, spread over data centres, balance.
-// Repairs wait for repairs alone: what is copied for balance may take hours.
+// Plan chooses the next moves and the preferred leaders. It adds moves up to the limits in settings; call it again when
+// a move finishes or a node changes.
+//
+// In order of priority, it handles nodes that do not follow the control group yet, dead voters, missing voters,
+// draining nodes, learners, merges, spread across data centres, and balance. Only other repairs count against the
+// limits for a repair, because a balancing move may take hours.
 func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision {
 	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
 	d.merges = p.Merges
@@ -88,9 +87,9 @@ func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision 
 		d.settled[c.shard] = true
 		if s, _ := d.shard(c.shard); c.add != (Server{}) && !s.Everywhere && under.to[c.add.Node] >= d.settings.MovesPerNode {
 			d.busy[c.add.Node] = true
-			continue // it shall have just this node, and waits for it
+			continue // wait for the best node rather than pick another
 		}
-		s, _ := d.shard(c.shard) // changes are of shards that there are
+		s, _ := d.shard(c.shard) // a change always names a known shard
 		move := Move{
 			ID: next.NextMove, Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason, Started: d.now,
 			Demote: c.remove != (Server{}) && d.role(s.ID, c.remove) == Voter && d.demotes(s, c.remove),
@@ -111,7 +110,7 @@ func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision 
 	return decision
 }
 
-// repairs reports whether a change gives a shard a vote that it lacks, or has to do with what every node needs.
+// repairs reports whether c restores a missing or dead replica, or concerns an Everywhere shard.
 func (d *draft) repairs(c change) bool {
 	s, _ := d.shard(c.shard)
 	if c.remove == (Server{}) {
@@ -120,8 +119,8 @@ func (d *draft) repairs(c change) bool {
 	return s.Everywhere || d.writtenOff(c.remove)
 }
 
-// abandon gives up moves that stand in the way of a repair: with a voter of the shard
-// gone for good, it may not be safe to add one, or to take another away, ever.
+// abandon marks as abandoned the moves whose target is no longer eligible, and those that block a repair. While a voter
+// is permanently gone, it may never be safe to add or remove a different one.
 func (d *draft) abandon(moves []Move) (changed bool) {
 	for i := range moves {
 		m := &moves[i]
@@ -142,9 +141,9 @@ func (d *draft) abandon(moves []Move) (changed bool) {
 	return changed
 }
 
-// mayStillTake reports whether what a move adds can still come to be. A node that joins and
-// is away holds nothing that would have to be copied again, and its move may be in the way
-// of a repair of the control group. That one has followers on nodes that drain too.
+// mayStillTake reports whether the target of m can still receive its replica. A joining node that is down gets no grace
+// period: it has no data worth keeping, and its move may block a repair of the control group. A draining node may still
+// become a learner of the control group.
 func (d *draft) mayStillTake(m Move) bool {
 	n, known := d.node(m.Add)
 	s, _ := d.shard(m.Shard)
@@ -159,7 +158,7 @@ func (d *draft) mayStillTake(m Move) bool {
 	return n.State == Active || n.State == Lost && !d.gone(m.Add)
 }
 
-// next finds the change that matters most.
+// next returns the change with the highest priority.
 func (d *draft) next() (change, bool) {
 	for _, find := range []func() (change, bool){
 		d.follow, d.replaceDead, d.addVoter, d.replaceDraining, d.dropVoter, d.tendLearners, d.align, d.spread,
@@ -187,7 +186,7 @@ func (d *draft) replaceDead() (change, bool) {
 	return d.replaceVoter(d.gone, func(server Server) string { return server.Node + " is lost" })
 }
 
-// replaceDraining also clears data centres that have come to only read.
+// replaceDraining moves a voter off a draining node or out of a read-only data centre.
 func (d *draft) replaceDraining() (change, bool) {
 	leaves := func(server Server) bool { return d.draining(server) || d.onlyReads(d.centre(server)) }
 	return d.replaceVoter(leaves, func(server Server) string {
@@ -198,12 +197,10 @@ func (d *draft) replaceDraining() (change, bool) {
 	})
 }
 
-// replaceVoter finds a voter that must go, and the node that gets its place. A shard
-// that has voters to spare only loses it, the dead first: with them there it may not be
-// safe to take a live one.
+// replaceVoter finds a voter for which must returns true, and a node to replace it. A shard with surplus voters gets no
+// replacement. Dead voters go first, because removing a live one may be unsafe while they remain.
 func (d *draft) replaceVoter(must func(Server) bool, reason func(Server) string) (change, bool) {
 	for _, s := range d.open() {
-		// Servers whose votes do not count now come first.
 		var dead, live []Server
 		for _, server := range d.with(s.ID, Voter) {
 			if d.dead(server) {
@@ -245,8 +242,8 @@ func (d *draft) addVoter() (change, bool) {
 	return change{}, false
 }
 
-// dropVoter takes a voter too many: one that does not answer, and else one of the data centre
-// that has most, there from the fullest node.
+// dropVoter removes a surplus voter. It prefers dead voters, then the data centre with the most voters, then the
+// fullest node.
 func (d *draft) dropVoter() (change, bool) {
 	for _, s := range d.open() {
 		voters := d.with(s.ID, Voter)
@@ -270,7 +267,7 @@ func (d *draft) dropVoter() (change, bool) {
 	return change{}, false
 }
 
-// unmet says what is wanted of the shards and cannot be had from these nodes.
+// unmet lists the requirements that the current nodes cannot satisfy.
 func (d *draft) unmet() (blocked []Blocked) {
 	for _, s := range d.shards {
 		voters := d.with(s.ID, Voter)
@@ -282,7 +279,7 @@ func (d *draft) unmet() (blocked []Blocked) {
 			blocked = append(blocked, Blocked{Shard: s.ID, Reason: reason})
 		}
 		if len(voters) > d.wanted(s) {
-			continue // the one that must go needs no successor
+			continue // a surplus voter needs no successor
 		}
 		for _, server := range voters {
 			_, free := d.target(s, server)

@@ -32,8 +32,7 @@ func TestInitialIsEvenAndSpread(t *testing.T) {
 	})
 }
 
-// TestScaleOutMovesLittle: a new data centre or node takes its share, and no replica
-// moves between old nodes for it.
+// A new data centre or node receives its share without any move between existing nodes.
 func TestScaleOutMovesLittle(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := newNodes(evenCentres(t)...)
@@ -53,8 +52,7 @@ func TestScaleOutMovesLittle(t *testing.T) {
 	})
 }
 
-// TestPlantedSteps: the simulation sees each way of changing a group that costs it its
-// majority.
+// The simulation detects each injected bug that costs a group its quorum.
 func TestPlantedSteps(t *testing.T) {
 	plants := map[string]func(Step, Move, Group) Step{
 		"removes before it promotes": func(s Step, m Move, g Group) Step {
@@ -104,7 +102,7 @@ func TestALostNodeKeepsItsPlaceForTheGrace(t *testing.T) {
 	}
 }
 
-// What a lost node held is replaced at once, also while a shard is copied for balance: that may take hours.
+// A lost node's replicas are replaced even during a balancing move, which may take hours.
 func TestRepairsDoNotWaitForBalance(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(6), Settings{})
 	w.nodes = newNodes("a", "b", "c", "a")
@@ -121,9 +119,9 @@ func TestRepairsDoNotWaitForBalance(t *testing.T) {
 	w.sound()
 }
 
-// A voter that hears nothing of its shard, and answers, holds up what moves there. To drain it must help all the same.
+// A voter that is up but receives no log blocks the shard's moves. Draining it must unblock them.
 func TestAVoterThatHearsNothingCanBeDrained(t *testing.T) {
-	for rounds := range 8 { // the move may have come to any of its steps
+	for rounds := range 8 { // try each step of the move
 		w := newWorld(t, newNodes("a", "a", "a", "a", "a"), newShards(1), Settings{})
 		voters := votersOf(*w.groups[1])
 		drain := func(s Server) { w.set(s.Node, func(n *Node) { n.State = Draining }) }
@@ -160,7 +158,7 @@ func TestLeadersStandNearTheirWriters(t *testing.T) {
 	}
 }
 
-// A leader stays where an operator wants it, far from the writers and with many others, unless that one may not lead.
+// An eligible pinned leader overrides both write locality and balance.
 func TestLeadersStayWhereAnOperatorWantsThem(t *testing.T) {
 	settings := Settings{Origins: map[ShardID]map[string]float64{}, Kept: map[ShardID]string{}}
 	for id := range ShardID(5) {
@@ -179,7 +177,7 @@ func TestLeadersStayWhereAnOperatorWantsThem(t *testing.T) {
 	}
 }
 
-// TestLeadersDoNotWander: shares that go up and down around a border shift nobody.
+// Write shares that fluctuate around the threshold do not move leaders.
 func TestLeadersDoNotWander(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(5), Settings{})
 	w.settle()
@@ -231,7 +229,7 @@ func TestReadingCentresHaveLearners(t *testing.T) {
 	}
 }
 
-// The last node of a data centre that only reads can be drained too.
+// The last node of a read-only data centre can be drained.
 func TestTheLastReaderDrains(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c", "reads"), newShards(2), Settings{ReadingCentres: []string{"reads"}})
 	w.set("n04", func(n *Node) { n.State = Draining })
@@ -242,7 +240,7 @@ func TestTheLastReaderDrains(t *testing.T) {
 	}
 }
 
-// Shards that are getting more voters are repaired all the same when one of theirs is lost.
+// A shard that loses a voter while gaining others is still repaired.
 func TestAShardThatGrowsIsRepaired(t *testing.T) {
 	for name, shards := range map[string]int{"one shard": 1, "more than may move at once": 6} {
 		t.Run(name, func(t *testing.T) {
@@ -265,14 +263,13 @@ func TestAShardThatGrowsIsRepaired(t *testing.T) {
 	}
 }
 
-// A shard that is about to lose a replica, and cannot while another one's node is away, is repaired
-// all the same when that is lost for good.
+// A shard whose pending removal is blocked by an unreachable voter is repaired once that voter is permanently lost.
 func TestAShardThatShrinksIsRepaired(t *testing.T) {
 	n := func(i int) Server { return Server{fmt.Sprintf("n%02d", i), "a"} }
 	for name, c := range map[string]struct {
 		voters int
 		move   Move
-		steps  int // that are done before
+		steps  int // steps completed before the failure
 	}{
 		"one only goes":               {3, Move{Remove: n(1)}, 0},
 		"one goes, its successor has": {2, Move{Remove: n(1), Add: n(4), As: Voter}, 3},
@@ -300,8 +297,7 @@ func TestAShardThatShrinksIsRepaired(t *testing.T) {
 	}
 }
 
-// Of two voters that drain the dead one goes first: the other cannot, as long as that is there, and
-// was tried for ever.
+// Of two draining voters, the dead one must leave first, because the live one cannot leave safely until then.
 func TestAShardWithVotersToSpareDrains(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c", "d", "e"), []Shard{{ID: 1, High: 4095}}, Settings{Voters: 5})
 	w.settings.Voters = 3
@@ -315,8 +311,8 @@ func TestAShardWithVotersToSpareDrains(t *testing.T) {
 	}
 }
 
-// Of four voters one is lost and leaves for its successor, and another is lost before that has a
-// vote: with three votes of which one is gone, a fourth is never safe, and the second is repaired first.
+// One of four voters is lost and removed, and a second is lost before the successor is promoted. With one of three
+// voters dead, adding a fourth is unsafe, so the second loss is repaired first.
 func TestAShardThatLosesTwoInTurnIsRepaired(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c", "d", "e", "f"), []Shard{{ID: 1, High: 4095}}, Settings{Voters: 4})
 	lose := func(id string) {
@@ -335,8 +331,7 @@ func TestAShardThatLosesTwoInTurnIsRepaired(t *testing.T) {
 	}
 }
 
-// Of four voters, of which one is too many and one does not answer, that one goes: with three that
-// answer the shard goes on when it loses another.
+// When four voters shrink to three, the unreachable one is removed, so that the shard tolerates another failure.
 func TestAVoterTooManyIsTheDeadOne(t *testing.T) {
 	w := newWorld(t, newNodes("a", "a", "b", "c"), []Shard{{ID: 1, High: 4095}}, Settings{Voters: 4})
 	w.settings.Voters = 3
@@ -378,8 +373,8 @@ func TestWhatCannotBeDoneIsSaid(t *testing.T) {
 	}
 }
 
-// A node that was lost while it took a voter's place leaves a voter too many. No node need take its place, and all that
-// could have one already.
+// A node that is lost while replacing a voter leaves a surplus voter, which is removed even though no node is free to
+// replace it.
 func TestAVoterTooManyNeedsNoSuccessor(t *testing.T) {
 	nodes := newNodes("a", "b", "c", "a")
 	w := newWorld(t, nodes[:3], newShards(1), Settings{})
@@ -393,7 +388,7 @@ func TestAVoterTooManyNeedsNoSuccessor(t *testing.T) {
 	}
 }
 
-// A data centre that is emptied may go before that is done: nobody waits for its nodes to come back.
+// Draining nodes that die are replaced without a grace period.
 func TestNodesThatDrainAndDieAreReplaced(t *testing.T) {
 	w := newWorld(t, newNodes("a", "a", "b", "b", "c", "c", "c"), newShards(3), Settings{Voters: 5})
 	for _, id := range []string{"n01", "n02"} {

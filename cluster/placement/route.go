@@ -7,41 +7,39 @@ import (
 	"strings"
 )
 
-// Route says where a slot is held and how a call that arrives at a node gets there. It
-// marshals to JSON for scripts.
+// Route describes where a slot is stored and how requests reach it from a given node. It marshals to JSON for scripts.
 type Route struct {
 	Slot  uint16  `json:"slot"`
 	Shard ShardID `json:"shard"`
 	Low   uint16  `json:"low"`
 	High  uint16  `json:"high"`
-	// Leader is the node that leads, or "" when nobody does.
+	// Leader is the leader's node ID, or "" if there is no leader.
 	Leader string `json:"leader"`
-	// From is the node at which the call arrives.
+	// From is the node that receives the request.
 	From     string     `json:"from"`
-	Replicas []Standing `json:"replicas"` // by data centre
-	// Alive of Voters answer.
+	Replicas []Standing `json:"replicas"` // sorted by data centre
+	// Alive is the number of reachable voters.
 	Alive  int `json:"alive"`
 	Voters int `json:"voters"`
-	// Move is the shard's move that is under way, if there is one.
+	// Move is the shard's pending move, if any.
 	Move *MoveStatus `json:"move,omitempty"`
-	// Linearizable, Bounded and Write say the hops of the two kinds of reads and of a write.
+	// Linearizable, Bounded and Write describe the path of each kind of request.
 	Linearizable string `json:"linearizable"`
 	Bounded      string `json:"bounded"`
 	Write        string `json:"write"`
 }
 
-// Standing is a replica with where it stands.
+// Standing describes a replica's location and health.
 type Standing struct {
 	Node       string `json:"node"`
 	DataCentre string `json:"dataCentre"`
 	Role       Role   `json:"role"`
 	Up         bool   `json:"up"`
-	// Former: the node runs under another incarnation now. This replica never answers again.
+	// Former means that the node now has a different incarnation, so this replica is permanently gone.
 	Former bool `json:"former,omitempty"`
 }
 
-// Explain returns the route of a slot from a node; not ok means that no shard of the
-// placement holds the slot.
+// Explain returns the route from a node to a slot. It returns false if no shard owns the slot.
 func Explain(p Placement, nodes []Node, groups []Group, slot uint16, from string) (_ Route, ok bool) {
 	i := slices.IndexFunc(p.Shards, func(s Shard) bool { return s.Low <= slot && slot <= s.High })
 	if i < 0 {
@@ -68,7 +66,7 @@ func Explain(p Placement, nodes []Node, groups []Group, slot uint16, from string
 	return r, true
 }
 
-// standings says where a group's replicas stand.
+// standings describes each replica of g.
 func standings(g Group, nodes []Node) (found []Standing) {
 	for _, replica := range g.Servers {
 		standing := Standing{Node: replica.Server.Node, Role: replica.Role}
@@ -82,8 +80,8 @@ func standings(g Group, nodes []Node) (found []Standing) {
 	return found
 }
 
-// hops follows the rules of reads and writes: a leader asks a majority for its term, a
-// follower asks the leader for V, and what is nowhere near is forwarded once.
+// hops fills in the request paths. A leader confirms its term with a quorum, a follower gets the visible index from the
+// leader, and a node without a replica forwards the request once.
 func (r *Route) hops(centre string) {
 	led := slices.IndexFunc(r.Replicas, func(s Standing) bool { return s.Node == r.Leader && s.Up })
 	nearest, held := r.nearest(centre)
@@ -114,8 +112,8 @@ func (r *Route) hops(centre string) {
 	}
 }
 
-// nearest is the node itself, or a replica in its data centre, or the leader, or any.
-// Routing goes by measured round trips; without them this is the best that can be said.
+// nearest picks a live replica: the local one, one in the same data centre, the leader, or any other, in that order.
+// This approximates real routing, which uses measured round-trip times.
 func (r *Route) nearest(centre string) (best Standing, found bool) {
 	rank := func(s Standing) int {
 		switch {
@@ -138,7 +136,7 @@ func (r *Route) nearest(centre string) (best Standing, found bool) {
 
 func (s Standing) name() string { return fmt.Sprintf("%s (%s)", s.Node, s.DataCentre) }
 
-// Text renders the route for people.
+// Text formats the route for display.
 func (r Route) Text() string {
 	var b strings.Builder
 	held := fmt.Sprintf("shard %d (slots %d-%d)", r.Shard, r.Low, r.High)

@@ -11,8 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// world carries moves out one step at a time, as raft's groups would, and holds every
-// state to the rules.
+// world simulates the raft groups. It executes moves step by step and checks the invariants after each step.
 type world struct {
 	t         rapid.TB
 	placement Placement
@@ -21,11 +20,11 @@ type world struct {
 	groups    map[ShardID]*Group
 	now       time.Time
 	moves     int
-	// carelessly plants a bug: a way to change steps before they are carried out.
+	// If set, carelessly injects a bug by altering each step before it runs.
 	carelessly func(Step, Move, Group) Step
 	broken     string
-	// deaf are the servers that run and that no leader reaches; heard is what each has heard last. Both nil: all is
-	// heard at once.
+	// deaf holds the running servers that no leader can reach, and heard holds each server's latest configuration. If
+	// both are nil, replication is instant.
 	deaf  map[Server]bool
 	heard map[ShardID]map[Server]heard
 }
@@ -104,7 +103,7 @@ func (w *world) set(id string, edit func(*Node)) {
 	w.elect()
 }
 
-// quorate: a majority of the voters is live.
+// quorate reports whether a majority of the voters is live.
 func quorate(g Group, live func(Server) bool) bool {
 	voters, alive := 0, 0
 	for _, r := range g.Servers {
@@ -118,7 +117,7 @@ func quorate(g Group, live func(Server) bool) bool {
 	return alive >= majority(voters)
 }
 
-// step carries out one step of a move, and says whether there was one.
+// step executes one step of a move and reports whether it made progress.
 func (w *world) step(m Move) bool {
 	g := w.groups[m.Shard]
 	step := m.Next(*g, w.nodes)
@@ -126,7 +125,7 @@ func (w *world) step(m Move) bool {
 		step = w.carelessly(step, m, *g)
 	}
 	if !quorate(*g, w.hears) || w.deaf[step.Server] && (step.Kind == AddLearner || step.Kind == CatchUp) {
-		return false // nobody can change the group, or the learner gets nothing
+		return false // the group cannot be changed, or the learner is unreachable
 	}
 	before := votersOf(*g)
 	set := func(s Server, role Role) {
@@ -140,7 +139,7 @@ func (w *world) step(m Move) bool {
 	switch step.Kind {
 	case AddLearner:
 		if !w.knowsPlacement(g.Shard, step.Server) {
-			return false // it opens nothing that it does not know to be its own
+			return false // a node opens a replica only once it knows the placement
 		}
 		set(step.Server, Learner)
 		g.Holding = append(slices.Clone(g.Holding), step.Server)
@@ -173,14 +172,13 @@ func (w *world) step(m Move) bool {
 	return step.Kind != Hold && step.Kind != Done
 }
 
-// check: the group has a majority, and would have one after one death of a node of the
-// move, if it has lost nobody else.
+// check verifies that the group has a quorum and, if otherwise healthy, would keep it if a node of the move failed.
 func (w *world) check(g Group, m Move) {
 	if !quorate(g, w.live) {
 		w.broken = cmp.Or(w.broken, fmt.Sprintf("shard %d has no majority: %v", g.Shard, g.Servers))
 	}
 	if len(votersOf(g)) < 3 || !w.healthy(g, m.Remove) {
-		return // two voters survive no death, whatever is done, and three no second one
+		return // two voters tolerate no failure, and three tolerate only one
 	}
 	for _, dead := range []Server{m.Add, m.Remove} {
 		if !w.live(dead) {
@@ -192,7 +190,7 @@ func (w *world) check(g Group, m Move) {
 	}
 }
 
-// healthy: all voters are live but for one that may be dead.
+// healthy reports whether all voters other than but are live.
 func (w *world) healthy(g Group, but Server) bool {
 	return !slices.ContainsFunc(votersOf(g), func(s Server) bool { return s != but && !w.live(s) })
 }
@@ -206,7 +204,7 @@ func votersOf(g Group) (voters []Server) {
 	return voters
 }
 
-// round plans, carries out one step of each move and tells the control group.
+// round plans, executes one step of each move, and observes the result.
 func (w *world) round() (quiet bool) {
 	d := Plan(w.placement, w.nodes, w.settings, w.now)
 	again := Plan(w.placement, w.nodes, w.settings, w.now)
@@ -230,7 +228,7 @@ func (w *world) round() (quiet bool) {
 	return quiet
 }
 
-// settle goes on until nothing changes any more.
+// settle runs rounds until nothing changes.
 func (w *world) settle() {
 	w.t.Helper()
 	const limit = 3000
@@ -263,8 +261,7 @@ func votes(p Placement) map[string]int {
 	return count
 }
 
-// spreadOut: no data centre has two more of a shard's voters than another with a node
-// to spare has.
+// spreadOut checks that no data centre has two more of a shard's voters than another that has a free node.
 func spreadOut(t rapid.TB, w *world) {
 	t.Helper()
 	for _, s := range w.placement.Shards {
@@ -287,7 +284,7 @@ func spreadOut(t rapid.TB, w *world) {
 	}
 }
 
-// evenBy: the most and the least among the nodes differ by one at most.
+// evenBy checks that the nodes' counts differ by at most one.
 func evenBy(t rapid.TB, what string, count map[string]int, nodes []Node) {
 	t.Helper()
 	least, most := 1<<30, 0
@@ -335,13 +332,13 @@ func TestPlanCompletesWhatHappensToNodes(t *testing.T) {
 	})
 }
 
-// knowsPlacement: a server opens replicas of other shards only when it follows the control group.
+// knowsPlacement reports whether s can open the shard. For a data shard, s must follow the control group.
 func (w *world) knowsPlacement(shard ShardID, s Server) bool {
 	control := w.groups[0]
 	return shard == 0 || control == nil || slices.ContainsFunc(control.Servers, func(r Replica) bool { return r.Server == s })
 }
 
-// happen lets one thing happen that leaves every group its majority.
+// happen applies a random event that leaves every group a quorum.
 func (w *world) happen(t *rapid.T) {
 	id := rapid.SampledFrom(w.nodes).Draw(t, "node").ID
 	switch rapid.SampledFrom([]string{"add", "drain", "remove", "die", "back", "wiped"}).Draw(t, "event") {
@@ -372,7 +369,7 @@ func (w *world) happen(t *rapid.T) {
 	}
 }
 
-// unlessFatal undoes what would take a group's majority: no placement can help then.
+// unlessFatal edits a node, unless that would cost a group its quorum, which placement cannot repair.
 func (w *world) unlessFatal(id string, edit func(*Node)) {
 	before := w.nodes
 	w.set(id, edit)
@@ -385,7 +382,7 @@ func (w *world) unlessFatal(id string, edit func(*Node)) {
 	}
 }
 
-// bare: what drains or is gone holds no vote, as far as there are nodes for it.
+// bare checks that no draining or lost node is a voter while a replacement is available.
 func (w *world) bare() {
 	for _, g := range w.groups {
 		room := 0
@@ -412,7 +409,7 @@ func leads(p Placement) map[string]int {
 	return count
 }
 
-// leadable are the nodes that could lead anything, if that is all shards for each.
+// leadable returns the eligible leaders, provided that each can lead every shard.
 func leadable(w *world) (nodes []Node) {
 	for _, n := range w.nodes {
 		all := true

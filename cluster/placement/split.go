@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// Split is a shard that is to give the upper half of its slots to a new one. It says what shall be; how far it has come is read
+// Split is a plan to hand the upper half of a shard's slots to a new shard. Progress is not recorded here but derived
 // from the shard's state.
 type Split struct {
 	Shard ShardID `json:"shard"`
-	// Generation is the shard's before the split.
+	// Generation is the shard's generation before the split.
 	Generation uint32 `json:"generation"`
-	// New is the number of the new shard. No number is given twice.
+	// New is the ID of the new shard. IDs are never reused.
 	New ShardID `json:"new"`
 	// Reason is shown to operators.
 	Reason string `json:"reason"`
@@ -22,10 +22,10 @@ type Split struct {
 	Started time.Time `json:"started"`
 }
 
-// MaxShard is the highest number that a shard can have.
+// MaxShard is the highest valid shard ID.
 const MaxShard = 1023
 
-// SplitOf returns the split of a shard that is under way.
+// SplitOf returns the shard's pending split, if any.
 func (p Placement) SplitOf(id ShardID) (Split, bool) {
 	i := slices.IndexFunc(p.Splits, func(s Split) bool { return s.Shard == id })
 	if i < 0 {
@@ -34,7 +34,7 @@ func (p Placement) SplitOf(id ShardID) (Split, bool) {
 	return p.Splits[i], true
 }
 
-// WithSplit returns the placement with a split of one of its shards, or why there can be none.
+// WithSplit returns p with a split of the shard added, or an error if the shard cannot be split.
 func (p Placement) WithSplit(id ShardID, reason string, now time.Time) (Placement, Split, error) {
 	s, _ := p.Shard(id)
 	split := Split{Shard: id, Generation: s.Generation, New: p.Retired + 1, Reason: reason, Started: now}
@@ -62,8 +62,8 @@ func (p Placement) WithSplit(id ShardID, reason string, now time.Time) (Placemen
 	return p, split, nil
 }
 
-// ObserveSlots returns the placement with the splits and merges that were made. shards say which slots all shards have, none in an
-// earlier generation than the placement knows. A new shard has the servers of the one that had its slots, until its own leader is observed.
+// ObserveSlots returns p updated with completed splits and merges. shards must give the slot range of every shard, in a
+// generation no older than the one in p. A new shard inherits its parent's replicas until its own leader is observed.
 func (p Placement) ObserveSlots(shards []Shard) (_ Placement, changed bool) {
 	next := p.clone()
 	for _, s := range shards {
@@ -101,19 +101,20 @@ func (p Placement) ObserveSlots(shards []Shard) (_ Placement, changed bool) {
 	return next, true
 }
 
-// Unobserved reports whether a split has made the shard and its own leader has not said yet who its servers are.
+// Unobserved reports whether the shard was created by a split and its leader has not yet reported a configuration.
 func (s Shard) Unobserved() bool { return s.Generation > 0 && s.Configured == 0 }
 
-// When a split is due, by the bytes that a shard's records take on its leader's disk.
+// Split thresholds, as the size of a shard on its leader's disk.
 const (
-	// largeBytes is about two million people. A replica that is lost takes minutes to copy from there on.
+	// largeBytes is about two million patients. From this size on, replacing a lost replica takes minutes.
 	largeBytes = 4 << 30
-	// worthBytes is the least that is split to give each node a shard to lead.
+	// worthBytes is the minimum size for a split whose purpose is to give every node a shard to lead.
 	worthBytes = 256 << 20
 )
 
-// DueSplit returns the shard that ought to be split next, and why; "" when none ought to. That is the largest, if it is large or
-// if there are nodes that have no shard to lead. None is due while a split or a merge is under way.
+// DueSplit returns the shard that should be split next, with a reason that is empty if there is none. It picks the
+// largest shard, if that exceeds the size threshold or some node has no shard to lead. No split is due while a split or
+// merge is in progress.
 func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ ShardID, reason string) {
 	var largest Group
 	for _, g := range groups {
@@ -141,7 +142,7 @@ func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ 
 	return 0, ""
 }
 
-// WithDueSplit returns the placement with the split that is due, where the settings ask for that and no replica is being moved.
+// WithDueSplit adds the split that DueSplit recommends, if AutoSplit is set and no move is pending.
 func (p Placement) WithDueSplit(groups []Group, nodes []Node, settings Settings, now time.Time) (_ Placement, begun bool) {
 	id, reason := p.DueSplit(groups, nodes, settings)
 	if reason == "" || !settings.AutoSplit || len(p.Moves) > 0 {

@@ -7,13 +7,11 @@ import (
 	"time"
 )
 
-// Status is all that an operator is shown of a cluster. It marshals to JSON for
-// scripts.
+// Status describes a cluster for operators. It marshals to JSON for scripts.
 type Status struct {
-	// At is when it was taken, in cluster time.
+	// At is the cluster time of the report.
 	At time.Time `json:"at"`
-	// From is the node that says so, "" when nobody noted it: nodes that are cut off from
-	// each other see different clusters.
+	// From, if set, is the reporting node. Partitioned nodes have different views of the cluster.
 	From    string        `json:"from,omitempty"`
 	Version uint64        `json:"placementVersion"`
 	Nodes   []NodeStatus  `json:"nodes"`
@@ -21,25 +19,25 @@ type Status struct {
 	Moves   []MoveStatus  `json:"moves"`
 	Splits  []SplitStatus `json:"splits,omitempty"`
 	Merges  []MergeStatus `json:"merges,omitempty"`
-	// Replicas is how many voters each shard shall have.
+	// Replicas is the desired number of voters per shard.
 	Replicas int       `json:"replicas"`
 	Blocked  []Blocked `json:"blocked"`
-	// Problems are what an operator should know, worst first.
+	// Problems is sorted by decreasing severity.
 	Problems []Problem `json:"problems"`
-	// Healthy: every shard takes writes and would after one failure more, as far as it
-	// ever could, and every node that holds any of them answers and can write.
+	// Healthy means that every shard accepts writes and has its full fault tolerance, and that every node with a
+	// replica is reachable and writable.
 	Healthy bool `json:"healthy"`
-	// Settled: no move, split or merge is under way, and no move is due.
+	// Settled means that no move, split or merge is in progress and no move is due.
 	Settled bool `json:"settled"`
-	// Backups says how old the newest backup is; nil where the node does not say.
+	// Backups is nil if the node does not report on backups.
 	Backups *Backups `json:"backups,omitempty"`
 }
 
-// NodeStatus is a node with what it holds.
+// NodeStatus is a node with its health and replica counts.
 type NodeStatus struct {
 	Node
 	Up bool `json:"up"`
-	// Replaces is when a lost node's places are given away, in cluster time.
+	// Replaces is the cluster time at which a lost node's replicas will be replaced.
 	Replaces time.Time `json:"replaces,omitzero"`
 	Leads    int       `json:"leads"`
 	Votes    int       `json:"votes"`
@@ -50,41 +48,41 @@ type NodeStatus struct {
 // ShardStatus is a shard with its replicas.
 type ShardStatus struct {
 	Shard
-	// Leader is the node that leads, or "" when nobody does.
+	// Leader is the leader's node ID, or "" if there is no leader.
 	Leader string `json:"leader"`
 	// Preferred is the node that should lead.
 	Preferred string `json:"preferred"`
-	// Replicas are in raft's configuration, voters first.
+	// Replicas lists the members of the raft configuration, voters first.
 	Replicas []Standing `json:"replicas"`
-	// Alive is how many voters answer.
+	// Alive is the number of reachable voters.
 	Alive int `json:"alive"`
 }
 
-// MoveStatus is a move with what it needs now.
+// MoveStatus is a move with its next step.
 type MoveStatus struct {
 	Move
 	Step Step `json:"step"`
 }
 
-// SplitStatus is a split with what it waits for; "" while it goes on.
+// SplitStatus is a split with the reason why it is waiting, if it is.
 type SplitStatus struct {
 	Split
 	Waits string `json:"waits,omitempty"`
 }
 
-// MergeStatus is a merge with what it waits for; "" while it goes on.
+// MergeStatus is a merge with the reason why it is waiting, if it is.
 type MergeStatus struct {
 	Merge
 	Waits string `json:"waits,omitempty"`
 }
 
-// Describe makes the status of a placement. Groups are what the shards' leaders say; a
-// shard without one is shown as the placement has it.
+// Describe builds the cluster status. groups holds the reports of the shard leaders; a shard without a report is
+// described from p.
 func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now time.Time) Status {
 	d := Plan(p, nodes, settings, now)
 	s := Status{
 		At: now, Version: p.Version, Replicas: settings.Replicas(), Settled: len(p.Moves)+len(d.New)+len(p.Splits)+len(p.Merges) == 0,
-		// Empty lists, and not null, for scripts.
+		// Scripts expect empty JSON arrays rather than null.
 		Blocked: append([]Blocked{}, d.Blocked...), Moves: []MoveStatus{},
 	}
 	leads := map[string]int{}
@@ -129,16 +127,15 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 	return s
 }
 
-// MayChange reports whether what is blocked now may go on without an operator: moves are under way, or a node other than
-// the given one could take replicas if it answered or had room.
+// MayChange reports whether a blocked change might proceed without operator action: either the cluster has not settled,
+// or a node other than without could accept replicas once it is reachable and has disk space.
 func (s Status) MayChange(without string) bool {
 	return !s.Settled || slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool {
 		return n.ID != without && (n.State == Lost || n.State == Active && !(n.Up && !n.Busy.ReadOnly))
 	})
 }
 
-// groupOf is what is known of a shard's group: what its leader says, or else what the
-// placement has.
+// groupOf returns the leader's report for a shard, falling back to the replicas in p.
 func groupOf(p Placement, groups []Group, shard ShardID) Group {
 	i := slices.IndexFunc(groups, func(g Group) bool { return g.Shard == shard })
 	if i < 0 {
@@ -159,7 +156,7 @@ func (s ShardStatus) with(role Role) (found []Standing) {
 	return found
 }
 
-// served: a leader that answers has a majority. What lacks either takes no writes.
+// served reports whether the shard can accept writes, which needs a live leader and a live quorum.
 func (s ShardStatus) served() bool {
 	led := slices.ContainsFunc(s.Replicas, func(r Standing) bool { return r.Node == s.Leader && r.Up && r.Role == Voter })
 	return led && s.Alive >= majority(s.Voters())
@@ -183,8 +180,8 @@ func (s Status) Shard(id ShardID) (ShardStatus, bool) {
 	return s.Shards[i], true
 }
 
-// Held lists the shards of which a node holds a replica that another must get before it
-// can go. That it follows a shard that is everywhere binds nobody.
+// Held lists the shards that must be moved off a node before it can be removed. Learners of Everywhere shards do not
+// count.
 func (s Status) Held(node string) (held []ShardID) {
 	for _, shard := range s.Shards {
 		if slices.ContainsFunc(shard.Replicas, func(r Standing) bool {
@@ -196,19 +193,18 @@ func (s Status) Held(node string) (held []ShardID) {
 	return held
 }
 
-// Loss is what the end of a node means for one shard that it votes for.
+// Loss describes the effect on one shard of permanently losing one of its voters.
 type Loss struct {
 	Shard ShardID `json:"shard"`
-	// Alive of Voters answer without the node.
+	// Alive is the number of reachable voters that would remain.
 	Alive  int `json:"alive"`
 	Voters int `json:"voters"`
-	// Stops: those that answer are no majority, so the shard takes no writes, and nobody can
-	// be put in the node's place. With Alive 0 what was written is gone as well.
+	// Stops means that no quorum would remain, so the shard could neither accept writes nor replace the voter. If Alive
+	// is 0, its data would be lost too.
 	Stops bool `json:"stops"`
 }
 
-// Losses says what is lost if a node never comes back. Voters that do not answer now
-// are not counted on.
+// Losses returns the effects of permanently losing a node. It assumes that unreachable voters stay down.
 func (s Status) Losses(node string) (losses []Loss) {
 	for _, shard := range s.Shards {
 		voters, alive := shard.with(Voter), 0

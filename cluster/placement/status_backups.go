@@ -2,15 +2,15 @@ package placement
 
 import "time"
 
-// Backups is what a status says of backups, in cluster time.
+// Backups reports how recent the backups are, in cluster time.
 type Backups struct {
-	// Last is the moment of the last good backup; zero where none was taken.
+	// Last is the time of the last successful backup, or zero if there is none.
 	Last time.Time `json:"last,omitzero"`
-	// Restorable is the newest moment that the archive has; zero unless the log is shipped.
+	// Restorable is the latest point in time that can be restored. It is zero without log shipping.
 	Restorable time.Time `json:"restorable,omitzero"`
 }
 
-// line is the line of the status, with its end.
+// line returns the status line about backups, including the newline.
 func (b *Backups) line(now time.Time) string {
 	switch {
 	case b == nil:

@@ -7,34 +7,32 @@ import (
 	"time"
 )
 
-// Severity is how much a problem asks of whoever is on call.
+// Severity is the urgency of a [Problem].
 type Severity string
 
 // The severities, worst first.
 const (
-	// Outage: something takes no writes now. Get up.
+	// Outage means that a shard cannot accept writes. It needs immediate action.
 	Outage Severity = "outage"
-	// Risk: everything works, and one failure more might change that, or something that was
-	// asked for cannot be done.
+	// Risk means that another failure might cause an outage, or that a requested change is blocked.
 	Risk Severity = "risk"
-	// Note: good to know, and nothing to do at night.
+	// Note is informational and not urgent.
 	Note Severity = "note"
 )
 
-// Problem is one thing an operator should know, in words that stand alone.
+// Problem is a self-contained message for the operator.
 type Problem struct {
 	Severity Severity `json:"severity"`
-	// Shards are those it is about; none when it is about a node.
+	// Shards lists the affected shards. It is empty for a problem with a node.
 	Shards []ShardID `json:"shards,omitempty"`
-	// Node is the node it is about, or "".
+	// Node is the affected node, if any.
 	Node string `json:"node,omitempty"`
 	Text string `json:"text"`
 }
 
-// problems says what is the matter, worst first. What many shards share is said once: a
-// lost node of a hundred shards is one line and not a hundred.
+// problems lists the cluster's problems, worst first. A problem that many shards share is reported once.
 func (s Status) problems() []Problem {
-	if len(s.Shards) == 0 { // after a loss of power it may be the first that is up, and know nothing of the others
+	if len(s.Shards) == 0 { // for example, the first node to restart after a power failure
 		return []Problem{{Severity: Outage, Text: "which nodes and shards there are is not known here yet: the node waits for a majority of the control group"}}
 	}
 	found := append([]Problem{}, s.shardProblems()...)
@@ -56,7 +54,7 @@ func sortProblems(found []Problem) {
 	})
 }
 
-// Notice adds problems that a placement does not tell.
+// Notice adds problems that cannot be derived from the placement.
 func (s *Status) Notice(found ...Problem) {
 	s.Problems = append(s.Problems, found...)
 	sortProblems(s.Problems)
@@ -90,8 +88,8 @@ func (s Status) shardProblems() []Problem {
 	return g.problems()
 }
 
-// awaited returns the node that is about to give a shard a vote that it lacks: a dead voter has left before its
-// successor comes, and copying may take hours.
+// awaited returns the node that is about to replace a missing voter of the shard. A dead voter is removed before its
+// successor is promoted, so the shard may be short of a voter for a long time.
 func (s Status) awaited(shard ShardStatus) (node string, found bool) {
 	i := slices.IndexFunc(s.Moves, func(m MoveStatus) bool { return m.Shard == shard.ID })
 	if i < 0 || s.Moves[i].As != Voter {
@@ -104,15 +102,14 @@ func (s Status) awaited(shard ShardStatus) (node string, found bool) {
 	return m.Add.Node, !votes(m.Add.Node) && !votes(m.Remove.Node)
 }
 
-// saying is what is said about a shard or several: the verb for one and for many, and
-// the rest.
+// saying is a problem text without its subject: the singular and plural verbs, and the rest of the sentence.
 type saying struct {
 	severity        Severity
 	node            string
 	one, many, rest string
 }
 
-// grouping collects what several shards have in common.
+// grouping groups shards that have the same problem.
 type grouping struct {
 	said   []saying
 	shards [][]ShardID
@@ -141,7 +138,7 @@ const maxNamed = 12
 
 func shardNames(ids []ShardID) string {
 	const control = "the control group"
-	if len(ids) > 0 && ids[0] == 0 { // where the order of shards has it
+	if len(ids) > 0 && ids[0] == 0 { // ids is sorted, so the control group comes first
 		if len(ids) == 1 {
 			return control
 		}
@@ -180,8 +177,7 @@ func verb(n int, one, many string) string {
 	return many
 }
 
-// centreProblems says which data centres are gone as a whole: somebody should look at
-// links and power, and not at nodes.
+// centreProblems reports data centres in which every node is down, which suggests a network or power failure.
 func (s Status) centreProblems() (found []Problem) {
 	total, up := map[string]int{}, map[string]int{}
 	var centres []string
@@ -254,7 +250,7 @@ func (s Status) blockedProblems() []Problem {
 		switch {
 		case b.Server.Node != "":
 			g.add(b.Shard, saying{Risk, b.Server.Node, "is", "are", "stuck with " + b.Server.Node + ": " + b.Reason})
-		case len(s.Nodes) == 1: // as it was set up
+		case len(s.Nodes) == 1: // a single-node cluster is intentional
 			g.add(b.Shard, saying{Note, "", "has", "have", b.Reason})
 		default:
 			g.add(b.Shard, saying{Risk, "", "has", "have", b.Reason})
@@ -282,8 +278,8 @@ func (s Status) heldMoves() (found []Problem) {
 	return found
 }
 
-// buildProblems notes that builds are mixed: wanted in a rolling upgrade, and after it
-// the sign of a node that was forgotten.
+// buildProblems reports mixed releases. They are normal during a rolling upgrade, but afterwards indicate a missed
+// node.
 func (s Status) buildProblems() []Problem {
 	on := map[string][]string{}
 	var builds []string

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What is the matter is said once, worst first, whatever befalls the nodes.
+// Each problem is reported once, worst first.
 func TestProblems(t *testing.T) {
 	lost := func(id string) func(*world) {
 		return func(w *world) { w.set(id, func(n *Node) { *n, _ = n.Witness(true, w.now) }) }
@@ -128,7 +128,8 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// A node that has started and knows nothing yet must not call that healthy: whoever restarts nodes goes by it.
+// A node that does not know the placement yet must not report a healthy cluster, because rolling restarts rely on that
+// status.
 func TestWhatIsNotKnownIsNotHealthy(t *testing.T) {
 	s := Describe(Placement{}, nil, nil, Settings{}, start)
 	if s.Healthy || len(s.Problems) != 1 || s.Problems[0].Severity != Outage {
@@ -136,7 +137,7 @@ func TestWhatIsNotKnownIsNotHealthy(t *testing.T) {
 	}
 }
 
-// A cluster of one node is what it was set up to be, and one of two lacks a node.
+// A single-node cluster is intentional, but a two-node cluster is short of a node.
 func TestProblemsOfFewNodes(t *testing.T) {
 	for nodes, want := range map[int]Problem{
 		1: {Note, []ShardID{0, 1}, "", "the control group and shard 1 have 1 of 3 voters, and no node can take another: add one"},
@@ -149,7 +150,7 @@ func TestProblemsOfFewNodes(t *testing.T) {
 	}
 }
 
-// What many shards share takes one line, and a hundred shards fit one screen.
+// A shared problem takes one line, and a hundred shards fit on one screen.
 func TestStatusOfManyShards(t *testing.T) {
 	w := newWorld(t, newNodes("leeds", "london", "exeter"), newShards(100), Settings{})
 	if rows := strings.Count(w.status().Text(), "\n"); rows > 16 {
@@ -165,7 +166,7 @@ func TestStatusOfManyShards(t *testing.T) {
 	}
 }
 
-// A shard of five voters that lost one is no shard at the edge.
+// A shard that has lost one of five voters is not reported as one failure from an outage.
 func TestShardWithVotesToSpare(t *testing.T) {
 	w := newWorld(t, newNodes("leeds", "london", "exeter", "leeds", "exeter"), newShards(1), Settings{Voters: 5})
 	w.settings.Voters = 5
@@ -198,8 +199,7 @@ func TestSettled(t *testing.T) {
 	}
 }
 
-// The end of a node stops the shards whose other voters that answer are no majority,
-// and no others.
+// Losing a node stops exactly the shards whose other live voters are not a quorum.
 func TestLosses(t *testing.T) {
 	w := busyWorld(t)
 	down := func(id string) { w.set(id, func(n *Node) { *n, _ = n.Witness(true, w.now) }) }
@@ -240,7 +240,7 @@ func TestRouteOfAShardInTrouble(t *testing.T) {
 			w.nodes[i].Down = w.nodes[i].Down || w.nodes[i].ID == id
 		}
 	}
-	// The leader n02 is there, and two of its three voters are not.
+	// The leader n02 is up, but the other two voters are down.
 	r, _ = Explain(w.placement, w.nodes, []Group{*w.groups[3]}, 3000, "n02")
 	const want = "refused: 1 of 3 voters answers, no majority"
 	if r.Write != want || r.Linearizable != want || r.Bounded != "here" {

@@ -36,7 +36,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// busyWorld is a cluster with a lost node, one that drains and a move on its way.
+// busyWorld returns a cluster with a lost node, a draining node and a pending move.
 func busyWorld(t *testing.T) *world {
 	w := newWorld(t, newNodes("leeds", "london", "exeter", "leeds", "exeter"), newShards(3), Settings{})
 	for i := range w.nodes {

@@ -9,14 +9,12 @@ import (
 	"time"
 )
 
-// maxRows is how many shards a status shows of those that are well: what an operator
-// looks for must not scroll off one screen.
+// maxRows is the number of shards above which the status omits healthy ones, so that problems stay on the screen.
 const maxRows = 16
 
-// Text renders the status for people, on one screen: what is wrong, worst first, then
-// nodes, shards and moves in fixed columns. A node's name with ! does not answer; one
-// with ' is a replica that the node left behind when it came back with another disk; a
-// leader with * is not where it is preferred.
+// Text formats the status for display: problems, worst first, then tables of nodes, shards and moves. The suffix !
+// marks an unreachable node, ' marks a replica of an earlier incarnation, and * marks a leader that is not the
+// preferred one.
 func (s Status) Text() string {
 	var b strings.Builder
 	from := ""
@@ -72,14 +70,14 @@ func (s Status) Text() string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// Members are the nodes but for those that are removed and left nothing behind: over the years these outnumber the others.
+// Members returns the nodes, omitting removed nodes that have no replicas, which accumulate over time.
 func (s Status) Members() []NodeStatus {
 	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeStatus) bool {
 		return n.State == Removed && len(s.ShardsOf(n.ID)) == 0
 	})
 }
 
-// Census counts what the cluster is made of, in one line.
+// Census returns a line with the numbers of nodes, data centres, shards and moves.
 func (s Status) Census() string {
 	nodes, centres := s.Members(), map[string]bool{}
 	for _, n := range nodes {
@@ -88,7 +86,7 @@ func (s Status) Census() string {
 	return fmt.Sprintf("%s in %s, %s, %s under way", count(len(nodes), "node"), count(len(centres), "data centre"), count(len(s.Shards), "shard"), count(len(s.Moves), "move"))
 }
 
-// NodesText renders the nodes with all that is known of each.
+// NodesText formats a detailed table of the nodes.
 func (s Status) NodesText() string {
 	var b strings.Builder
 	table(&b, "NODE\tDC\tSTATE\tFOR\tUP\tHOLDS\tCAPACITY\tUSED\tFREE\tHTTP\tGRPC\tPEER\tGOSSIP\tINCARNATION\tVERSION", len(s.Nodes), func(i int) string {
@@ -129,8 +127,8 @@ func shardTable(b *strings.Builder, shards []ShardStatus) {
 	})
 }
 
-// shown are the shards of a status: all when they are few, else those that something is
-// the matter with, up to a bound, and how many of the rest are well.
+// shown returns the shards to list and the number omitted. Above maxRows, it omits healthy shards that are not being
+// moved.
 func (s Status) shown() (shown []ShardStatus, well int) {
 	if len(s.Shards) <= maxRows {
 		return s.Shards, 0
@@ -143,11 +141,10 @@ func (s Status) shown() (shown []ShardStatus, well int) {
 			shown = append(shown, shard)
 		}
 	}
-	// All that is wrong has its line above the tables, whatever is cut here.
 	return shown, well
 }
 
-// health is the one word that tells whether to get up.
+// health summarises the status as an outage, degraded or healthy.
 func (s Status) health() string {
 	of := func(severity Severity) (n int) {
 		for _, p := range s.Problems {
@@ -166,7 +163,7 @@ func (s Status) health() string {
 	return "healthy"
 }
 
-// marked lists replicas by their nodes' names.
+// marked lists the replicas' node IDs with the suffixes described at [Status.Text].
 func marked(replicas []Standing) string {
 	names := make([]string, len(replicas))
 	for i, r := range replicas {
@@ -181,7 +178,7 @@ func marked(replicas []Standing) string {
 	return orDash(strings.Join(names, " "))
 }
 
-// String renders the step for people.
+// String formats the step for display.
 func (s Step) String() string {
 	if s.Server == (Server{}) {
 		return string(s.Kind)
@@ -191,7 +188,7 @@ func (s Step) String() string {
 
 func table(b *strings.Builder, head string, rows int, row func(int) string) {
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(w, head) // a strings.Builder takes everything
+	_, _ = fmt.Fprintln(w, head) // writes to a strings.Builder cannot fail
 	for i := range rows {
 		_, _ = fmt.Fprintln(w, row(i))
 	}
@@ -206,8 +203,7 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// lasted is how long something is so, for people: it is never less than nothing, though
-// the clocks of two nodes may say that.
+// lasted formats the time elapsed since an event, clamped to zero in case of clock skew.
 func lasted(since, now time.Time) string {
 	if since.IsZero() {
 		return "-"
@@ -217,7 +213,7 @@ func lasted(since, now time.Time) string {
 
 func orDash(text string) string { return cmp.Or(text, "-") }
 
-// size renders bytes for people.
+// size formats a byte count with a binary unit.
 func size(bytes uint64) string {
 	const unit = 1024
 	value, units := float64(bytes), "BKMGTP"
@@ -227,7 +223,7 @@ func size(bytes uint64) string {
 	return fmt.Sprintf("%.0f%c", value, units[0])
 }
 
-// String renders what is lost for people.
+// String formats the loss for display.
 func (l Loss) String() string {
 	name := shardNames([]ShardID{l.Shard})
 	switch {

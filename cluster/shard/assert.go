@@ -1,7 +1,7 @@
 package shard
 
-// Assert ends the process if an invariant of cluster/DESIGN.md does not hold. Callers ask Asserts first, so that the
-// condition costs nothing in any other build than the simulator's.
+// Assert panics if an invariant from cluster/DESIGN.md does not hold. Callers check [Asserts] first, so that the
+// condition is evaluated only in simulation builds.
 func Assert(holds bool, invariant string) {
 	if !holds {
 		panic("cluster: invariant broken: " + invariant)

@@ -2,5 +2,5 @@
 
 package shard
 
-// Asserts says whether invariants are asserted.
+// Asserts reports whether invariant checks are compiled in.
 const Asserts = true

@@ -13,9 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// ReadingAway reads a shard on another node, at one position: a version is found by its
-// log index, so the other node keeps nothing open for it. What a rule usually reads, all
-// records of the subject, came with the first answer.
+// ReadingAway reads a remote replica at a fixed log index. Versions are looked up by index, so the remote node keeps no
+// state for the reader. The subject's records are prefetched with the first response, which covers most transactions.
 type ReadingAway struct {
 	ctx     context.Context
 	shard   *Shard
@@ -26,34 +25,30 @@ type ReadingAway struct {
 	moved   time.Time // see Shard.follow
 }
 
-// bundle is what came with a view: the records of its subject by table and rest, all of
-// them if complete, else all but some of the partial tables, and the outcome of the
-// request that was asked about.
+// bundle is a set of one subject's records, in key order, and optionally the stored outcome of a request. Complete
+// means that no record was left out. Otherwise Partial lists the tables that were truncated.
 type bundle struct {
 	Records  []record.Record
 	Complete bool
 	Partial  []byte
 	request  record.RequestID
 	outcome  *record.Outcome
-	index    uint64 // of the outcome
+	index    uint64 // log index of the outcome
 }
 
-// Holds reports whether all of the subject's records of a table came along: never of
-// those that the cluster keeps for itself.
+// Holds reports whether b has all of the subject's records in the table. Internal tables are never prefetched.
 func (b *bundle) Holds(table record.Table) bool {
 	return table <= record.LastTable && (b.Complete || len(b.Partial) > 0 && bytes.IndexByte(b.Partial, byte(table)) < 0)
 }
 
-// bundleBytes bounds what comes along unasked, and bundleRecordBytes each record of it:
-// nearly all people have less, but for a large record here and there, such as a summary,
-// which is fetched by those who want it.
+// bundleBytes limits the total size of prefetched records, and bundleRecordBytes the size of each. Nearly all patients
+// fit. An occasional large record, such as a summary, is fetched on demand.
 const (
 	bundleBytes       = 64 << 10
 	bundleRecordBytes = 16 << 10
 )
 
-// viewAway opens the shard on the nearest replica that answers. A second one is asked
-// when the first is slow; see hedge.
+// viewAway opens a view on the nearest available remote replica, hedging to a second if the first is slow.
 func (s *Shard) viewAway(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
 	var asked record.RequestID
 	if request != nil {
@@ -71,8 +66,7 @@ func (s *Shard) viewAway(ctx context.Context, subject record.Subject, f Freshnes
 	}
 	b.request = asked
 	if age > 0 {
-		// Counted from when the other node asked; the way of the question and of the answer come
-		// on top.
+		// The remote node's figure excludes the network round trip.
 		age += s.Host.Clock.Base.Now().Sub(began)
 	}
 	if f.Level == Bounded && age > f.MaxAge {
@@ -82,16 +76,15 @@ func (s *Shard) viewAway(ctx context.Context, subject record.Subject, f Freshnes
 	return &View{Reading: reading, Place: place, age: age}, nil
 }
 
-// nearPatience is how long a read elsewhere may take: the replica that is asked waits for a
-// proof, and its answer is on the way.
+// nearPatience is the timeout for a remote read. It allows for a leadership confirmation and the network round trip.
 const nearPatience = ProofPatience + 500*time.Millisecond
 
-// errServedHere: while others were asked for a view, this node has begun to serve the shard.
+// errServedHere means that the local replica became available during a remote read.
 var errServedHere = errors.New("cluster: the shard is served here now")
 
-// askNear asks the nearest replica, and the next when that cannot answer. Before any is
-// known to be there it waits, like one who waits for a leader. A view may be had here
-// meanwhile: a lone node that is starting has nobody else, and spent all its patience on that.
+// askNear sends a request to the remote replicas, nearest first, and retries until one succeeds or the timeout expires.
+// It returns errServedHere if the local replica starts serving, which is the only way forward for a single node that is
+// starting up.
 func (s *Shard) askNear(ctx context.Context, kind byte, question []byte) (answer []byte, server string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nearPatience)
 	defer cancel()
@@ -129,18 +122,18 @@ func (s *Shard) askNear(ctx context.Context, kind byte, question []byte) (answer
 	}
 }
 
-// ErrNotHeld: the node that was asked has no such replica, or one that cannot answer yet, or does not answer.
+// ErrNotHeld means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
 var ErrNotHeld = errors.New("cluster: the node gives no answer for the shard")
 
-// final reports whether another replica would say the same.
+// final reports whether every replica would return the same error.
 func final(err error) bool {
 	return errors.Is(err, ErrMoved) || errors.Is(err, ErrBadPosition) || errors.Is(err, ErrTooBroad) || errors.Is(err, ErrPeerCodec) || errors.Is(err, storage.ErrCollected)
 }
 
-// Close implements reading: nothing is kept open anywhere.
+// Close implements [Reading]. There is nothing to release.
 func (r *ReadingAway) Close() {}
 
-// Get implements reading.
+// Get implements [Reading].
 func (r *ReadingAway) Get(key record.Key) (record.Record, bool, error) {
 	if key.Subject == r.subject {
 		for _, found := range r.Bundle.Records {
@@ -159,7 +152,7 @@ func (r *ReadingAway) Get(key record.Key) (record.Record, bool, error) {
 	return found.Records[0], true, nil
 }
 
-// ScanFrom implements reading.
+// ScanFrom implements [Reading].
 func (r *ReadingAway) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
 	if subject == r.subject && r.Bundle.Holds(table) {
 		return func(yield func(record.Record, error) bool) {
@@ -173,12 +166,12 @@ func (r *ReadingAway) ScanFrom(subject record.Subject, table record.Table, from 
 	return r.pages(readScan, record.Key{Subject: subject, Table: table, Rest: from})
 }
 
-// History implements reading.
+// History implements [Reading].
 func (r *ReadingAway) History(key record.Key) iter.Seq2[record.Record, error] {
 	return r.pages(readHistory, key)
 }
 
-// pages asks for records until there are no more: an answer holds so many bytes.
+// pages iterates over the result of a remote read, fetching one size-limited page at a time.
 func (r *ReadingAway) pages(what byte, key record.Key) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		for skip := 0; ; {
@@ -195,7 +188,7 @@ func (r *ReadingAway) pages(what byte, key record.Key) iter.Seq2[record.Record, 
 			if page.Complete || len(page.Records) == 0 {
 				return
 			}
-			if what == readScan { // a key is found at once, however many stand before it
+			if what == readScan { // seeking is cheaper than skipping
 				key.Rest = page.Records[len(page.Records)-1].Key.Rest + "\x00"
 				continue
 			}
@@ -204,7 +197,7 @@ func (r *ReadingAway) pages(what byte, key record.Key) iter.Seq2[record.Record, 
 	}
 }
 
-// Outcome implements reading.
+// Outcome implements [Reading].
 func (r *ReadingAway) Outcome(subject record.Subject, request record.RequestID) (record.Outcome, uint64, bool, error) {
 	if subject == r.subject && request == r.Bundle.request {
 		if r.Bundle.outcome == nil {
@@ -212,11 +205,11 @@ func (r *ReadingAway) Outcome(subject record.Subject, request record.RequestID) 
 		}
 		return *r.Bundle.outcome, r.Bundle.index, true, nil
 	}
-	return record.Outcome{}, 0, false, ErrPeerCodec // every view is asked for the outcome that will be wanted
+	return record.Outcome{}, 0, false, ErrPeerCodec // only the request named when opening the view is supported
 }
 
-// ask reads at the view's position, where the view was opened, and when that node has
-// gone at another that has come as far.
+// ask reads at the view's index from the node that opened the view, falling back to any replica that has reached that
+// index.
 func (r *ReadingAway) ask(what byte, key record.Key, skip int) (bundle, error) {
 	question := appendReadQuestion(nil, r.shard.ID, r.at, what, key, skip)
 	answer, err := []byte(nil), ErrNotHeld
@@ -230,7 +223,7 @@ func (r *ReadingAway) ask(what byte, key record.Key, skip int) (bundle, error) {
 	if err != nil && !final(err) {
 		answer, _, err = r.shard.askNear(r.ctx, CallRead, question)
 	}
-	if errors.Is(err, ErrMoved) { // the shard that has the record now has the versions from before too
+	if errors.Is(err, ErrMoved) { // the slot's new owner has the old versions too
 		if r.shard, err = r.shard.follow(r.ctx, key.Subject, &r.moved); err != nil {
 			return bundle{}, err
 		}
@@ -240,7 +233,7 @@ func (r *ReadingAway) ask(what byte, key record.Key, skip int) (bundle, error) {
 		return r.ask(what, key, skip)
 	}
 	if errors.Is(err, storage.ErrCollected) {
-		err = Retry(ErrUnavailable, time.Second) // asked again, it is read as it is then
+		err = Retry(ErrUnavailable, time.Second) // a retry opens a fresh view
 	}
 	if err != nil {
 		return bundle{}, err
@@ -248,14 +241,14 @@ func (r *ReadingAway) ask(what byte, key record.Key, skip int) (bundle, error) {
 	return cutBundle(answer, key.Subject)
 }
 
-// The kinds of readings of CallRead.
+// The operations of CallRead.
 const (
 	readGet byte = iota + 1
 	readScan
 	readHistory
 )
 
-// AnswerView opens a view for another node and sends the subject's records along.
+// AnswerView handles CallView. It returns the view's position and prefetches the subject's records.
 func (s *Shard) AnswerView(ctx context.Context, body []byte) ([]byte, error) {
 	f, subject, request, err := cutViewQuestion(body, s.ID)
 	if err != nil {
@@ -266,7 +259,7 @@ func (s *Shard) AnswerView(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, ErrNotHeld
 	}
 	if r.Pace.IsStuck.Load() || r.behind() {
-		return nil, ErrNotHeld // others answer at once, and it would have to catch up first
+		return nil, ErrNotHeld // another replica can respond without catching up
 	}
 	view, err := r.viewAs(ctx, f, subject.Slot())
 	if err != nil {
@@ -286,7 +279,7 @@ func (s *Shard) AnswerView(ctx context.Context, body []byte) ([]byte, error) {
 	return appendBundle(answer, b), nil
 }
 
-// HeldNoMore turns an error of a state that has gone from here into one after which another replica is asked.
+// HeldNoMore converts the errors of a dropped or stuck replica to ErrNotHeld, so that the caller tries another replica.
 func HeldNoMore(err error) error {
 	if errors.Is(err, storage.ErrDropped) || errors.Is(err, errStuck) {
 		return ErrNotHeld
@@ -294,7 +287,7 @@ func HeldNoMore(err error) error {
 	return err
 }
 
-// bundleOf collects a subject's records, as far as bundleBytes and bundleRecordBytes go.
+// bundleOf collects a subject's records within the limits of bundleBytes and bundleRecordBytes.
 func bundleOf(from Reading, subject record.Subject, request record.RequestID) (b bundle, err error) {
 	tables := make([]record.Table, record.LastTable)
 	for i := range tables {
@@ -319,7 +312,7 @@ func bundleOfTables(from Reading, subject record.Subject, tables []record.Table)
 			}
 			n := len(found.Body) + len(found.Attributes)
 			if n > bundleRecordBytes || size+n > bundleBytes {
-				// Nothing is asked of the rest of the table: it may be long.
+				// Skip the rest of the table, which may be long.
 				b.Partial = append(b.Partial, byte(table))
 				break
 			}
@@ -337,7 +330,7 @@ func clone(r record.Record) record.Record {
 	return r
 }
 
-// AnswerRead reads at a position that a view of another node stands at.
+// AnswerRead handles CallRead, a read at the index of another node's view.
 func (s *Shard) AnswerRead(ctx context.Context, body []byte) ([]byte, error) {
 	at, what, key, skip, err := cutReadQuestion(body)
 	if err != nil {
@@ -352,7 +345,7 @@ func (s *Shard) AnswerRead(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	state := r.State
 	if taken := state.Taken(); taken != nil && at <= taken.Bounds().Frozen && taken.Bounds().Owns(key.Slot()) {
-		state = taken // the index is of its log, and may be below this shard's floor
+		state = taken // the index belongs to the absorbed shard, and may be below this shard's floor
 	}
 	view, err := state.View(at)
 	if b := state.Bounds(); err != nil && (b.Into != 0 || !b.Owns(key.Slot())) {
@@ -371,7 +364,7 @@ func (s *Shard) AnswerRead(ctx context.Context, body []byte) ([]byte, error) {
 	return appendBundle(nil, b), nil
 }
 
-// readBytes bounds one answer: with the largest record behind it, it fits into a call.
+// readBytes is the soft limit on a page. It leaves room in the RPC for one more record of the maximum size.
 const readBytes = 512 << 10
 
 func readOf(view *storage.View, what byte, key record.Key, skip int) (b bundle, err error) {
@@ -410,7 +403,7 @@ func readOf(view *storage.View, what byte, key record.Key, skip int) (b bundle, 
 	return b, nil
 }
 
-// VisibleNow is what the shard's leader shows, proved.
+// VisibleNow returns the leader's visible index after confirming its leadership.
 func (s *Shard) VisibleNow(ctx context.Context) (visible uint64, err error) {
 	err = s.AtLeader(ctx,
 		func(r *Replica) error {

@@ -7,7 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// cutter cuts what the appends of this file wrote.
+// cutter decodes the messages that this file encodes.
 type cutter struct{ record.Cutter }
 
 func (c *cutter) key(subject record.Subject) record.Key {
@@ -25,7 +25,7 @@ func appendKey(b []byte, k record.Key) []byte {
 	return record.AppendBytes(append(b, byte(k.Table)), k.Rest)
 }
 
-// A question begins with the shard, which the node that is asked has cut off already.
+// A request starts with the shard ID, which the dispatcher strips before it calls a decoder.
 
 func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
 	b = append(b, byte(f.Level))
@@ -128,8 +128,7 @@ func appendBundle(b []byte, found bundle) []byte {
 	return b
 }
 
-// cutBundle reads records of one subject. They share memory with the answer, which
-// nobody else has.
+// cutBundle decodes the records of one subject. They alias b.
 func cutBundle(b []byte, subject record.Subject) (found bundle, err error) {
 	c := cutter{record.Cutter{Rest: b}}
 	flags := c.Byte()

@@ -9,8 +9,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// Claim says which slots a shard has in one of its generations. A split gives both halves the next generation, and a merge
-// one above those of both shards. So of two claims to a slot the one with the higher generation is right.
+// Claim is the slot range that a shard owns in one generation. A split gives both halves the next generation, and a
+// merge gives the survivor a generation above those of both shards. Of two claims to a slot, the higher generation
+// therefore wins.
 type Claim struct {
 	Shard      ShardID     `json:"shard"`
 	Generation uint32      `json:"generation"`
@@ -18,21 +19,21 @@ type Claim struct {
 	High       record.Slot `json:"high"`
 }
 
-// ClaimsNote names a node's durable note of all claims. It is written with the note of its replicas, which may have a shard of
-// which the control group's state on disk does not know yet.
+// ClaimsNote is the key under which a node persists all claims. It is written together with the node's list of
+// replicas, which may include a shard that the control group's state on disk does not have yet.
 const ClaimsNote = "claims"
 
-// FormedWith returns how many data shards a cluster began with that has these claims now, and has had no merge: each split has
-// halved a share.
+// FormedWith returns the number of data shards that the cluster started with. It assumes that there have been no
+// merges, so that each generation has halved a shard.
 func FormedWith(claims []Claim) int {
 	shares := 0
 	for _, c := range claims {
 		shares += record.Slots >> c.Generation
 	}
-	return shares/record.Slots - 1 // but for the control group
+	return shares/record.Slots - 1 // excluding the control group
 }
 
-// FirstClaims are those of a cluster that is formed with so many data shards, the control group's first.
+// FirstClaims returns the claims of a new cluster with the given number of data shards, control group first.
 func FirstClaims(shards int) []Claim {
 	claims := make([]Claim, shards+1)
 	for id := range claims {
@@ -42,21 +43,21 @@ func FirstClaims(shards int) []Claim {
 	return claims
 }
 
-// ClaimOf is the claim of a shard's state.
+// ClaimOf returns the claim that corresponds to a shard's stored bounds.
 func ClaimOf(id ShardID, b *storage.Bounds) Claim { return Claim{id, b.Generation, b.Low, b.High} }
 
-// HomeOf is the claim that a shard had before it absorbed others.
+// HomeOf returns the claim that a shard had before it absorbed others.
 func HomeOf(id ShardID, b *storage.Bounds) Claim {
 	home := b.Home()
 	return Claim{id, home.Generation, home.Low, home.High}
 }
 
-// Supersedes reports whether a claim has, in a later generation, a slot of another one.
+// Supersedes reports whether c overlaps other and has a higher generation.
 func (c Claim) Supersedes(other Claim) bool {
 	return c.Generation > other.Generation && c.Low <= other.High && other.Low <= c.High
 }
 
-// ClaimsOf lists the claims of states.
+// ClaimsOf returns the claim of each stored shard.
 func ClaimsOf(states []*storage.Shard) (claims []Claim) {
 	for _, s := range states {
 		claims = append(claims, ClaimOf(ShardID(s.ID()), s.Bounds()))
@@ -64,13 +65,13 @@ func ClaimsOf(states []*storage.Shard) (claims []Claim) {
 	return claims
 }
 
-// Bounds are those of a state that has nothing but the claim.
+// Bounds returns the claim as storage bounds.
 func (c Claim) Bounds() storage.Bounds {
 	return storage.Bounds{Low: c.Low, High: c.High, Generation: c.Generation}
 }
 
-// Own returns a subject of the shard's own, of which there is one for each name and generation. Those of an earlier generation
-// are left in whichever half their slot is.
+// Own returns an internal subject that hashes into the claim's slots and is unique to the name and generation. After a
+// split, subjects of earlier generations stay in whichever half owns their slot.
 func (c Claim) Own(name string) record.Subject {
 	if c.Shard == 0 {
 		return record.Subject(record.ControlPrefix + "outbox/" + name)
@@ -86,7 +87,7 @@ func (c Claim) Own(name string) record.Subject {
 	}
 }
 
-// Covers reports whether claims give each slot, that of the control group too, to exactly one shard.
+// Covers reports whether claims assign every slot, including the control slot, to exactly one shard.
 func Covers(claims []Claim) bool {
 	next := record.Slot(0)
 	for _, c := range slices.SortedFunc(slices.Values(claims), func(a, b Claim) int { return cmp.Compare(a.Low, b.Low) }) {

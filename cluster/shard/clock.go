@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Clock tells the time and makes timers. It is injected so that tests can run at
-// their own pace; durations are always taken from one clock's own readings.
+// Clock provides the time and timers. Tests substitute their own. Durations must be computed from readings of the same
+// clock.
 type Clock interface {
 	Now() time.Time
 	// After is time.After.
@@ -25,58 +25,54 @@ func (SystemClock) After(d time.Duration) <-chan time.Time { return time.After(d
 // Tick is the shortest period of a node's periodic work; longer ones are its multiples.
 const Tick = 125 * time.Millisecond
 
-// OnTick is After for periodic work: it fires at the next multiple of a period on the wall clock, so after the period at
-// the latest. Waking a process costs more than most of that work does, and this way one wake-up serves all that is due.
+// OnTick returns a channel that fires at the next wall-clock multiple of period. Waking the process costs more than
+// most periodic work, so aligning the timers lets one wake-up serve them all.
 func OnTick(clock Clock, period time.Duration) <-chan time.Time {
 	now := clock.Now()
 	return clock.After(period - now.Sub(now.Truncate(period)))
 }
 
-// passed is how much time may lie between two readings of a clock. The monotonic clock stands
-// still while the machine sleeps, and the wall clock may be put back: the one that shows more counts.
+// passed returns the larger of the monotonic and wall-clock intervals between two readings. Either alone can be too
+// small: the monotonic clock stops during suspend, and the wall clock can be set back.
 func passed(from, to time.Time) time.Duration {
 	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
 }
 
-// ClusterClock is what every time in a record is taken from: the machine's clock, or the others'
-// when it is ahead of them, moved by the offset that the control group keeps. Only the sandbox
-// moves it.
+// ClusterClock is the source of all record timestamps. It uses the local clock, or the peers' clocks if the local one
+// is far ahead, plus an offset stored in the control group. Only the sandbox sets the offset.
 type ClusterClock struct {
 	Base   Clock
 	Offset atomic.Int64 // nanoseconds
-	// Others is nil until another node has answered, and on a node that stands alone.
+	// Others is nil until a peer has reported its time.
 	Others atomic.Pointer[OtherClocks]
-	// Ahead is by how much the machine's clock was ahead of most others when they were last
-	// asked, in nanoseconds.
+	// Ahead is the last measured lead of the local clock over most peers, in nanoseconds.
 	Ahead atomic.Int64
 }
 
-// IsAhead reports whether the machine's clock was far ahead of most others' when they were last asked.
+// IsAhead reports whether the local clock was last measured more than ClockTolerance ahead of most peers.
 func (c *ClusterClock) IsAhead() bool { return c.Ahead.Load() > int64(ClockTolerance) }
 
-// IsBehind reports whether it was far behind them.
+// IsBehind reports whether the local clock was last measured more than ClockTolerance behind most peers.
 func (c *ClusterClock) IsBehind() bool { return c.Ahead.Load() < -int64(ClockTolerance) }
 
-// Now is the time of the cluster: the machine's, and what operators and tests have added to it.
+// Now returns the cluster time.
 func (c *ClusterClock) Now() time.Time {
 	now := c.Base.Now()
 	if ahead := c.Others.Load().Ahead(now); ahead > ClockTolerance {
-		now = now.Round(0).Add(-ahead) // the monotonic reading was right
+		now = now.Round(0).Add(-ahead) // only the wall clock is wrong, so drop the monotonic reading
 	}
 	return now.Add(time.Duration(c.Offset.Load())).UTC()
 }
 
-// ClockTolerance is how far a machine's clock may be from most others. Clocks that are kept
-// in step differ by milliseconds.
+// ClockTolerance is how far a node's clock may differ from most others. Synchronised clocks differ by milliseconds.
 const ClockTolerance = 5 * time.Minute
 
-// OtherClocks is what the other machines' clocks showed when this one's showed at. More than half of
-// them showed early or later, and more than half late or earlier. Both are zero when nobody could say.
+// OtherClocks summarises the peers' clocks at local time At. A majority read Early or later, and a majority read Late
+// or earlier. Both are zero if there were too few readings.
 type OtherClocks struct{ At, Early, Late time.Time }
 
-// Ahead is by how much a reading of this machine's clock is ahead of more than half of the others,
-// and below zero if it is behind as many. What the others show by now follows from the monotonic
-// clock, so that a clock which was set a moment ago is noticed at once.
+// Ahead returns how far now is ahead of a majority of the peers, or a negative duration if it is behind a majority. It
+// extrapolates the peers' time with the monotonic clock, so it detects a step in the local clock immediately.
 func (c *OtherClocks) Ahead(now time.Time) time.Duration {
 	if c == nil || c.Late.IsZero() {
 		return 0

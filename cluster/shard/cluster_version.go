@@ -1,70 +1,68 @@
 package shard
 
-// The cluster version says what may stand in the log. A build reads what all versions up to its
-// newest write, and writes what every node of the cluster can read. So builds can be mixed while
-// a cluster is upgraded, and what is new begins when the last node has the new build. From then
-// on no older one is let in.
+// The cluster version determines which features may appear in the log. A release reads all versions up to its newest,
+// and writes only the version that every node supports. Releases can therefore be mixed during an upgrade. New features
+// are enabled once the last node is upgraded, after which older releases cannot join.
 const (
 	VersionFirst = iota + 1
-	// VersionSameDocument brought record.Write.SameDocument.
+	// VersionSameDocument added record.Write.SameDocument.
 	VersionSameDocument
-	// VersionReadLeases brought read leases, which every leader has to heed.
+	// VersionReadLeases added read leases, which every leader must honour.
 	VersionReadLeases
-	// VersionCovers brought record.Posting.Covers.
+	// VersionCovers added record.Posting.Covers.
 	VersionCovers
-	// VersionReindexes brought record.Write.Reindexes.
+	// VersionReindexes added record.Write.Reindexes.
 	VersionReindexes
-	// VersionMerges: from here on whoever merges two people notes that with the one who stays.
+	// VersionMerges records each patient merge on the surviving patient.
 	VersionMerges
-	// VersionCompressed brought compressed entries of the log.
+	// VersionCompressed added compressed log entries.
 	VersionCompressed
-	// VersionNarrows brought the terms by which wide searches are narrowed.
+	// VersionNarrows added the index terms that narrow broad searches.
 	VersionNarrows
-	// VersionNotices: from here on nodes tell each other what Config.Notices says.
+	// VersionNotices added the exchange of Config.Notices between nodes.
 	VersionNotices
-	// VersionAuditIndex brought record.AuditIndexes: a writer of an AuditBlock heeds what the index has.
+	// VersionAuditIndex added record.AuditIndexes, which the writer of an AuditBlock must take into account.
 	VersionAuditIndex
-	// VersionHistory brought CallHistory.
+	// VersionHistory added CallHistory.
 	VersionHistory
-	// VersionHookReasons brought since when a webhook's URL fails, and why, to what is kept of it.
+	// VersionHookReasons stores since when and why a webhook has been failing.
 	VersionHookReasons
-	// VersionSessionEnds: from here on every node heeds that a user's sessions were ended.
+	// VersionSessionEnds makes every node honour the revocation of a user's sessions.
 	VersionSessionEnds
-	// VersionRestrictions: from here on a merge restricts the record that stays as much as the other.
+	// VersionRestrictions carries a merged patient's restrictions over to the surviving record.
 	VersionRestrictions
-	// VersionMessagePeople brought whom a message of the services is about to what is kept of it.
+	// VersionMessagePeople stores which patients a service message concerns.
 	VersionMessagePeople
-	// VersionFirstSignals brought events in the form of version 1 signals.
+	// VersionFirstSignals added events in the version 1 signal format.
 	VersionFirstSignals
-	// VersionMessagePlaces: from here on a message says where in the inbox it was, and of what type
-	// its chunks are together.
+	// VersionMessagePlaces stores a message's inbox position and the content type of its combined chunks.
 	VersionMessagePlaces
-	// VersionStatedRoles: from here on every node refuses a healthcare worker whose token has no role.
+	// VersionStatedRoles makes every node reject a healthcare worker's token that has no role.
 	VersionStatedRoles
-	// VersionTidyPeople: from here on every load stores people in one form, whatever the form of the file, and
-	// finds them by the digits of their phone numbers.
+	// VersionTidyPeople normalises loaded patients regardless of the file format, and indexes the digits of their phone
+	// numbers.
 	VersionTidyPeople
-	// VersionImmunisations brought the tables of vaccination records.
+	// VersionImmunisations added the vaccination tables.
 	VersionImmunisations
-	// VersionMatching brought the searches of matching, registrations of deaths and batch traces.
+	// VersionMatching added matching searches, death registrations and batch traces.
 	VersionMatching
-	// VersionBackups brought CallBackup, and the pause of webhooks after a restore.
+	// VersionBackups added CallBackup, and pauses webhooks after a restore.
 	VersionBackups
-	// VersionReferrals brought the tables of referrals and bookings, and large notices of services.
+	// VersionReferrals added the referral and booking tables, and large service notices.
 	VersionReferrals
-	// VersionSplits brought the commands that split a shard, and splits in the placement.
+	// VersionSplits added the split commands, and splits in the placement.
 	VersionSplits
-	// VersionQuality: from here on every mutation that writes a Patient keeps the record of its issues in step.
+	// VersionQuality updates a patient's data-quality issues in every mutation that writes the Patient.
 	VersionQuality
-	// VersionBulk brought extracts, groups, calls, submissions and recalls, and from here on deletions of resources are noted.
+	// VersionBulk added exports, groups, calls, submissions and recalls, and records resource deletions.
 	VersionBulk
-	// VersionUnusual: from here on a Patient that cannot be listed as it is has a posting that says so.
+	// VersionUnusual added a posting that marks a Patient that cannot be listed as stored.
 	VersionUnusual
 	// VersionPostcodeSectors added areas that are stored by postcode sector, and subscriptions without a service type.
 	VersionPostcodeSectors
 	// VersionUnidentified added referrals, bookings and vaccinations without an NHS number.
 	VersionUnidentified
-	// VersionNumericLots: from here on every node keeps a dispensed lot or code that is sent as a JSON number.
+	// VersionNumericLots makes every node keep a dispensed lot or code that is sent as a JSON number.
 	VersionNumericLots
 
 	VersionNewest = VersionNumericLots

@@ -10,7 +10,7 @@ import (
 	"vertebra/consensus"
 )
 
-// Counts count readings and searches by the node that answered them, and what comes of the state of shards.
+// Counts holds a node's metrics for reads, searches, snapshot transfers and raft.
 type Counts struct {
 	by                      *prometheus.CounterVec
 	here, near, far, hedged prometheus.Counter
@@ -18,13 +18,12 @@ type Counts struct {
 	pulledBytes             *prometheus.GaugeVec
 	fsync, apply, proof     *prometheus.HistogramVec
 	pack                    *prometheus.HistogramVec
-	Views                   atomic.Uint64 // opened here
+	Views                   atomic.Uint64 // views opened locally
 }
 
-// NewCounts returns counts that begin at nothing.
+// NewCounts creates the metrics without registering them.
 func NewCounts() Counts {
-	// From a tenth of a millisecond, a sync of a good disk, to half a minute, a disk that
-	// is about to fail.
+	// The buckets range from 0.1 ms, an fsync on a fast disk, to half a minute on a failing one.
 	seconds := prometheus.ExponentialBuckets(0.0001, 2.5, 15)
 	histogram := func(name, help string, buckets []float64) *prometheus.HistogramVec {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{"shard"})
@@ -53,12 +52,12 @@ func NewCounts() Counts {
 	}
 }
 
-// Collectors are the counts for the node's metrics.
+// Collectors returns the metrics for registration.
 func (c *Counts) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.leased, c.shunned, c.pulledBytes}
 }
 
-// countAway counts what another node answered.
+// countAway counts a read served by another node.
 func (h *Host) countAway(server string) {
 	if h.CentreOfServer(server) == h.DataCentre {
 		h.Counts.near.Inc()
@@ -67,7 +66,7 @@ func (h *Host) countAway(server string) {
 	h.Counts.far.Inc()
 }
 
-// observers are told by a shard's group what happens there.
+// observers returns the callbacks that record a raft group's metrics.
 func (c *Counts) observers(id ShardID) consensus.Observers {
 	shard := strconv.Itoa(int(id))
 	fsync, apply := c.fsync.WithLabelValues(shard), c.apply.WithLabelValues(shard)

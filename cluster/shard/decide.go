@@ -11,34 +11,32 @@ import (
 	"vertebra/storage/record"
 )
 
-// decisionAttempts bounds how often a decision is taken again because what it had
-// read changed. Decisions on one subject queue on their node, and from the second
-// attempt on at the leader, so only a mutation of another subject which writes the same
-// record, or one that a turn came too late for, can get in between.
+// decisionAttempts limits how often a transaction is retried after a conflict. Transactions on one subject queue on
+// their node and, from the second attempt, at the leader. Further conflicts come only from another subject's mutation
+// that writes the same record, or from one already in flight when the turn was granted.
 const decisionAttempts = 16
 
-// The wait before a decision is taken again after it was in the leader's line: random,
-// so that those who write the same record do not meet again.
+// Bounds of the backoff for a transaction that conflicts despite queueing at the leader. The delay is random so that
+// competing writers do not collide again.
 const (
 	againFirst = time.Millisecond
 	againMost  = 64 * time.Millisecond
 )
 
-// Rule decides: it reads the view and returns the mutation that shall be made,
-// or an error, which then is the answer. It must be pure: it may be called again,
-// with a later view. An empty mutation is an answer that changes nothing.
+// Rule is a transaction function. It reads the view and returns the mutation to commit, or an error for the caller. It
+// must be pure, because it may be called again with a later view. An empty mutation commits nothing.
 type Rule = func(record.Reader) (record.Mutation, error)
 
-// Decided is what came of a decision.
+// Decided is the result of a transaction.
 type Decided struct {
-	// Replay is the outcome of the first time that this request was made, nil when this is
-	// the first. The rule's own answer must then be thrown away.
+	// Replay is the stored outcome if the request is a duplicate. The caller must then discard anything that the
+	// transaction function computed.
 	Replay *record.Outcome
-	// Position is at or behind the change: a read at it sees the change.
+	// Position is at or after the change, so a read at Position sees it.
 	Position Position
 }
 
-// Decide takes a decision on a subject of the shard (Table.Decide).
+// Decide runs a transaction on one of the shard's subjects. See [Table.Decide].
 func (s *Shard) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule Rule) (Decided, error) {
 	if err := s.enter(ctx, subject); err != nil {
 		return Decided{}, err
@@ -49,8 +47,7 @@ func (s *Shard) Decide(ctx context.Context, subject record.Subject, request reco
 	return d.Settle(ctx, decided, err)
 }
 
-// Settle takes a decision again until it has come to something; decided and err are what its
-// first attempt came to.
+// Settle retries the transaction until it has a final result. decided and err are the result of the first attempt.
 func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Decided, error) {
 	defer func() { d.Shard.endTurn(d.turn) }()
 	wait, moved := againFirst, time.Time{}

@@ -1,6 +1,7 @@
-// Package shard is one shard of a cluster, wherever it is held: a replica here, with what of it may be seen, the way to
-// its leader and to the nearest other replica, decisions, views and searches, and read leases.
+// Package shard gives access to the shards of a cluster, whether their replicas are local or remote. It implements
+// replicas and their visible index, routing to the leader or the nearest replica, transactions, views, searches and
+// read leases.
 //
-// It knows its node as a Host only: the way to the others (Peers), what the control group says (Map), the disk, the clock
-// and the stores. So a shard runs without a node, in a test or a simulation.
+// A shard depends on its node only through [Host], which supplies the peer transport, the placement, the disk, the
+// clock and the stores. Tests and simulations can therefore run a shard without a node.
 package shard

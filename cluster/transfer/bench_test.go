@@ -13,9 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// BenchmarkPull moves 200,000 records of 1.5 KB (TRANSFER_RECORDS says otherwise) from
-// one folder to another over a socket of the machine. Both ends are this process: its
-// processor time is that of both, with what flushes take.
+// BenchmarkPull transfers 200,000 records of 1.5 KB, or TRANSFER_RECORDS if set, between two directories over a local
+// socket. The CPU time covers both ends, including flushes.
 func BenchmarkPull(b *testing.B) {
 	records := 200_000
 	if n, err := strconv.Atoi(os.Getenv("TRANSFER_RECORDS")); err == nil {
@@ -58,7 +57,7 @@ func BenchmarkPull(b *testing.B) {
 	}
 }
 
-// serveBench serves one pull: a head of a fixed length comes first.
+// serveBench reads a fixed-length header and serves one pull.
 func serveBench(s *Source, l net.Listener) {
 	conn, err := l.Accept()
 	if err != nil {

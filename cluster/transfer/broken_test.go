@@ -13,24 +13,24 @@ import (
 	"pgregory.net/rapid"
 )
 
-// fragile is a connection on which something goes wrong with one write, which is one frame.
+// fragile is a connection that injects a fault into one write, which is one frame.
 type fragile struct {
 	net.Conn
-	at     int64 // the write, from 0
+	at     int64 // index of the faulty write
 	how    damage
-	place  int // of the damage in the frame
+	place  int // offset of the fault in the frame
 	writes atomic.Int64
 	struck *atomic.Int64
 }
 
-// damage is what goes wrong.
+// damage is a kind of fault.
 type damage int
 
 const (
-	cutBefore damage = iota // nothing of the frame arrives
-	cutWithin               // a part of it does
-	cutAfter                // all of it does, and nothing more
-	flip                    // one of its bits is another
+	cutBefore damage = iota // disconnect before the frame
+	cutWithin               // disconnect within the frame
+	cutAfter                // disconnect after the frame
+	flip                    // flip one bit
 	damages
 )
 
@@ -54,11 +54,11 @@ func (f *fragile) Write(p []byte) (int, error) {
 	return f.Conn.Write(p)
 }
 
-// impatient gives a connection up soon: a damaged length is found by silence only.
+// impatient has short timeouts, because only a timeout detects a corrupt length.
 var impatient = Timing{Wait: 20 * time.Millisecond, Silence: 150 * time.Millisecond}
 
-// TestBrokenAtEveryFrame: wherever a connection breaks, at either end, the pull ends
-// with the same state, over the second connection, and no log line names a person.
+// Whichever frame breaks, in either direction, the second connection completes the pull with the right state, and no
+// patient data is logged.
 func TestBrokenAtEveryFrame(t *testing.T) {
 	from := newReplica(t, 40)
 	var log diary
@@ -107,16 +107,15 @@ func brokenOnce(t *testing.T, from *replica, log *diary, side string, how damage
 	return struck.Load()
 }
 
-// accident is what happens to one connection.
+// accident describes the fault injected into one connection.
 type accident struct {
 	source    bool
 	at, place int
 	how       damage
 }
 
-// TestBrokenAgainAndAgain: whatever goes wrong with a row of connections, a pull ends with the
-// same state or with an error. Each has a time of its own: one that never ends costs no
-// minute, and a busy machine is not silence.
+// After any series of connection faults, a pull either yields the right state or fails. Each pull runs on a fake clock,
+// so a hang is cheap and a busy machine causes no timeouts.
 func TestBrokenAgainAndAgain(t *testing.T) {
 	var equal, failed, struck atomic.Int64
 	rapid.Check(t, func(r *rapid.T) {
@@ -138,14 +137,13 @@ func TestBrokenAgainAndAgain(t *testing.T) {
 		}
 	})
 	t.Logf("%d ended equal, %d with an error; %d connections were hit", equal.Load(), failed.Load(), struck.Load())
-	// 1.4 are hit in a pull, on average; of the 20 pulls of a short run that may be 0.7.
+	// A pull hits 1.4 faults on average, but the mean of a short run of 20 pulls can be as low as 0.7.
 	if equal.Load() < 9*failed.Load() || 4*struck.Load() < equal.Load() {
 		t.Fatal("little was tried, or little went well")
 	}
 }
 
-// brokenBy pulls over connections of which the first ones have accidents, and returns how
-// that ended.
+// brokenBy runs a pull whose first connections suffer the given faults, and returns its error.
 func brokenBy(t *testing.T, accidents []accident, struck *atomic.Int64) error {
 	from, to := newReplica(t, 40), newReplica(t, 0)
 	source := NewSource(SourceConfig{Open: from.snapshot, Timing: impatient})

@@ -6,14 +6,13 @@ import (
 	"time"
 )
 
-// burst is how much of what was not used may be used later.
+// burst is how much unused rate a bucket can save up.
 const burst = 100 * time.Millisecond
 
-// bucket lets so many bytes a second through, of all who take from it together. It is
-// safe for concurrent use; nil lets everything through.
+// bucket limits the combined byte rate of its callers. It is safe for concurrent use, and a nil bucket is unlimited.
 //
-// It keeps the moment when all that was taken is paid for, and no tokens: who takes
-// more than there is waits for its own debt, in the order of taking.
+// Instead of tokens, it tracks the time at which all bytes taken so far are paid for. Each caller waits until its own
+// bytes are paid for, in arrival order.
 type bucket struct {
 	clock Clock
 
@@ -29,7 +28,7 @@ func newBucket(perSecond int64, clock Clock) *bucket {
 	return &bucket{perSecond: perSecond, clock: clock}
 }
 
-// SetRate changes SourceConfig.BytesPerSecond for what is sent, of a source that has a bound.
+// SetRate changes the send rate limit. It has no effect on an unlimited source.
 func (s *Source) SetRate(perSecond int64) {
 	if b := s.sends; b != nil && perSecond > 0 {
 		b.mu.Lock()
@@ -38,7 +37,7 @@ func (s *Source) SetRate(perSecond int64) {
 	}
 }
 
-// take waits until so many bytes may pass, or for the context's end.
+// take blocks until the rate allows the given number of bytes or ctx is done.
 func (b *bucket) take(ctx context.Context, bytes int) error {
 	if b == nil {
 		return context.Cause(ctx)

@@ -2,7 +2,7 @@ package transfer
 
 import "time"
 
-// Clock tells the time and waits. It is injected so that tests run at their own pace.
+// Clock provides the time and timers. Tests substitute their own.
 type Clock interface {
 	Now() time.Time
 	// After is time.After.
@@ -14,17 +14,15 @@ type systemClock struct{}
 func (systemClock) Now() time.Time                         { return time.Now() }
 func (systemClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
-// Timing is when a connection counts as dead. A zero field takes the default.
+// Timing configures the detection of dead connections. Zero fields take their defaults.
 type Timing struct {
-	// Wait is how often each side says that it is there; 2 s. It must be well under the
-	// time that the transport gives a stream to make progress.
+	// Wait is the keepalive interval; the default is 2 s. It must be well below the transport's stream timeout.
 	Wait time.Duration
-	// Silence is how long a read or a write may take before the connection is given up;
-	// 10 s. A source whose disk takes as long for a quarter of a megabyte says ErrStalled.
+	// Silence is the timeout for each read or write; the default is 10 s. A source whose disk takes this long to read
+	// 256 KiB reports ErrStalled.
 	Silence time.Duration
-	// Patience is how long a source may say that it is there and send no part; 10 min. It is
-	// for builds that do not notice that their disk hangs: at the least rate of a busy source a
-	// part takes minutes.
+	// Patience is how long a source may send only keepalives; the default is 10 min. It guards against older releases
+	// that do not detect a hung disk, and is long because a throttled source can take minutes per part.
 	Patience time.Duration
 }
 

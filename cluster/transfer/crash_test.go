@@ -12,7 +12,7 @@ import (
 	"vertebra/storage"
 )
 
-// pullSome ends a pull when so many parts are there.
+// pullSome cancels a pull after the given number of parts.
 func pullSome(t *testing.T, d *lines, to *replica, parts int) Progress {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -28,8 +28,7 @@ func pullSome(t *testing.T, d *lines, to *replica, parts int) Progress {
 	return last
 }
 
-// TestReceiverCrash: after a loss of power the parts that were reported are there, and
-// only the others are sent again.
+// Parts reported as received survive a power failure, and only the others are sent again.
 func TestReceiverCrash(t *testing.T) {
 	from := newReplica(t, 40)
 	d := &lines{source: newSource(t, from, nil), peer: "n2"}
@@ -53,8 +52,7 @@ func TestReceiverCrash(t *testing.T) {
 	}
 }
 
-// TestSourceCrash: the next source on the same index goes on with the parts that are
-// there; one on a later index begins anew.
+// After a source crash, the pull resumes from a snapshot at the same index, and restarts from one at a later index.
 func TestSourceCrash(t *testing.T) {
 	for name, later := range map[string]uint64{"same index": 40, "later index": 45} {
 		t.Run(name, func(t *testing.T) {
@@ -84,8 +82,7 @@ func TestSourceCrash(t *testing.T) {
 	}
 }
 
-// TestApplyMeanwhile: a shard is applied to while it is pulled. What arrives is what it
-// was at the snapshot's index.
+// Entries applied during a pull do not affect the transferred state.
 func TestApplyMeanwhile(t *testing.T) {
 	from := newReplica(t, 40)
 	d := &lines{source: newSource(t, from, nil), peer: "n2"}
@@ -108,7 +105,7 @@ func TestApplyMeanwhile(t *testing.T) {
 	}
 }
 
-// imperfect is a file system on which a part cannot be put in its place.
+// imperfect is a file system that fails when a part is moved into place.
 type imperfect struct {
 	storage.FS
 	fail func() error
@@ -123,8 +120,7 @@ func (f *imperfect) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
-// TestReceiverWithoutSpace: a full disk ends the pull at once and gets its space back;
-// another error of the disk leaves the parts.
+// A full disk fails the pull immediately and deletes the parts. Other disk errors keep them.
 func TestReceiverWithoutSpace(t *testing.T) {
 	from := newReplica(t, 40)
 	for _, failure := range []error{syscall.ENOSPC, syscall.EIO} {
@@ -149,8 +145,7 @@ func TestReceiverWithoutSpace(t *testing.T) {
 	}
 }
 
-// TestReceiverIsAhead: a snapshot that the store is past is no use, and no connection
-// brings another.
+// A pull fails without retrying if the store is ahead of the snapshot.
 func TestReceiverIsAhead(t *testing.T) {
 	from, to := newReplica(t, 10), newReplica(t, 11)
 	d := &lines{source: newSource(t, from, nil), peer: "n2"}
@@ -159,7 +154,7 @@ func TestReceiverIsAhead(t *testing.T) {
 	}
 }
 
-// TestDamagedForGood: parts that are never what the manifest names end a pull.
+// Persistently corrupt parts fail the pull.
 func TestDamagedForGood(t *testing.T) {
 	from, to := newReplica(t, 40), newReplica(t, 0)
 	d := &lines{source: newSource(t, from, nil), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
@@ -171,8 +166,7 @@ func TestDamagedForGood(t *testing.T) {
 	}
 }
 
-// TestDamagedManifest: no bit of a manifest arrives changed, or a pull would be about
-// parts that there are not.
+// A bit flip anywhere in the manifest is detected.
 func TestDamagedManifest(t *testing.T) {
 	from := newReplica(t, 10)
 	source := newSource(t, from, nil)
@@ -198,11 +192,11 @@ func TestDamagedManifest(t *testing.T) {
 		if seen[0].Index != 0 || !errors.Is(seen[0].Problem, ErrProtocol) || d.dialed != 2 {
 			t.Fatalf("bit %d: %d connections, %+v", bit, d.dialed, seen[0])
 		}
-		bit += 6 // every bit in turn, of every byte one
+		bit += 6 // cover every byte and every bit position
 	}
 }
 
-// TestOtherParts: parts that nobody asked for do not stand for those that were.
+// Unrequested parts are not accepted in place of the requested ones.
 func TestOtherParts(t *testing.T) {
 	from, to := newReplica(t, 40), newReplica(t, 0)
 	d := &lines{source: newSource(t, from, nil), peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
@@ -239,7 +233,7 @@ func (f *frameChanger) Write(p []byte) (int, error) {
 	return f.Conn.Write(p)
 }
 
-// chunkChanger changes the chunks of what is announced by frames of a kind.
+// chunkChanger alters the chunks that follow a header frame of the given kind.
 type chunkChanger struct {
 	net.Conn
 	of, at kind

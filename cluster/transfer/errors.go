@@ -8,46 +8,43 @@ import (
 	"time"
 )
 
-// Errors of this package, told apart with errors.Is. None says what a shard holds.
+// Errors of this package, for use with errors.Is. None contains shard data.
 var (
-	// ErrBusy: the source gives as many snapshots as it may. RefusedError.RetryAfter says
-	// when to come again.
+	// ErrBusy means that the source has reached its limit of snapshots or pulls. See RefusedError.RetryAfter.
 	ErrBusy = errors.New("transfer: source is busy")
-	// ErrNoShard: the source has no such shard. SourceConfig.Open returns it.
+	// ErrNoShard means that the source has no replica of the shard. SourceConfig.Open returns it.
 	ErrNoShard = errors.New("transfer: no such shard")
-	// ErrBehind: the source has applied less than the receiver asked for; RefusedError.Index
-	// says how much.
+	// ErrBehind means that the source has not applied the requested index. See RefusedError.Index.
 	ErrBehind = errors.New("transfer: source is behind")
-	// ErrReplaced: the same receiver pulls the same shard anew.
+	// ErrReplaced means that the same receiver has started another pull of the same shard.
 	ErrReplaced = errors.New("transfer: replaced by another pull")
-	// ErrClosed: the source was closed.
+	// ErrClosed means that the source was closed.
 	ErrClosed = errors.New("transfer: source is closed")
-	// ErrVersion: the other side speaks another version of the protocol.
+	// ErrVersion means that the peer uses a different protocol version.
 	ErrVersion = errors.New("transfer: unknown version of the protocol")
-	// ErrFailed: the source could not make the snapshot or a part of it.
+	// ErrFailed means that the source could not create the snapshot or one of its parts.
 	ErrFailed = errors.New("transfer: source failed")
-	// ErrStalled: the source is there, and its disk gives it nothing.
+	// ErrStalled means that the source is reachable but its disk reads are hanging.
 	ErrStalled = errors.New("transfer: source makes no progress")
 
-	// ErrLost: the connection broke or fell silent.
+	// ErrLost means that the connection broke or timed out.
 	ErrLost = errors.New("transfer: connection lost")
-	// ErrProtocol: the other side said what the protocol does not know.
+	// ErrProtocol means that the peer violated the protocol.
 	ErrProtocol = errors.New("transfer: protocol broken")
 )
 
-// refusals are the errors that travel, by their number. Numbers are on the wire: new
-// ones go to the end.
+// refusals lists the errors that a source can send. The index is the wire code, so only append to it.
 var refusals = [...]error{ErrFailed, ErrBusy, ErrNoShard, ErrBehind, ErrReplaced, ErrClosed, ErrVersion, ErrStalled}
 
-// RefusedError is what a source answers instead of a snapshot.
+// RefusedError is an error sent by the source.
 type RefusedError struct {
 	// Reason is one of this package's errors.
 	Reason error
-	// RetryAfter says when asking again may help; 0 when the source does not know.
+	// RetryAfter is the suggested delay before a retry, or 0 if unknown.
 	RetryAfter time.Duration
-	// Index is the log index that the source has applied, with ErrBehind.
+	// Index is the source's applied index. It is set with ErrBehind.
 	Index uint64
-	// Text says more, with ErrFailed.
+	// Text gives details. It is set with ErrFailed.
 	Text string
 }
 
@@ -67,12 +64,12 @@ func (e *RefusedError) Error() string {
 // Unwrap returns the reason.
 func (e *RefusedError) Unwrap() error { return e.Reason }
 
-// refusalOf is how an error is told to the receiver.
+// refusalOf converts err to the form that is sent to the receiver.
 func refusalOf(err error) *RefusedError {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused
 	}
-	if errors.Is(err, context.Canceled) { // the node is going down
+	if errors.Is(err, context.Canceled) { // the node is shutting down
 		return &RefusedError{Reason: ErrClosed}
 	}
 	for _, reason := range refusals {
@@ -83,7 +80,7 @@ func refusalOf(err error) *RefusedError {
 	return &RefusedError{Reason: ErrFailed, Text: err.Error()}
 }
 
-// maxText bounds what a refusal says.
+// maxText limits the encoded length of RefusedError.Text.
 const maxText = 1 << 10
 
 func (e *RefusedError) encode() []byte {
@@ -98,8 +95,7 @@ func (e *RefusedError) encode() []byte {
 	return append(b, e.Text[:min(len(e.Text), maxText)]...)
 }
 
-// decodeRefusal reads what encode wrote. A reason that this build does not know is
-// ErrFailed: a newer source may have more of them.
+// decodeRefusal is the inverse of encode. An unknown code, which a newer source may send, becomes ErrFailed.
 func decodeRefusal(b []byte) error {
 	if len(b) == 0 {
 		return fmt.Errorf("%w: empty refusal", ErrProtocol)

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// group runs functions until the first of them fails, which ends all.
+// group runs goroutines and cancels their context when one of them fails.
 type group struct{ sync.WaitGroup }
 
 func (g *group) start(end context.CancelCauseFunc, run func() error) {

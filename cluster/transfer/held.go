@@ -11,33 +11,32 @@ import (
 	"vertebra/storage"
 )
 
-// held is a snapshot that is kept open, for as many pulls as want the shard at or
-// below its index.
+// held is an open snapshot, shared by all pulls whose minimum index it satisfies.
 type held struct {
 	source   *Source
 	shard    storage.ShardID
 	index    uint64
 	snapshot *storage.Snapshot
 
-	users  int           // under Source.mu; making the manifest is one
-	reused chan struct{} // under Source.mu: while idle; closed when that is over
-	until  time.Time     // under Source.mu: while idle
-	bad    bool          // under Source.mu: nobody else is to get it
+	users  int           // guarded by Source.mu; includes the manifest builder
+	reused chan struct{} // guarded by Source.mu; non-nil while idle, then closed
+	until  time.Time     // guarded by Source.mu; expiry time while idle
+	bad    bool          // guarded by Source.mu; excluded from new pulls
 
-	planned  chan struct{} // closed when the next two are there
+	planned  chan struct{} // closed once manifest and err are set
 	manifest []byte
 	err      error
 
 	opened time.Time
-	// reading is since when the disk is waited for, in nanoseconds after opened; 0 while it is not.
+	// reading is the start of the current disk read, in nanoseconds since opened, or 0 if there is none.
 	reading atomic.Int64
 
-	making chan struct{}   // held by who makes a part: one at a time
-	pacing context.Context // with making: what ends it
+	making chan struct{}   // lock held while building a part
+	pacing context.Context // cancels the current build; guarded by the lock above
 }
 
-// acquire returns a snapshot of the shard at or above an index, an open one if there
-// is one. release gives it back.
+// acquire returns a snapshot at or above the requested index, reusing an open one if possible. The caller must release
+// it.
 func (s *Source) acquire(r request) (*held, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,13 +81,13 @@ func (s *Source) open(r request) (*held, error) {
 		planned: make(chan struct{}), making: make(chan struct{}, 1), pacing: s.ctx,
 		opened: s.config.Clock.Now(),
 	}
-	snapshot.Pace = func(bytes int) error { // on the goroutine that makes the manifest or a part
+	snapshot.Pace = func(bytes int) error { // runs on the goroutine that builds the manifest or a part
 		h.reading.Store(0)
 		defer h.reads()
 		return s.config.Pace(h.pacing, bytes)
 	}
 	s.held = append(s.held, h)
-	// The manifest does not end with the pull that wanted it: that one will be back, and it is a pass over the whole shard.
+	// Finish the manifest even if the pull disconnects: it takes a full scan, and the receiver will retry.
 	s.working.Go(func() {
 		h.reads()
 		m, err := snapshot.Manifest()
@@ -104,13 +103,13 @@ func (s *Source) open(r request) (*held, error) {
 	return h, nil
 }
 
-// reads notes that the disk is waited for from now on.
+// reads records the start of a disk read.
 func (h *held) reads() { h.reading.Store(h.elapsed()) }
 
-// elapsed is at least 1. A time of day that is set meanwhile does not change it.
+// elapsed returns the monotonic nanoseconds since the snapshot was opened. The result is at least 1.
 func (h *held) elapsed() int64 { return int64(h.source.config.Clock.Now().Sub(h.opened)) + 1 }
 
-// part makes one part.
+// part builds one part of the snapshot.
 func (h *held) part(ctx context.Context, number int) ([]byte, error) {
 	select {
 	case h.making <- struct{}{}:
@@ -124,17 +123,17 @@ func (h *held) part(ctx context.Context, number int) ([]byte, error) {
 	return h.snapshot.Part(number)
 }
 
-// use of a snapshot ends in one of these ways.
+// ending is the reason for releasing a snapshot.
 type ending int
 
 const (
-	broken ending = iota // whoever it was may be back
-	done                 // will not be back
+	broken ending = iota // the receiver may reconnect
+	done                 // the receiver has finished
 	failed               // the snapshot cannot be read
 )
 
-// release ends one use. A snapshot that nobody uses is closed when nobody comes back
-// for it, and at once when nobody will.
+// release drops a reference. An unreferenced snapshot stays open for the idle timeout if the receiver may reconnect,
+// and is closed immediately otherwise.
 func (s *Source) release(h *held, how ending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,8 +161,7 @@ func (s *Source) release(h *held, how ending) {
 	}
 }
 
-// dropIdle closes the snapshots that nobody uses and that a function picks. The
-// caller has the lock.
+// dropIdle closes the idle snapshots for which pick returns true. The caller must hold s.mu.
 func (s *Source) dropIdle(pick func(*held) bool) {
 	for _, h := range slices.Clone(s.held) {
 		if h.reused != nil && pick(h) {
@@ -183,8 +181,7 @@ func (s *Source) drop(h *held) {
 	}
 }
 
-// retryAfter is when the first idle snapshot gives its place away. While all are in
-// use nobody knows.
+// retryAfter returns the time until the first idle snapshot expires, or a default if none is idle.
 func (s *Source) retryAfter() time.Duration {
 	const unknown = 5 * time.Second
 	wait := unknown

@@ -10,23 +10,23 @@ import (
 	"time"
 )
 
-// line is a connection that speaks in frames: kind, length, body. Any goroutine
-// writes, one reads.
+// line is a connection that carries frames, each with a kind, a length and a body. It allows concurrent writers and one
+// reader.
 //
-// Deadlines are the connection's own and not the injected clock's: only it can end a
-// read. A transport's stream sets others before each read and write; both are about as long.
+// Deadlines use real time, because the injected clock cannot interrupt a read. A transport stream overrides them with
+// its own, which are about as long.
 type line struct {
 	conn   net.Conn
 	reader *bufio.Reader
 	timing Timing
 	clock  Clock
 
-	turn    chan struct{} // held by who writes
-	scratch []byte        // with the turn
-	failed  error         // with the turn: half a frame may be out, nothing may follow
+	turn    chan struct{} // write lock
+	scratch []byte        // guarded by the write lock
+	failed  error         // guarded by the write lock; sticky, as a partial frame may have been sent
 
-	body []byte // of the frame that was read last
-	// patience is how long read takes signs of life for an answer; 0 is for ever.
+	body []byte // body of the last frame read
+	// patience is how long read waits while receiving only keepalives; 0 means forever.
 	patience time.Duration
 }
 
@@ -58,8 +58,8 @@ func (l *line) writeInTurn(k kind, body []byte, within time.Duration) error {
 	return l.failed
 }
 
-// send writes what is longer than a frame: an announcement that ends in the size, and
-// chunks. Pace is asked before each.
+// send writes a multi-frame message: a header frame that ends with the size, then chunks. It calls pace before each
+// chunk.
 func (l *line) send(k kind, head, content []byte, pace func(bytes int) error) error {
 	if err := l.write(k, binary.AppendUvarint(head, uint64(len(content)))); err != nil {
 		return err
@@ -77,9 +77,8 @@ func (l *line) send(k kind, head, content []byte, pace func(bytes int) error) er
 	return nil
 }
 
-// farewell refuses and closes, whoever is writing at the time: frames are whole, so a
-// refusal fits between two chunks of a part. Without it a receiver would take the end
-// for a broken line and come again.
+// farewell sends err and closes the connection. The error frame may come between two chunks of a part. Without it, the
+// receiver would assume a network failure and reconnect.
 func (l *line) farewell(err error) {
 	const within = time.Second
 	select {
@@ -91,7 +90,7 @@ func (l *line) farewell(err error) {
 	_ = l.conn.Close()
 }
 
-// keep says that this side is there, until the context ends or the line does.
+// keep sends keepalives until ctx is done or a write fails.
 func (l *line) keep(ctx context.Context) {
 	for {
 		select {
@@ -105,8 +104,8 @@ func (l *line) keep(ctx context.Context) {
 	}
 }
 
-// read returns the next frame that is not a sign of life. A refusal is returned as an
-// error. The body is good until the next read.
+// read returns the next frame, skipping keepalives and converting an error frame to an error. The body is valid until
+// the next read.
 func (l *line) read() (kind, []byte, error) {
 	began := l.clock.Now()
 	for {
@@ -119,8 +118,8 @@ func (l *line) read() (kind, []byte, error) {
 				return 0, nil, fmt.Errorf("%w: nothing for %v", ErrStalled, l.patience)
 			}
 		case k == kindWait:
-			// Another frame whose kind is damaged: passed over, both sides would wait for ever, and
-			// tell each other that they are there.
+			// This is some other frame with a corrupt kind. If it were skipped, both sides would exchange keepalives
+			// forever.
 			return 0, nil, fmt.Errorf("%w: a sign of life of %d bytes", ErrProtocol, len(l.body))
 		case k == kindRefusal:
 			return 0, nil, decodeRefusal(l.body)
@@ -150,7 +149,7 @@ func (l *line) readAny() (kind, error) {
 	return kind(header[0]), nil
 }
 
-// collect reads the chunks of what was announced.
+// collect reads the chunks of a message of the given size.
 func (l *line) collect(size, limit uint64) ([]byte, error) {
 	if size > limit {
 		return nil, fmt.Errorf("%w: %d bytes where %d are the most", ErrProtocol, size, limit)
@@ -166,7 +165,7 @@ func (l *line) collect(size, limit uint64) ([]byte, error) {
 		}
 		content = append(content, chunk...)
 		if len(chunk) < chunkBytes && uint64(len(content)) < size {
-			// Only the last is short. Nothing more comes, so the size is damaged.
+			// Only the last chunk is short, so the announced size is corrupt.
 			return nil, fmt.Errorf("%w: %d bytes where %d were announced", ErrProtocol, len(content), size)
 		}
 	}

@@ -48,7 +48,7 @@ func TestBucket(t *testing.T) {
 	})
 }
 
-// meter notes when how many bytes were written.
+// meter records the time and size of each write.
 type meter struct {
 	mu     sync.Mutex
 	writes []struct {
@@ -57,7 +57,7 @@ type meter struct {
 	}
 }
 
-// most is how many bytes were written within any such time.
+// most returns the most bytes written in any window of the given length.
 func (m *meter) most(within time.Duration) (most int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,8 +88,7 @@ func (c *meteredConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestGone: a pull that breaks while its manifest is made finds it when it is back; one that
-// breaks while a part is made does not leave the making of it behind.
+// A disconnection cancels the building of a part, but not of the manifest, which the next connection reuses.
 func TestGone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := largeReplica(t, 200)
@@ -129,7 +128,7 @@ func TestGone(t *testing.T) {
 	})
 }
 
-// snapshotBytes is how much a snapshot has.
+// snapshotBytes returns the size of a snapshot of r.
 func (r *replica) snapshotBytes(t testing.TB) uint64 {
 	t.Helper()
 	s, err := r.shard.Snapshot()
@@ -140,8 +139,7 @@ func (r *replica) snapshotBytes(t testing.TB) uint64 {
 	return m.Bytes()
 }
 
-// TestThrottle: pulls together read as fast as they may, on one connection each, which
-// is not taken for dead while nothing but signs of life goes over it.
+// Concurrent pulls share the rate limit, and keepalives preserve their connections while they are throttled.
 func TestThrottle(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := largeReplica(t, 200)
@@ -165,7 +163,8 @@ func TestThrottle(t *testing.T) {
 		}
 		must(t, <-ended)
 		must(t, <-ended)
-		// One manifest for both, the parts for each; less than a stride of each is not counted.
+		// The shard is read three times: once for the shared manifest and once per pull. A final partial stride is not
+		// throttled.
 		took, want := time.Since(start), time.Duration(3*bytes)*time.Second/rate
 		if took > want*11/10 || took < want*8/10 || took < 20*time.Second {
 			t.Errorf("3 times %d bytes took %v, want about %v", bytes, took, want)
@@ -198,7 +197,7 @@ func TestSlowDisk(t *testing.T) {
 	})
 }
 
-// TestWide: over links with delay and a narrow one, which stall, drop and reset.
+// A pull completes over high-latency and low-bandwidth links that stall, drop data and reset.
 func TestWide(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from, to := largeReplica(t, 100), newReplica(t, 0)

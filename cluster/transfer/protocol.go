@@ -8,41 +8,41 @@ import (
 	"vertebra/storage"
 )
 
-// version is the first byte of a head. A source refuses any other: there is no
-// connection between builds that disagree, and a pull waits for the upgrade.
+// version is the first byte of a request. A source rejects any other version, and the pull retries until both nodes are
+// upgraded.
 const version = 1
 
-// kind is what a frame is.
+// kind is the type of a frame.
 type kind byte
 
-// Frames. Numbers are on the wire.
+// Frame types. The values are part of the wire format.
 const (
-	kindWait     kind = 1 + iota // either way: I am at it
-	kindRefusal                  // from the source: a RefusedError, and the end
-	kindManifest                 // from the source: the size of it; chunks follow
+	kindWait     kind = 1 + iota // either direction: keepalive
+	kindRefusal                  // from the source: a RefusedError; ends the connection
+	kindManifest                 // from the source: manifest size; chunks follow
 	kindPart                     // from the source: number and size of a part; chunks follow
-	kindChunk                    // from the source: a piece of what was announced last
+	kindChunk                    // from the source: a piece of the current message
 	kindWant                     // from the receiver: the number of a part
-	kindDone                     // from the receiver: I have them all; and back: I heard
+	kindDone                     // from the receiver when finished; echoed by the source
 )
 
 const (
-	// frameHeader is kind and length.
+	// frameHeader is the size of the kind and length fields.
 	frameHeader = 1 + 4
-	// chunkBytes bounds a frame's body: what may be in the way of a sign of life.
+	// chunkBytes limits a frame's body, and with it the delay of a keepalive.
 	chunkBytes = 64 << 10
-	// maxManifestBytes: a million records make about a hundred parts.
+	// maxManifestBytes limits a manifest. A million records make about a hundred parts.
 	maxManifestBytes = 16 << 20
-	// maxPartBytes bounds a part on the wire. They are cut at 32 MiB before compression,
-	// after the record that reaches it.
+	// maxPartBytes limits a part on the wire. A part ends, at the latest, with the record that takes it to 32 MiB
+	// uncompressed.
 	maxPartBytes = 96 << 20
-	// window is how many parts are asked for and not yet written, at most.
+	// window is the maximum number of parts that a receiver has requested but not yet stored.
 	window = 3
-	// maxWanted is how many a source lets a receiver ask for ahead.
+	// maxWanted is the maximum number of part requests that a source queues.
 	maxWanted = 8
 )
 
-// request is what a stream begins with.
+// request is the header that opens a stream.
 type request struct {
 	shard   storage.ShardID
 	atLeast uint64
@@ -65,7 +65,7 @@ func decodeRequest(b []byte) (request, error) {
 	return request{shard: storage.ShardID(numbers[0]), atLeast: numbers[1]}, nil
 }
 
-// cutUvarints reads as many numbers as there is room for.
+// cutUvarints decodes len(numbers) uvarints from b.
 func cutUvarints(b []byte, numbers []uint64) (rest []byte, ok bool) {
 	for i := range numbers {
 		v, n := binary.Uvarint(b)
@@ -77,8 +77,7 @@ func cutUvarints(b []byte, numbers []uint64) (rest []byte, ok bool) {
 	return b, true
 }
 
-// sealManifest adds a checksum: parts have their own, and a manifest whose sums were
-// damaged would refuse every one of them.
+// sealManifest appends a checksum. A manifest with corrupt part checksums would otherwise reject valid parts.
 func sealManifest(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }

@@ -13,52 +13,47 @@ import (
 	"vertebra/storage"
 )
 
-// PullRequest says what is pulled.
+// PullRequest configures a [Pull].
 type PullRequest struct {
 	Shard storage.ShardID
-	// AtLeast is a log index: the snapshot must be at or above it.
+	// AtLeast is the minimum log index of the snapshot.
 	AtLeast uint64
 
-	// Backoff is how long after a failure the next connection is tried; each further one
-	// doubles it, to BackoffTo. What is received sets it back. 100 ms and 5 s.
+	// Backoff is the initial reconnection delay. It doubles with each failure up to BackoffTo, and resets when a part
+	// arrives. The defaults are 100 ms and 5 s.
 	Backoff, BackoffTo time.Duration
-	// Jitter returns numbers from 0 to 1, which take up to half from a wait; nil: random ones.
+	// Jitter returns a number from 0 to 1 that shortens a delay by up to half. The default is random.
 	Jitter func() float64
 	Timing Timing
-	Clock  Clock        // nil: the machine's
-	Logger *slog.Logger // nil: silent
+	Clock  Clock        // defaults to the system clock
+	Logger *slog.Logger // if nil, nothing is logged
 }
 
-// Progress is how far a pull is. Bytes are those of keys and values, before
-// compression; Received is what came over connections, parts that had to come again
-// included.
+// Progress reports the progress of a pull. Bytes counts uncompressed keys and values. Received counts part bytes on the
+// wire, including parts that were fetched more than once.
 type Progress struct {
-	Index             uint64 // of the snapshot; 0 before there is one
+	Index             uint64 // the snapshot's index; 0 until the manifest arrives
 	Parts, PartsTotal int
 	Bytes, BytesTotal uint64
 	Received          uint64
 	Connections       int
-	// Problem is what ended the last connection, until the next brings something; nil
-	// when all is well.
+	// Problem is the error that ended the last connection. It is cleared when the next part arrives.
 	Problem error
 }
 
-// Pull brings a snapshot of a shard into a store and returns an importer with nothing
-// Missing, for the caller to commit.
+// Pull fetches a snapshot of a shard into store and returns a complete importer for the caller to commit.
 //
-// Connections that break are made again, with the request's backoff, until the context
-// ends; dial may choose another source each time. The pull goes on with the parts that are on
-// disk and that the source's snapshot has alike: all of them at the same log index. So does a
-// later Pull, after a crash too.
+// Pull reconnects with backoff until ctx is done, and dial may choose a different source each time. Parts on disk are
+// reused if the source's snapshot has identical ones, which is always so at the same log index. A later Pull reuses
+// them too, even after a crash.
 //
-// It returns early when trying again cannot help: storage.ErrOutOfOrder (the store has
-// applied more than the source's snapshot), storage.ErrShardRange, ErrReplaced (there is
-// another Pull of this shard; two of them at one store are the caller's mistake), any
-// error of the disk. On storage.ErrNoSpace the parts are removed: what the node serves
-// needs the space more. The context's error is wrapped together with the last problem.
+// Pull returns early if a retry cannot help: on storage.ErrOutOfOrder (the store is ahead of the snapshot),
+// storage.ErrShardRange, ErrReplaced (the caller must not run two pulls of one shard) and any local disk error. On
+// storage.ErrNoSpace it deletes the parts to leave space for live shards. If ctx ends, the error wraps both its cause
+// and the last failure.
 //
-// dial opens a stream to a source's Serve with the given head. progress may be nil; it
-// is called by this goroutine, after every part and every failure, and must return soon.
+// dial opens a stream to [Source.Serve] with the given header. If progress is not nil, it is called on the caller's
+// goroutine after each part and each failure, and must not block.
 func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.Conn, error), store *storage.Store, request PullRequest, progress func(Progress)) (*storage.Importer, storage.Manifest, error) {
 	request.Timing = request.Timing.withDefaults()
 	request.Backoff = cmp.Or(request.Backoff, 100*time.Millisecond)
@@ -82,7 +77,7 @@ func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.
 	return p.importer, p.manifest, nil
 }
 
-// pulling is one Pull.
+// pulling holds the state of one call to Pull.
 type pulling struct {
 	dial    func(ctx context.Context, head []byte) (net.Conn, error)
 	store   *storage.Store
@@ -91,15 +86,15 @@ type pulling struct {
 	state   Progress
 
 	manifest storage.Manifest
-	encoded  []byte // of the manifest
+	encoded  []byte // the manifest as received
 	importer *storage.Importer
-	damaged  int // parts in a row that were not what the manifest names
+	damaged  int // consecutive parts that did not match the manifest
 }
 
-// maxDamaged is how many damaged parts in a row are not the line's fault any more.
+// maxDamaged is the number of consecutive corrupt parts that fails a pull, since the network is then an unlikely cause.
 const maxDamaged = 8
 
-// run makes connections until one of them brings the last part.
+// run reconnects until all parts have arrived.
 func (p *pulling) run(ctx context.Context) error {
 	backoff := p.request.Backoff
 	for {
@@ -110,7 +105,7 @@ func (p *pulling) run(ctx context.Context) error {
 		}
 		if _, local := errors.AsType[localError](err); local || errors.Is(err, ErrReplaced) || p.damaged >= maxDamaged {
 			if p.importer != nil && errors.Is(err, storage.ErrNoSpace) {
-				err = errors.Join(err, p.importer.Abort()) // the disk gets back what the parts take
+				err = errors.Join(err, p.importer.Abort()) // free the disk space
 			}
 			return err
 		}
@@ -135,7 +130,7 @@ func (p *pulling) run(ctx context.Context) error {
 	}
 }
 
-// localError is one of this node's store: another connection does not mend it.
+// localError wraps an error from the local store, which reconnecting cannot fix.
 type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }

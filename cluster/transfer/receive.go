@@ -10,9 +10,8 @@ import (
 	"vertebra/storage"
 )
 
-// receiving is one connection from the receiver's side. What comes is read by a
-// goroutine of its own, so that a slow disk does not look like a dead line to the
-// source; no more comes than was asked for.
+// receiving is the receiver's side of one connection. A separate goroutine reads from it, so that the source does not
+// mistake a slow disk for a dead connection. The request window bounds the buffered data.
 type receiving struct {
 	*pulling
 	line  *line
@@ -24,7 +23,7 @@ type receivedPart struct {
 	content []byte
 }
 
-// connect pulls over one connection; nil when nothing is missing.
+// connect pulls over one connection. It returns nil once all parts are stored.
 func (p *pulling) connect(ctx context.Context) error {
 	p.state.Connections++
 	conn, err := p.dial(ctx, request{p.request.Shard, p.request.AtLeast}.encode())
@@ -44,13 +43,13 @@ func (p *pulling) connect(ctx context.Context) error {
 	if err := p.begin(l); err != nil {
 		return err
 	}
-	l.patience = p.request.Timing.Patience // the manifest is a pass over the whole shard, and may take longer
+	l.patience = p.request.Timing.Patience // not applied to the manifest, which needs a full scan
 	r := &receiving{pulling: p, line: l, parts: make(chan receivedPart, window)}
 	all.start(end, r.hear)
 	return r.fetch(ctx, caller)
 }
 
-// begin reads the manifest and opens the import, or goes on with it.
+// begin reads the manifest and starts or resumes the import.
 func (p *pulling) begin(l *line) error {
 	k, body, err := l.read()
 	if err != nil {
@@ -76,7 +75,7 @@ func (p *pulling) begin(l *line) error {
 		return nil
 	}
 	importer, err := p.store.Import(m)
-	if errors.Is(err, storage.ErrBeforeSplit) { // the source keeps a snapshot for as long as it is asked for
+	if errors.Is(err, storage.ErrBeforeSplit) { // force the source to take a newer snapshot
 		p.request.AtLeast = m.Index + 1
 		return &RefusedError{Reason: ErrBehind, Index: m.Index}
 	}
@@ -89,7 +88,7 @@ func (p *pulling) begin(l *line) error {
 	return nil
 }
 
-// account sets the progress to what the importer has.
+// account recomputes the progress from the importer's state.
 func (p *pulling) account() {
 	parts := p.manifest.Parts
 	p.state.Index, p.state.Parts, p.state.PartsTotal = p.manifest.Index, len(parts), len(parts)
@@ -100,9 +99,8 @@ func (p *pulling) account() {
 	}
 }
 
-// fetch asks for what is missing, a window ahead, and adds what comes. The caller's end is
-// looked at before each part: a select alone takes what has arrived as readily, and a pull
-// that was called off would finish now and then.
+// fetch requests the missing parts, up to a window ahead, and imports them. It checks the caller's context before each
+// part because select picks randomly among ready cases, which would let a cancelled pull occasionally succeed.
 func (r *receiving) fetch(ctx, caller context.Context) error {
 	missing := r.importer.Missing()
 	asked := 0
@@ -112,7 +110,7 @@ func (r *receiving) fetch(ctx, caller context.Context) error {
 		}
 		for ; asked < min(added+window, len(missing)); asked++ {
 			if err := r.line.write(kindWant, binary.AppendUvarint(nil, uint64(missing[asked]))); err != nil {
-				r.awaitEnd(ctx) // what the source said comes before what that did to the connection
+				r.awaitEnd(ctx) // the source's error explains more than the failed write
 				return errors.Join(context.Cause(ctx), err)
 			}
 		}
@@ -128,7 +126,7 @@ func (r *receiving) fetch(ctx, caller context.Context) error {
 	if missing := r.importer.Missing(); len(missing) > 0 {
 		return fmt.Errorf("%w: %d parts came in place of others", ErrProtocol, len(missing))
 	}
-	// The source may close its snapshot. Whether it heard changes nothing here.
+	// Let the source close its snapshot. The pull succeeds even if this frame is lost.
 	if r.line.write(kindDone, nil) == nil {
 		r.awaitEnd(ctx)
 	}
@@ -160,8 +158,7 @@ func (r *receiving) add(part receivedPart) error {
 	return nil
 }
 
-// hear reads parts until the connection ends. More than was asked for is a mistake of
-// the source; the window's worth fits into the channel.
+// hear reads parts until the connection ends. The channel holds a full window, so an overflow is a protocol violation.
 func (r *receiving) hear() error {
 	for {
 		k, body, err := r.line.read()
@@ -176,7 +173,7 @@ func (r *receiving) hear() error {
 		if k != kindPart || !ok || len(rest) > 0 || numbers[0] >= uint64(len(r.manifest.Parts)) {
 			return fmt.Errorf("%w: frame of kind %d for a part", ErrProtocol, k)
 		}
-		// What storage adds to keys and values is less than they are, but for a table's fixed blocks.
+		// Apart from a table's fixed blocks, storage overhead is smaller than the keys and values.
 		limit := min(maxPartBytes, 2*r.manifest.Parts[numbers[0]].Bytes+1<<20)
 		content, err := r.line.collect(numbers[1], limit)
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 )
 
-// serving is one pull from the source's side. Five goroutines: what the receiver says,
-// what is made for it, what is sent, a sign of life, and a look at whether the disk gives anything. So the next part is made while
-// one is sent, and what the receiver says is always read.
+// serving is the source's side of one connection. Five goroutines read requests, build parts, send parts, send
+// keepalives and watch for a hung disk. Building therefore overlaps with sending, and requests are always read
+// promptly.
 type serving struct {
 	source *Source
 	line   *line
@@ -23,10 +23,10 @@ type madePart struct {
 	content []byte
 }
 
-// errDone is how a pull ends well.
+// errDone signals that a pull completed successfully.
 var errDone = errors.New("transfer: done")
 
-// run returns when nothing of it runs any more.
+// run serves the pull and returns after all of its goroutines have exited.
 func (s *serving) run(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	var all group
@@ -35,8 +35,7 @@ func (s *serving) run(ctx context.Context) error {
 	all.start(end, func() error { return s.tell(ctx) })
 	all.start(end, func() error { s.line.keep(ctx); return nil })
 	all.start(end, func() error {
-		// The pull ends while the disk hangs, which has been waited for longer than a connection may be
-		// silent: others may have the shard on one that does not.
+		// Fail the pull if a disk read hangs, so that the receiver can try another source.
 		timing := s.source.config.Timing
 		for {
 			if since := s.held.reading.Load(); since != 0 && s.held.elapsed()-since > int64(timing.Silence) {
@@ -61,8 +60,8 @@ func (s *serving) run(ctx context.Context) error {
 	return err
 }
 
-// hear reads what the receiver says. It never waits for the others: a receiver that
-// asks for more than it may is wrong.
+// hear reads the receiver's requests. It never blocks on the other goroutines: too many outstanding requests are a
+// protocol violation.
 func (s *serving) hear() error {
 	defer close(s.wanted)
 	for {
@@ -87,7 +86,7 @@ func (s *serving) hear() error {
 	}
 }
 
-// make makes the parts that are wanted, one ahead of what is sent.
+// make builds the requested parts, staying one part ahead of the sender.
 func (s *serving) make(ctx context.Context) error {
 	select {
 	case <-s.held.planned:
@@ -111,7 +110,7 @@ func (s *serving) make(ctx context.Context) error {
 	return nil
 }
 
-// tell sends the manifest and what is made.
+// tell sends the manifest and then each part as it is built.
 func (s *serving) tell(ctx context.Context) error {
 	pace := func(bytes int) error { return s.source.sends.take(ctx, bytes) }
 	select {

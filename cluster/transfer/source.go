@@ -12,48 +12,46 @@ import (
 	"vertebra/storage"
 )
 
-// pullsPerSnapshot bounds pulls: so many for each snapshot that may be open.
+// pullsPerSnapshot times SourceConfig.Limit is the maximum number of concurrent pulls.
 const pullsPerSnapshot = 4
 
-// SourceConfig says what a source gives and how fast.
+// SourceConfig configures a [Source].
 type SourceConfig struct {
-	// Open takes a snapshot of a shard of this node; the source closes it. ErrNoShard when
-	// the node has none. It is called one at a time, must return soon and must not call
-	// the source.
+	// Open takes a snapshot of a local shard, or returns ErrNoShard. The source closes the snapshot. Open is called
+	// with the source's lock held, so it must return quickly and must not call the source.
 	Open func(shard storage.ShardID) (*storage.Snapshot, error)
-	// BytesPerSecond bounds what all pulls together read, before compression, and what
-	// they send, each for itself. A shard is read twice. 0 is no bound.
+	// BytesPerSecond limits both the uncompressed read rate and, separately, the send rate of all pulls combined. A
+	// transfer reads the shard twice. 0 means unlimited.
 	BytesPerSecond int64
-	// Pace, when it is not nil, is asked before so many bytes more are read, instead of
-	// BytesPerSecond, and waits as long as they are to take; an error ends what is read for.
+	// If set, Pace replaces BytesPerSecond for reads. It blocks until the given number of bytes may be read, and an
+	// error aborts the read.
 	Pace func(ctx context.Context, bytes int) error
-	// Idle is how long a snapshot that nobody pulls from stays open; 1 min.
+	// Idle is how long an unused snapshot stays open; the default is 1 min.
 	Idle time.Duration
-	// Limit is how many snapshots are open at once; 2. Each keeps files on disk that
-	// compactions leave behind.
+	// Limit is the maximum number of open snapshots; the default is 2. Each pins files that compaction would delete.
 	Limit  int
 	Timing Timing
-	Clock  Clock        // nil: the machine's
-	Logger *slog.Logger // nil: silent
+	Clock  Clock        // defaults to the system clock
+	Logger *slog.Logger // if nil, nothing is logged
 }
 
-// Source gives snapshots to who pulls them. It keeps one open between connections, so
-// that a pull goes on where it broke. It is safe for concurrent use.
+// Source serves snapshots to other nodes. It keeps them open between connections so that pulls can resume. It is safe
+// for concurrent use.
 type Source struct {
 	config  SourceConfig
 	sends   *bucket
-	ctx     context.Context // ends with ErrClosed
+	ctx     context.Context // cancelled with ErrClosed
 	end     context.CancelCauseFunc
-	working sync.WaitGroup // everything that may use a snapshot
+	working sync.WaitGroup // goroutines that may use a snapshot
 
 	mu     sync.Mutex
 	closed bool
 	held   []*held
 	pulls  map[puller]*pull
-	failed error // the last snapshot that did not close
+	failed error // last error from closing a snapshot
 }
 
-// puller is who pulls what: there is one pull of each.
+// puller identifies a pull. A peer has at most one per shard.
 type puller struct {
 	peer  string
 	shard storage.ShardID
@@ -93,12 +91,11 @@ func (s *Source) Close() error {
 	return s.failed
 }
 
-// Serve gives a peer what the head of its stream asks for. It returns when the peer has
-// all of it or the pull has ended otherwise, and closes the connection; the context's
-// end ends it too. The peer is the verified name of who is at the other end: a new pull
-// of the same peer and shard ends the old one, which nobody listens to any more.
+// Serve sends the snapshot requested in head. It returns when the pull completes or fails or ctx is done, and closes
+// conn. Any error that it sends to the peer is also returned.
 //
-// What the peer was told as a refusal is returned as well.
+// peer is the authenticated name of the receiver. A new pull by the same peer for the same shard cancels the previous
+// one.
 func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.Conn) error {
 	l := newLine(conn, s.config.Timing, s.config.Clock)
 	r, err := decodeRequest(head)
@@ -137,7 +134,7 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 	return err
 }
 
-// enter lists a pull, and ends the one whose place it takes.
+// enter registers a pull and cancels the one that it replaces.
 func (s *Source) enter(who puller, p *pull) (leave func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"vertebra/storage"
 )
 
-// once is a request for a shard that is tried on one connection only.
+// once attempts a pull without reconnecting.
 func once(t *testing.T, d *lines, to *replica, change func(*PullRequest)) error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -31,7 +31,7 @@ func once(t *testing.T, d *lines, to *replica, change func(*PullRequest)) error 
 	return err
 }
 
-// TestRefusals: what a source does not give, and what it says of it.
+// A source reports the right error for each request that it cannot serve.
 func TestRefusals(t *testing.T) {
 	from, to, empty := newReplica(t, 20), newReplica(t, 0), newReplica(t, 0)
 	d := &lines{source: newSource(t, from, nil), peer: "n2"}
@@ -64,7 +64,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestRefusalCodec: a refusal arrives as it was, whatever bytes do not make it panic.
+// Errors survive a round trip, and the decoder does not panic on arbitrary input.
 func TestRefusalCodec(t *testing.T) {
 	for _, reason := range refusals {
 		want := RefusedError{Reason: reason, RetryAfter: 1500 * time.Millisecond, Index: 1 << 40, Text: "why"}
@@ -84,15 +84,14 @@ func TestRefusalCodec(t *testing.T) {
 	})
 }
 
-// TestStrangers: no bytes that come instead of a peer's make a side panic, wait for ever, or
-// take a state for whole.
+// Arbitrary bytes from a peer never make either side panic, hang or accept an incomplete snapshot.
 func TestStrangers(t *testing.T) {
 	hasty := Timing{Wait: 4 * time.Millisecond, Silence: 10 * time.Millisecond}
 	from, to := newReplica(t, 20), newReplica(t, 0)
 	source := newSource(t, from, func(c *SourceConfig) { c.Timing = hasty })
 	rapid.Check(t, func(r *rapid.T) {
 		stream := rapid.SliceOfN(rapid.Byte(), 0, 200).Draw(r, "stream")
-		if rapid.Bool().Draw(r, "framed") { // so that more than lengths is tried
+		if rapid.Bool().Draw(r, "framed") { // get past the length check
 			stream = append([]byte{byte(rapid.IntRange(1, 8).Draw(r, "kind")), 0, 0, 0, byte(len(stream))}, stream...)
 		}
 		talk := func(c net.Conn) {
@@ -105,7 +104,7 @@ func TestStrangers(t *testing.T) {
 		near, far := net.Pipe()
 		go talk(far)
 		if err := source.Serve(t.Context(), "n2", request{testShard, 0}.encode(), near); err == nil {
-			// Done may be said at any time: what a receiver has is its own business.
+			// A receiver may send kindDone at any time.
 			if len(stream) < frameHeader || kind(stream[0]) != kindDone && kind(stream[0]) != kindWait {
 				r.Fatalf("a stranger was served: %x", stream)
 			}
@@ -125,7 +124,7 @@ func TestStrangers(t *testing.T) {
 	})
 }
 
-// counts says what a source keeps open: in use, and idle.
+// counts returns the numbers of snapshots that are in use and idle.
 func (s *Source) counts() (open, idle int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,13 +143,13 @@ func expectHeld(t *testing.T, s *Source, open, idle int) {
 	}
 }
 
-// bubble runs a test with a clock of its own, in which every store and source ends.
+// bubble runs a test under synctest. The test must close its stores and sources.
 func bubble(t *testing.T, run func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, run)
 }
 
-// TestIdle: a snapshot waits for who was pulling it, and no longer than it should.
+// A snapshot stays open for a disconnected receiver until the idle timeout.
 func TestIdle(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 40)
@@ -182,7 +181,7 @@ func TestIdle(t *testing.T) {
 		d.all.Wait()
 		from.apply(t, 50)
 		q := quick()
-		q.AtLeast = 50 // the idle one will not do, and makes room
+		q.AtLeast = 50 // the idle snapshot is too old and is closed
 		i, m, err := Pull(t.Context(), d.dial, to.store, q, nil)
 		must(t, err)
 		equalAt(t, from.shard, i, m)
@@ -192,7 +191,7 @@ func TestIdle(t *testing.T) {
 	})
 }
 
-// stuck is a receiver that reads a manifest and then only says that it is there.
+// stuck starts a receiver that reads the manifest and then sends only keepalives.
 func stuck(t *testing.T, d *lines, r request) (end func()) {
 	t.Helper()
 	conn, err := d.dial(t.Context(), r.encode())
@@ -215,7 +214,7 @@ func stuck(t *testing.T, d *lines, r request) (end func()) {
 	return func() { cancel(); _ = conn.Close() }
 }
 
-// TestBusy: no more snapshots than the limit, and who is refused learns when to come back.
+// A source enforces its snapshot limit and gives rejected receivers a retry delay.
 func TestBusy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from, to := newReplica(t, 20), newReplica(t, 0)
@@ -232,7 +231,7 @@ func TestBusy(t *testing.T) {
 		if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Reason != ErrBusy || refused.RetryAfter != 5*time.Second {
 			t.Fatalf("a third snapshot: %v", err)
 		}
-		must(t, once(t, d, to, nil)) // one that is open does
+		must(t, once(t, d, to, nil)) // reuses an open snapshot
 		expectHeld(t, source, 2, 0)
 
 		time.AfterFunc(12*time.Second, endFirst)
@@ -271,7 +270,7 @@ func TestTooManyPulls(t *testing.T) {
 	})
 }
 
-// TestReplaced: a peer that pulls a shard anew ends its own old pull and nobody else's.
+// A new pull replaces only the same peer's pull of the same shard.
 func TestReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)
@@ -310,7 +309,7 @@ func TestReplaced(t *testing.T) {
 	})
 }
 
-// TestClose: closing a source ends its pulls, tells them why, and leaves nothing open.
+// Closing a source fails its pulls with ErrClosed and closes all snapshots.
 func TestClose(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)

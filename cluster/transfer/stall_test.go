@@ -12,20 +12,20 @@ import (
 	"vertebra/storage"
 )
 
-// TestSourceWhoseDiskHangs: it says so, although it answers, and the pull goes on at another one.
+// A source with a hung disk reports ErrStalled, and the pull continues from another source.
 func TestSourceWhoseDiskHangs(t *testing.T) {
 	disk := labdisk.New(storage.NewMemFS(), nil)
 	stuck := openReplica(t, disk.FS)
 	stuck.apply(t, 200)
 	must(t, stuck.store.Close())
-	stuck = openReplica(t, disk.FS) // with nothing in memory
+	stuck = openReplica(t, disk.FS) // with a cold cache
 	t.Cleanup(func() { must(t, stuck.store.Close()) })
 	sound, to := newReplica(t, 200), newReplica(t, 0)
 	hasty := func(c *SourceConfig) { c.Timing = Timing{Wait: 10 * time.Millisecond, Silence: 200 * time.Millisecond} }
 	from := []*lines{{source: newSource(t, stuck, hasty), peer: "n2"}, {source: newSource(t, sound, nil), peer: "n2"}}
 	t.Cleanup(func() { must(t, disk.Set(labdisk.Faults{})) }) // before the source and the store are closed
 
-	warm, err := stuck.shard.Snapshot() // so that what says where the shard stands is in memory
+	warm, err := stuck.shard.Snapshot() // cache the shard's metadata
 	must(t, err)
 	must(t, warm.Close())
 	must(t, disk.Set(labdisk.Faults{ReadsHang: true}))
@@ -48,7 +48,7 @@ func TestSourceWhoseDiskHangs(t *testing.T) {
 	equalAt(t, sound.shard, i, m)
 }
 
-// TestSourceThatOnlySaysItIsThere: one of a build that does not notice that its disk hangs is given up as well.
+// The receiver abandons a source that sends only keepalives, as an older release with a hung disk does.
 func TestSourceThatOnlySaysItIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()

@@ -27,8 +27,7 @@ func must(t testing.TB, err error) {
 
 func testSubject(i int) record.Subject { return record.Subject(fmt.Sprintf("9%09d", i)) }
 
-// testChange is a new record with all that goes with one: a search record, a posting,
-// an event, an outcome.
+// testChange returns a command that writes a record with a search record, a posting, an event and an outcome.
 func testChange(i, size int) record.Command {
 	r := rand.New(rand.NewPCG(uint64(i), 1))
 	body := make([]byte, 0, size+64)
@@ -62,7 +61,7 @@ func openReplica(t testing.TB, fs storage.FS) *replica {
 	return &replica{fs: fs, store: s, shard: shard}
 }
 
-// newReplica has a number of entries applied, and is closed with the test.
+// newReplica returns a replica with the given number of entries applied. It is closed when the test ends.
 func newReplica(t testing.TB, entries uint64) *replica {
 	t.Helper()
 	r := openReplica(t, storage.NewMemFS())
@@ -90,7 +89,7 @@ func (r *replica) snapshot(id storage.ShardID) (*storage.Snapshot, error) {
 	return r.shard.Snapshot()
 }
 
-// checksum is that of everything that can be seen at an index.
+// checksum returns the checksum of the state visible at an index.
 func checksum(t testing.TB, s *storage.Shard, at uint64) uint64 {
 	t.Helper()
 	v, err := s.View(at)
@@ -101,7 +100,7 @@ func checksum(t testing.TB, s *storage.Shard, at uint64) uint64 {
 	return sum
 }
 
-// equalAt commits an import and compares it with the shard that it is of.
+// equalAt commits an import and compares it with the source shard.
 func equalAt(t testing.TB, from *storage.Shard, i *storage.Importer, m storage.Manifest) *storage.Shard {
 	t.Helper()
 	if missing := i.Missing(); len(missing) > 0 {
@@ -118,7 +117,7 @@ func equalAt(t testing.TB, from *storage.Shard, i *storage.Importer, m storage.M
 	return to
 }
 
-// diary is a log that a test reads.
+// diary captures log output.
 type diary struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -140,7 +139,7 @@ func (d *diary) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(d, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// newSource gives a replica's snapshots until the test ends.
+// newSource serves a replica's snapshots until the test ends.
 func newSource(t testing.TB, r *replica, change func(*SourceConfig)) *Source {
 	t.Helper()
 	c := SourceConfig{Open: r.snapshot}
@@ -182,7 +181,7 @@ func (d *lines) dial(_ context.Context, head []byte) (net.Conn, error) {
 	return far, nil
 }
 
-// quick is a request whose backoff no test waits for.
+// quick returns a request with negligible backoff.
 func quick() PullRequest {
 	return PullRequest{Shard: testShard, Backoff: time.Millisecond, BackoffTo: 2 * time.Millisecond}
 }
@@ -238,7 +237,7 @@ func TestPullEndsWithContext(t *testing.T) {
 	}
 }
 
-// A source that keeps a snapshot from before a split gives a later one to a replica that is behind the split.
+// A replica that has already applied a split gets a fresh snapshot, even if the source holds one from before the split.
 func TestPullPassesOverASnapshotFromBeforeASplit(t *testing.T) {
 	from := newReplica(t, 20)
 	source := newSource(t, from, nil)
