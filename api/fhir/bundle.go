@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// timestampLayout is FHIR's instant as the services write it: seconds, and the
-// offset in figures even where it is none.
+// timestampLayout formats a FHIR instant with whole seconds and a numeric offset, even for UTC.
 const timestampLayout = "2006-01-02T15:04:05-07:00"
 
 // AppendTimestamp appends t as 2019-12-25T12:00:00+00:00.
@@ -17,17 +16,16 @@ func AppendTimestamp(dst []byte, t time.Time) []byte {
 // Entry is one entry of a Bundle.
 type Entry struct {
 	FullURL string
-	// Score is search.score, over 0 and at most 1; 0 leaves search out.
+	// Score is search.score, between 0 and 1. If it is 0, the search field is omitted.
 	Score float64
-	// Resource is JSON and goes out as it is.
+	// Resource is JSON, and is written verbatim.
 	Resource []byte
 }
 
-// Searchset is a Bundle of what was found, or of what there is. It has no entry
-// member when there is none.
+// Searchset is a Bundle of search results. Its JSON omits the entry field if there are none.
 type Searchset struct {
 	Timestamp time.Time
-	// VersionID is meta.versionId; 0 leaves meta out.
+	// VersionID is meta.versionId. If it is 0, meta is omitted.
 	VersionID uint64
 	Entries   []Entry
 }
@@ -64,8 +62,8 @@ func (s Searchset) JSON() []byte {
 	return append(b, '}')
 }
 
-// appendScore writes at most four decimals, none that say nothing, and 1 for an
-// exact match only: what is under 1 is never rounded up to it, nor down to 0.
+// appendScore appends a score with at most four decimals and no trailing zeros. A score below 1 is never rounded to 0,
+// or to 1, which means an exact match.
 func appendScore(b []byte, score float64) []byte {
 	const unit = 10000
 	n := int64(score*unit + 0.5)

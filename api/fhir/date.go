@@ -7,7 +7,7 @@ import (
 	_ "time/tzdata" // not every machine has time zones
 )
 
-// Precision says how much of a date was given.
+// Precision is the smallest unit that a date specifies.
 type Precision uint8
 
 // The precisions of FHIR's date and dateTime.
@@ -20,30 +20,30 @@ const (
 
 // Date is a FHIR date or dateTime.
 type Date struct {
-	// Time is the moment, or the first one of the year, month or day, in UTC.
+	// Time is the instant, or the start of the year, month or day, in UTC.
 	Time      time.Time
 	Precision Precision
 	// Offset is the time zone as it was written: "", "Z", "+01:00".
 	Offset string
 }
 
-// britain is where people are born: in summer a day begins there an hour before it does in UTC.
+// britain returns the time zone of dates without an offset. In summer its days begin an hour before those of UTC.
 var britain = sync.OnceValue(func() *time.Location {
 	location, err := time.LoadLocation("Europe/London")
 	if err != nil {
-		panic(err) // it is built in
+		panic(err) // the time zone database is embedded
 	}
 	return location
 })
 
-// BritishTime returns what clocks in Britain show at t, as a time in UTC: such are dates, and times
-// without an offset.
+// BritishTime returns the British wall-clock time at t, labelled as UTC so that it compares with dates and times that
+// have no offset.
 func BritishTime(t time.Time) time.Time {
 	_, ahead := t.In(britain()).Zone()
 	return t.UTC().Add(time.Duration(ahead) * time.Second)
 }
 
-// British returns what clocks in Britain showed at the date.
+// British returns d as British wall-clock time. See [BritishTime].
 func (d Date) British() time.Time {
 	if d.Offset == "" {
 		return d.Time
@@ -51,7 +51,7 @@ func (d Date) British() time.Time {
 	return BritishTime(d.Time)
 }
 
-// IsFuture reports whether the date is yet to come. One that has begun in Britain is not.
+// IsFuture reports whether d starts after now. A date without an offset is interpreted in British time.
 func (d Date) IsFuture(now time.Time) bool {
 	if d.Offset == "" {
 		now = BritishTime(now)
@@ -59,8 +59,8 @@ func (d Date) IsFuture(now time.Time) bool {
 	return d.Time.After(now)
 }
 
-// EndsBefore reports whether a period that ends with the date would end before it starts. Its last day,
-// month or year belongs to a period whole.
+// EndsBefore reports whether a period from start to d would end before it starts. A period includes the whole of its
+// last day, month or year.
 func (d Date) EndsBefore(start Date) bool {
 	end := d.British()
 	switch d.Precision {
@@ -88,15 +88,14 @@ func ParseDate(s string) (Date, bool) {
 	return Date{}, false
 }
 
-// ParseDay reads a full date, 2010-10-22, and nothing less.
+// ParseDay parses a full date such as 2010-10-22. It rejects partial dates.
 func ParseDay(s string) (time.Time, bool) {
 	d, ok := ParseDate(s)
 	return d.Time, ok && d.Precision == ToDay
 }
 
-// ParseDateTime reads a FHIR date or dateTime. A time has seconds, and may have a fraction of
-// them; its offset may be left out, as the demographics service does (contract 1.9.3), and is
-// then none.
+// ParseDateTime parses a FHIR date or dateTime. A time must have seconds, which may be fractional. Unlike in FHIR, the
+// offset is optional, because the demographics API allows it to be omitted.
 func ParseDateTime(s string) (Date, bool) {
 	const local = "2006-01-02T15:04:05"
 	if len(s) < len(local) {
@@ -106,13 +105,12 @@ func ParseDateTime(s string) (Date, bool) {
 	if fraction, ok := strings.CutPrefix(d.Offset, "."); ok {
 		d.Offset = strings.TrimLeft(fraction, "0123456789")
 	}
-	layout := local // time.Parse takes a fraction that no layout asks for
+	layout := local // time.Parse accepts fractional seconds with any layout
 	if d.Offset != "" {
 		layout += "Z07:00"
 	}
 	t, err := time.Parse(layout, s)
 	d.Time = t.UTC()
-	// It also takes a comma before the fraction, and an hour of one digit: Offset then begins
-	// with something else.
+	// time.Parse also accepts a decimal comma and a one-digit hour. In both cases Offset starts with another character.
 	return d, err == nil && (d.Offset == "" || strings.Contains("Z+-", d.Offset[:1]))
 }

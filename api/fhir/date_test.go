@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestIsFuture: a summer's day begins in Britain while UTC still has the one before.
+// In summer, a day begins in Britain an hour before it does in UTC.
 func TestIsFuture(t *testing.T) {
 	for _, c := range []struct {
 		date, now string
@@ -28,7 +28,7 @@ func TestIsFuture(t *testing.T) {
 	}
 }
 
-// TestEndsBefore: the last day of a period is part of it, from morning to night.
+// A period includes the whole of its last day.
 func TestEndsBefore(t *testing.T) {
 	for _, c := range []struct {
 		start, end string

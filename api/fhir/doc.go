@@ -1,12 +1,10 @@
-// Package fhir is the vocabulary that the services share: NHS numbers, issues and
-// OperationOutcomes, searchset Bundles, ETags, dates, and JSON taken literally:
-// strictly checked, with the order of members kept, and found again by offset.
+// Package fhir provides the FHIR building blocks that the services share: NHS numbers, OperationOutcomes, searchset
+// Bundles, ETags, dates, and a strict JSON parser that preserves field order.
 //
-// Contract: everything here is a pure function of its arguments, safe for
-// concurrent use, without clock, randomness or goroutine. Input from clients may
-// be anything: it gives a value or a typed error that names the place, never a
-// panic, and work and memory are bounded by the input's size.
+// The functions depend only on their arguments, and use no clock, randomness or goroutines. Any client input produces
+// either a value or a typed error with its location, never a panic. Time and memory are bounded by the size of the
+// input.
 //
-// The read path never decodes. A stored resource is sent as its bytes; a filtered
-// view is spliced from them by an Outline, which was made when it was written.
+// The read path never decodes JSON. A stored resource is sent verbatim, and [Splice] cuts a filtered view from it using
+// an outline that [AppendOutline] computed at write time.
 package fhir

@@ -10,8 +10,8 @@ func ETag(version uint64) string {
 	return `W/"` + strconv.FormatUint(version, 10) + `"`
 }
 
-// ParseETag returns the version that an If-Match header names. Only what ETag
-// writes is accepted, so that one version has one ETag.
+// ParseETag returns the version in an If-Match header. It accepts only the form that [ETag] returns, so each version
+// has exactly one ETag.
 func ParseETag(s string) (uint64, bool) {
 	digits, ok := strings.CutPrefix(s, `W/"`)
 	if !ok {

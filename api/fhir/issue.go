@@ -2,7 +2,7 @@ package fhir
 
 import "vertebra/storage/record"
 
-// Coding is a FHIR Coding. Empty members are left out when it is written.
+// Coding is a FHIR Coding. Its JSON omits empty fields.
 type Coding struct {
 	System  string `json:"system,omitempty"`
 	Version string `json:"version,omitempty"`
@@ -10,11 +10,10 @@ type Coding struct {
 	Display string `json:"display,omitempty"`
 }
 
-// Issue is the error type of every rule: one issue of an OperationOutcome, with
-// the HTTP status that it is answered with. Each service makes its issues from its
-// own catalogue; nothing else turns an error into an answer to a client.
+// Issue is an error to be returned to a client: one issue of an OperationOutcome, with an HTTP status. Each service
+// builds its issues from its own catalogue of error codes.
 type Issue struct {
-	// Status is the HTTP status. Some issues are answered 200 (TOO_MANY_MATCHES).
+	// Status is the HTTP status. It is 200 for a few issues, such as TOO_MANY_MATCHES.
 	Status int
 	// Severity is fatal, error, warning or information.
 	Severity string
@@ -24,14 +23,13 @@ type Issue struct {
 	Coding Coding
 	// Text is details.text.
 	Text string
-	// Diagnostics says what was wrong and names the field; never whose record it was.
+	// Diagnostics describes the problem and names the field. It must not identify the patient.
 	Diagnostics string
 	// Expression names the elements at fault.
 	Expression []string
 }
 
-// Error implements error with what may be logged: the code, never the
-// diagnostics, which may repeat what the client sent.
+// Error returns only the code, which is safe to log. The diagnostics may quote client input.
 func (i *Issue) Error() string {
 	if i.Coding.Code != "" {
 		return i.Coding.Code
@@ -39,7 +37,7 @@ func (i *Issue) Error() string {
 	return i.Type
 }
 
-// Answer is what a rule answers a client with.
+// Answer is a service's response to a client.
 type Answer struct {
 	// Status is the HTTP status.
 	Status int
@@ -47,13 +45,14 @@ type Answer struct {
 	Version uint64
 	// Header holds further response headers of the service, such as notification-id.
 	Header map[string]string
-	// ContentType is what Body is in; empty means application/fhir+json.
+	// ContentType is the media type of Body. The default is application/fhir+json.
 	ContentType string
 	// Body is the resource, ready to send.
 	Body []byte
 }
 
-// Decision is what a rule decides: a change, none if it is zero, and the answer once that is visible.
+// Decision is the result of a transaction function: a mutation, which may be empty, and the response to send once the
+// mutation is visible.
 type Decision struct {
 	Mutation record.Mutation
 	Answer   Answer

@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// AppendJSON appends v's compact JSON to dst. Numbers are written as they stand
-// and only what JSON demands is escaped, so that a name reads as itself.
+// AppendJSON appends v as compact JSON to dst. It keeps the text of numbers, and escapes only the characters that JSON
+// requires, so non-ASCII names stay readable.
 func (v *Value) AppendJSON(dst []byte) []byte {
 	switch v.Kind {
 	case KindNull:
@@ -40,7 +40,7 @@ func (v *Value) AppendJSON(dst []byte) []byte {
 // JSON returns v's compact JSON.
 func (v *Value) JSON() []byte { return v.AppendJSON(make([]byte, 0, v.jsonSize())) }
 
-// jsonSize is how long v's JSON is where nothing in it is escaped.
+// jsonSize estimates the length of v's JSON, assuming no escapes.
 func (v *Value) jsonSize() int {
 	size := len(v.Text) + 4 // quotes, brackets or null
 	for _, item := range v.Items {
@@ -83,8 +83,8 @@ func AppendString(dst []byte, s string) []byte {
 	return append(append(dst, s[start:]...), '"')
 }
 
-// plainPrefix returns how many bytes at the start of s stand for themselves in a JSON string. It
-// looks at eight together: a resource is mostly such text, read here twice for every write.
+// plainPrefix returns the number of leading bytes of s that are ASCII and need no escaping in a JSON string. It tests
+// eight bytes at a time, because every write scans its resource twice.
 func plainPrefix(s string) int {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	i := 0
@@ -92,7 +92,7 @@ func plainPrefix(s string) int {
 		w := uint64(s[i]) | uint64(s[i+1])<<8 | uint64(s[i+2])<<16 | uint64(s[i+3])<<24 |
 			uint64(s[i+4])<<32 | uint64(s[i+5])<<40 | uint64(s[i+6])<<48 | uint64(s[i+7])<<56
 		quote, backslash := w^('"'*ones), w^('\\'*ones)
-		// Beneath a high bit that is set, the lowest one tells of the first byte that is not plain.
+		// The lowest set bit marks the first special byte. Borrows can only cause false matches above it.
 		if found := (w | (w - ' '*ones) | (quote - ones) | (backslash - ones)) & highs; found != 0 {
 			return i + bits.TrailingZeros64(found)/8
 		}

@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// Object returns a JSON object of names and values, in turn. A value is a string, an int, a bool or a
-// *Value; a member whose value is a nil *Value is left out. It is for literals in code: anything else panics.
+// Object returns a JSON object from alternating names and values. It is meant for literals in code, and panics unless
+// each value is a string, int, bool or *Value. Fields with a nil *Value are omitted.
 func Object(members ...any) *Value {
 	o := &Value{Kind: KindObject, Properties: make([]Property, 0, len(members)/2)}
 	for pair := range slices.Chunk(members, 2) {

@@ -8,25 +8,23 @@ import (
 	"unicode/utf8"
 )
 
-// MaxDepth bounds how deep JSON from a client may nest. The deepest resource of
-// the contracts has eleven levels.
+// MaxDepth limits the nesting of JSON input. The deepest resource that the services specify has 11 levels.
 const MaxDepth = 32
 
-// MaxMembers bounds the members of one object from a client. Names are compared
-// with each other to find duplicates, so it also bounds the work.
+// MaxMembers limits the number of fields in one object, and with it the quadratic check for duplicate names.
 const MaxMembers = 256
 
-// MaxValues bounds the values in JSON from a client: what is a byte or two as text is eighty
-// read. It is as many as 4 MiB of FHIR have.
+// MaxValues limits the number of values in JSON input, because two bytes of text can take 80 bytes when parsed. It
+// allows about 4 MiB of typical FHIR.
 const MaxValues = 200_000
 
-// SyntaxError says what is wrong with JSON, and where.
+// SyntaxError describes a JSON error and its location.
 type SyntaxError struct {
-	// Path names the member, as issues do: name/0/given. Empty at the top.
+	// Path locates the field, for example name/0/given. It is empty at the top level.
 	Path string
 	// Offset is the byte at which reading stopped.
 	Offset int
-	// Reason is for the client and repeats nothing that the client sent.
+	// Reason is the message for the client. It never quotes the input.
 	Reason string
 }
 
@@ -38,21 +36,21 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%s at byte %d in '%s'", e.Reason, e.Offset, e.Path)
 }
 
-// ParseJSON reads exactly one JSON value, strictly: no member twice, valid UTF-8
-// and surrogate pairs, nothing behind it, at most MaxDepth deep and MaxValues large. The
-// error is a *SyntaxError. Bounding the size of body is the caller's.
+// ParseJSON parses exactly one JSON value. It returns a *SyntaxError for malformed input, duplicate field names,
+// invalid UTF-8 or surrogate pairs, trailing data, and input beyond MaxDepth, MaxMembers or MaxValues. The caller must
+// limit the size of body.
 //
-// It is our own because a duplicated member is how two readers of one document
-// are made to see two documents; encoding/json takes the last and says nothing.
+// encoding/json is unsuitable because it silently keeps the last of two duplicate fields, which lets two parsers read
+// different data from one document.
 //
-// The texts of the value share one copy of body. Whoever keeps one of them for long clones it.
+// The strings in the result share one copy of body. Clone a string before retaining it for long.
 func ParseJSON(body []byte) (*Value, error) {
 	v, _, err := ParseCompactJSON(body)
 	return v, err
 }
 
-// ParseCompactJSON is ParseJSON that also reports whether body has neither white space nor escapes. It then is what AppendJSON
-// would write of the value.
+// ParseCompactJSON is like ParseJSON, but also reports whether body is free of white space and escapes. If so, body
+// equals the output of AppendJSON.
 func ParseCompactJSON(body []byte) (v *Value, compact bool, _ error) {
 	var members [16]Property
 	var items [8]*Value
@@ -73,25 +71,23 @@ func ParseCompactJSON(body []byte) (v *Value, compact bool, _ error) {
 
 type parser struct {
 	body []byte
-	text string // the same; what needs no decoding is cut from it
+	text string // a copy of body; strings without escapes are slices of it
 	at   int
-	// loose: there was white space or an escape.
+	// loose is set once white space or an escape has been seen.
 	loose bool
-	// values is how many were begun.
+	// values counts the values started so far.
 	values int
-	// spare are Values allocated together: one by one they were 500 of the 1,300
-	// allocations of a large Patient.
+	// spare is a slab of unused Values, which saves hundreds of allocations for a large Patient.
 	spare []Value
-	// members and items are of the objects and arrays that are not at their end, the
-	// innermost last.
+	// members and items are stacks that hold the children of the open objects and arrays.
 	members []Property
 	items   []*Value
-	// properties and elements is room that was allocated together for those at their end.
+	// properties and elements are slabs for the children of completed objects and arrays.
 	properties []Property
 	elements   []*Value
 }
 
-// valueBytes is about how much JSON has one value in it.
+// valueBytes is the typical number of JSON bytes per value.
 const valueBytes = 20
 
 func (p *parser) newValue() *Value {
@@ -103,11 +99,11 @@ func (p *parser) newValue() *Value {
 	return v
 }
 
-// expected is for how many more values to allocate room.
+// expected returns the size of the next slab, estimated from the remaining input.
 func (p *parser) expected() int { return min(max((len(p.body)-p.at)/valueBytes, 4), 64) }
 
-// kept returns a copy of the parts of an object or array, in room that others share, and what is
-// left of that.
+// kept copies parts into the slab room, or into a new slab if they do not fit. It returns the copy and the rest of the
+// slab.
 func kept[T any](room, parts []T, expected int) (copied, rest []T) {
 	n := len(parts)
 	if len(room) < n {
@@ -117,8 +113,8 @@ func kept[T any](room, parts []T, expected int) (copied, rest []T) {
 	return room[:n:n], room[n:]
 }
 
-// fail returns a *SyntaxError as error; parents complete its path on the way up,
-// so that nothing is kept for the path of what is right.
+// fail returns an error at the current offset. Callers add to its path as they return, so valid input pays nothing for
+// paths.
 func (p *parser) fail(reason string) *SyntaxError {
 	return &SyntaxError{Offset: p.at, Reason: reason}
 }
@@ -252,7 +248,7 @@ func (p *parser) array(v *Value, depth int) *SyntaxError {
 	}
 }
 
-// more reads a comma, or what closes the object or array.
+// more consumes a comma or the closing bracket, and reports whether it was the bracket.
 func (p *parser) more(closer byte) (done bool, e *SyntaxError) {
 	switch p.next() {
 	case closer:
@@ -386,8 +382,8 @@ func (p *parser) escape() (rune, *SyntaxError) {
 	case 't':
 		return '\t', nil
 	case 'u':
-		// Four digits, and the second half of a surrogate pair. Half a pair is refused: it has no UTF-8 form, so it could not be
-		// sent again.
+		// Read four digits, and then the low surrogate if needed. Reject an unpaired surrogate, which UTF-8 cannot
+		// encode.
 		r, ok := p.hex4()
 		if ok && utf16.IsSurrogate(r) {
 			var low rune

@@ -5,12 +5,11 @@ import (
 	"errors"
 )
 
-// The scanner finds the parts of valid JSON without decoding it. What it is given
-// was written by AppendJSON or read by ParseJSON before it was stored; on anything
-// else it stops with a *SyntaxError or finds fewer parts, and never panics.
+// The scanner locates the parts of valid JSON without decoding them. Its input is stored data that AppendJSON wrote or
+// ParseJSON checked. On invalid input it returns a *SyntaxError or finds fewer parts, but never panics.
 
-// eachMember calls f for every member of the object in raw: its name as written,
-// where it starts at the name's quote, where its value starts, and its end.
+// eachMember calls f for each field of the object in raw, with the undecoded name and the offsets of the name's opening
+// quote, the value and the field's end.
 func eachMember(raw []byte, f func(name []byte, start, value, end int) error) error {
 	at := skipSpace(raw, 0)
 	if at == len(raw) || raw[at] != '{' {
@@ -125,7 +124,7 @@ func skipString(raw []byte, start int) int {
 			break
 		}
 		at += quote
-		first := at // of the backslashes before it
+		first := at // start of the backslashes before the quote
 		for first > start+1 && raw[first-1] == '\\' {
 			first--
 		}
@@ -136,12 +135,11 @@ func skipString(raw []byte, start int) int {
 	return len(raw)
 }
 
-// MemberText returns the text of a string member of the object in raw, as it is
-// written, without decoding; "" when there is none. It serves codes and URLs, which
-// have no escapes.
+// MemberText returns the undecoded text of a string field of the object in raw, or "" if there is none. It is meant for
+// codes and URLs, which contain no escapes.
 func MemberText(raw []byte, name string) string {
 	text := ""
-	// A damaged object has no such member: there is nobody to tell.
+	// Treat a malformed object as lacking the field.
 	_ = eachMember(raw, func(have []byte, _, value, end int) error {
 		if string(have) != name {
 			return nil
@@ -154,5 +152,5 @@ func MemberText(raw []byte, name string) string {
 	return text
 }
 
-// errFound ends a scan that has what it was for.
+// errFound stops a scan early.
 var errFound = errors.New("fhir: found")

@@ -88,8 +88,7 @@ func TestSyntaxErrorNamesThePlace(t *testing.T) {
 	}
 }
 
-// jsonValue draws a JSON value with the corners that matter: escapes, characters
-// outside of ASCII, empty collections.
+// jsonValue generates JSON values, including escapes, non-ASCII characters and empty collections.
 func jsonValue(depth int) *rapid.Generator[*fhir.Value] {
 	return rapid.Custom(func(t *rapid.T) *fhir.Value {
 		kinds := 6
@@ -136,8 +135,7 @@ func TestParseJSONReadsWhatAppendJSONWrites(t *testing.T) {
 	})
 }
 
-// Bytes that are no UTF-8 can come from nowhere but a bug; they are not sent on.
-// TestStringsOfEveryLength has each kind of byte at each place: text is read and written by eight bytes.
+// Strings are scanned eight bytes at a time, so test each kind of byte at each offset.
 func TestStringsOfEveryLength(t *testing.T) {
 	for length := range 20 {
 		for at := range length {
@@ -182,7 +180,7 @@ func TestEqual(t *testing.T) {
 		{`"a"`, `"b"`, false},
 		{`null`, `null`, true},
 		{`true`, `false`, false},
-		{deep, deep, true}, // work that doubles with each level would not end
+		{deep, deep, true}, // would not finish in exponential time
 	} {
 		a, b := parse(t, c.a), parse(t, c.b)
 		if got := fhir.Equal(a, b); got != c.want {

@@ -13,22 +13,20 @@ const (
 	KindObject
 )
 
-// Value is a JSON value that keeps what encoding/json's maps lose: the order of
-// members and the text of numbers. What ParseJSON read and nobody changed is
-// written back with the same members in the same order.
+// Value is a JSON value that preserves the order of fields and the text of numbers, unlike the maps of encoding/json.
 //
-// A Value is a plain tree, changed in place. It is not safe for concurrent change.
+// A Value is a mutable tree. It is not safe for concurrent modification.
 type Value struct {
 	Kind Kind
 	// Text is a string's characters, a number as it was written, or true or false.
 	Text string
 	// Items are the elements of an array.
 	Items []*Value
-	// Properties are the members of an object; their names are unique.
+	// Properties are the fields of an object. Their names are unique.
 	Properties []Property
 }
 
-// Property is a member of an object.
+// Property is a field of an object.
 type Property struct {
 	Name  string
 	Value *Value
@@ -45,8 +43,7 @@ func NewObject(properties ...Property) *Value {
 	return &Value{Kind: KindObject, Properties: properties}
 }
 
-// Get returns the member of that name, or nil when v is no object or lacks it.
-// It may be called on nil.
+// Get returns the named field, or nil if v is nil, is not an object or lacks the field.
 func (v *Value) Get(name string) *Value {
 	if v == nil {
 		return nil
@@ -67,7 +64,7 @@ func (v *Value) At(n int) *Value {
 	return v.Items[n]
 }
 
-// List returns the elements of an array, none for any other value or nil.
+// List returns the elements of v, or nil if v is nil or not an array.
 func (v *Value) List() []*Value {
 	if v == nil {
 		return nil
@@ -75,7 +72,7 @@ func (v *Value) List() []*Value {
 	return v.Items
 }
 
-// Str returns the characters of a string, "" for any other value or nil.
+// Str returns the text of v, or "" if v is nil or not a string.
 func (v *Value) Str() string {
 	if v == nil || v.Kind != KindString {
 		return ""
@@ -83,7 +80,7 @@ func (v *Value) Str() string {
 	return v.Text
 }
 
-// Set gives the object a member, in its old place or at the end.
+// Set replaces the named field, or appends it if it is new.
 func (v *Value) Set(name string, value *Value) {
 	for i := range v.Properties {
 		if v.Properties[i].Name == name {
@@ -94,7 +91,7 @@ func (v *Value) Set(name string, value *Value) {
 	v.Properties = append(v.Properties, Property{Name: name, Value: value})
 }
 
-// SetFirst gives the object a member; a new one comes before all others.
+// SetFirst is like Set, but inserts a new field at the start.
 func (v *Value) SetFirst(name string, value *Value) {
 	if v.Get(name) != nil {
 		v.Set(name, value)
@@ -103,7 +100,7 @@ func (v *Value) SetFirst(name string, value *Value) {
 	v.Properties = append([]Property{{Name: name, Value: value}}, v.Properties...)
 }
 
-// Delete removes a member and reports whether it was there.
+// Delete removes a field and reports whether it existed.
 func (v *Value) Delete(name string) bool {
 	for i := range v.Properties {
 		if v.Properties[i].Name == name {
@@ -114,7 +111,7 @@ func (v *Value) Delete(name string) bool {
 	return false
 }
 
-// Clone returns a copy that shares nothing with v.
+// Clone returns a deep copy of v.
 func (v *Value) Clone() *Value {
 	if v == nil {
 		return nil
@@ -135,9 +132,8 @@ func (v *Value) Clone() *Value {
 	return c
 }
 
-// Equal reports whether a and b say the same: members in any order, numbers by
-// their text, and an absent member like an empty array, since FHIR does not know
-// empty collections (contract 1.9.2 (7)). A nil value is absent.
+// Equal reports whether a and b are equivalent. It ignores field order and compares numbers by their text. A nil or
+// absent value equals an empty array, because FHIR has no empty collections.
 func Equal(a, b *Value) bool {
 	if a.empty() || b.empty() {
 		return a.empty() && b.empty()
@@ -155,7 +151,7 @@ func Equal(a, b *Value) bool {
 			return false
 		}
 	}
-	for _, p := range b.Properties { // what a has was compared: once, or the work would double at each level
+	for _, p := range b.Properties { // comparing shared fields again would double the work at each level
 		if a.Get(p.Name) == nil && !p.Value.empty() {
 			return false
 		}

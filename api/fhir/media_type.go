@@ -5,7 +5,8 @@ import (
 	"mime"
 )
 
-// MediaType is what a Content-Type says, in lower case and without version and charset; "" for one that cannot be read.
+// MediaType returns the lower-case media type of a Content-Type header without its parameters, or "" if it is
+// malformed.
 func MediaType(header string) string {
 	kind, _, err := mime.ParseMediaType(header)
 	if err != nil && !errors.Is(err, mime.ErrInvalidMediaParameter) {

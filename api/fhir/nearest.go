@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Nearest returns at most three of the known names that a name may be a typing mistake for, the nearest first: a third
-// of its letters may be wrong.
+// Nearest returns up to three known names of which name may be a misspelling, closest first. The edit distance may be
+// up to a third of its length.
 func Nearest(name string, known []string) []string {
 	const longest = 200 // bounds the work
 	if len(name) > longest {
@@ -26,7 +26,7 @@ func Nearest(name string, known []string) []string {
 	return near[:min(len(near), 3)]
 }
 
-// distance is how many letters have to be put in, left out or changed to make b of a.
+// distance returns the Levenshtein distance between a and b.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

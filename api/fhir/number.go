@@ -9,12 +9,10 @@ import (
 // check digit of the others. Make one with ParseNumber or NumberFor.
 type Number string
 
-// ParseNumber returns s as an NHS number, or false when it is not ten digits
-// with the right check digit.
+// ParseNumber returns s as an NHS number. It returns false unless s is ten digits with a correct check digit.
 //
-// The rule: the sum of digit i (1 to 9) times (11-i), modulo 11, subtracted from
-// 11; 11 becomes 0, and where it is 10 there is no such number. (NHS Data
-// Dictionary, NHS NUMBER; demographics contract 1.5.)
+// The NHS Data Dictionary defines the check digit: multiply digit i, for i from 1 to 9, by 11-i, and subtract the sum
+// modulo 11 from 11. A result of 11 becomes 0, and a result of 10 makes the number invalid.
 func ParseNumber(s string) (Number, bool) {
 	if len(s) != 10 {
 		return "", false
@@ -31,8 +29,8 @@ func ParseNumber(s string) (Number, bool) {
 	return Number(s), true
 }
 
-// NumberFor returns the NHS number with the given nine leading digits. One in
-// eleven has no check digit; ok is then false.
+// NumberFor returns the NHS number with the given nine leading digits. It returns false for the one prefix in eleven
+// that has no valid check digit.
 func NumberFor(nine string) (n Number, ok bool) {
 	if len(nine) != 9 {
 		return "", false
@@ -58,8 +56,7 @@ func checkDigit(nine string) (byte, bool) {
 	return byte('0' + check), check != 10
 }
 
-// ReadNumber is ParseNumber for a number as people and other systems write it: letters to patients have it
-// in groups of 3, 3 and 4 digits.
+// ReadNumber is like ParseNumber, but ignores spaces and dashes, as in the printed form 900 000 0009.
 func ReadNumber(s string) (Number, bool) {
 	if len(s) == 10 {
 		return ParseNumber(s)

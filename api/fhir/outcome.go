@@ -1,11 +1,9 @@
 package fhir
 
-// OutcomeJSON returns the OperationOutcome that says i and nothing else. Members
-// that are empty are left out.
+// OutcomeJSON returns an OperationOutcome with the single issue i. Empty fields are omitted.
 func OutcomeJSON(i *Issue) []byte { return OutcomesJSON(i) }
 
-// OutcomesJSON returns the OperationOutcome that says issues in their order, for
-// the services that report several at once.
+// OutcomesJSON returns an OperationOutcome with the given issues, in order.
 func OutcomesJSON(issues ...*Issue) []byte {
 	b := make([]byte, 0, 512*len(issues))
 	b = append(b, `{"resourceType":"OperationOutcome","issue":[`...)

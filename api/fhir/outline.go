@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 )
 
-// Class says what a part of a stored resource is, as far as a filtered view cares.
-// A service declares its own, 0 to 31; they are on disk and never renumbered.
+// Class is the category by which a filtered view shows or hides a part of a resource. Each service defines its own
+// classes, from 0 to 31. They are stored, and must never be renumbered.
 type Class uint8
 
-// Classes is a set of classes: what a view shows.
+// Classes is a set of classes.
 type Classes uint32
 
 // ClassesOf returns the set of the given classes.
@@ -24,18 +24,16 @@ func ClassesOf(classes ...Class) Classes {
 // Has reports whether c is in the set.
 func (s Classes) Has(c Class) bool { return s&(1<<c) != 0 }
 
-// Classify says the class of a top-level member. Where itemised is true, the
-// member is an array whose elements have classes of their own: it is called again
-// with each of them as item. Neither is kept.
+// Classify returns the class of a top-level field when it is called with a nil item. If it returns itemised, the field
+// is an array, and Classify is called again for each element. It must not retain its arguments.
 type Classify func(member, item []byte) (c Class, itemised bool)
 
-// AppendOutline appends the outline of a resource: where its top-level members
-// stand and of which class they are. Splice cuts views out of the resource by it,
-// so that a read decodes no JSON; a 6 KB Patient's outline is about 60 bytes. body
-// is valid JSON; for anything that is not an object the error is a *SyntaxError.
+// AppendOutline appends the outline of a resource: the position and class of each top-level field. [Splice] uses it to
+// filter the resource without decoding JSON. The outline of a 6 KB Patient is about 60 bytes. body must be valid JSON.
+// If it is not an object, the error is a *SyntaxError.
 //
-// Per member: class, bytes since the end of the last one, length; for an itemised
-// one itemisedClass, gap, length, number of items, then the same for each item.
+// Each field is encoded as its class, the gap since the previous field, and its length. An itemised field has the class
+// itemisedClass, and is followed by the number of items and the same three values for each.
 func AppendOutline(dst, body []byte, classify Classify) ([]byte, error) {
 	last := 0
 	err := eachMember(body, func(name []byte, start, value, end int) error {
@@ -54,7 +52,7 @@ func AppendOutline(dst, body []byte, classify Classify) ([]byte, error) {
 	return dst, err
 }
 
-// itemisedClass stands for the class of a member whose items have their own.
+// itemisedClass marks an array field whose items have their own classes.
 const itemisedClass = 0xff
 
 func appendPart(dst []byte, class byte, gap, length int) []byte {
@@ -79,11 +77,11 @@ func appendItems(dst, raw []byte, array int, name []byte, classify Classify) ([]
 	return append(dst, parts...), err
 }
 
-// Splice appends to dst the resource body with only what is of the classes shown.
-// An array of which nothing is left is left out, as FHIR knows no empty ones. ok is
-// false when outline is not an outline of body; dst is then returned as it was.
+// Splice appends to dst the parts of body whose classes are in shown. It omits an array if all its items are hidden,
+// because FHIR forbids empty arrays. If outline is malformed or points outside body, it returns dst unchanged and
+// false.
 //
-// It copies byte ranges: nothing is decoded and nothing allocated but dst's growth.
+// Splice only copies byte ranges, and allocates only to grow dst.
 func Splice(dst, body, outline []byte, shown Classes) (spliced []byte, ok bool) {
 	s := splicer{out: append(dst, '{'), first: len(dst) + 1, shown: shown}
 	r := outlineReader{rest: outline}
@@ -105,8 +103,8 @@ func Splice(dst, body, outline []byte, shown Classes) (spliced []byte, ok bool) 
 	return append(s.out, '}'), true
 }
 
-// MemberOf returns the value of the top-level member of a resource with that name, as it is
-// written; nil when there is none, or outline is not an outline of body.
+// MemberOf returns the raw value of a top-level field. It returns nil if the field is absent or outline does not fit
+// body.
 func MemberOf(body, outline []byte, name string) []byte {
 	for r := (outlineReader{rest: outline}); len(r.rest) > 0; {
 		if member := r.member(body); string(nameOf(member)) == name {
@@ -116,9 +114,8 @@ func MemberOf(body, outline []byte, name string) []byte {
 	return nil
 }
 
-// SameBut goes through two versions of a resource in step, by their outlines, and calls alike with
-// each top-level member that has other bytes, without its name. It reports whether the versions
-// have the same members in the same order, and alike said yes to all of those.
+// SameBut reports whether two versions of a resource have the same top-level fields in the same order, and alike
+// returns true for each field whose bytes differ.
 func SameBut(before, beforeOutline, after, afterOutline []byte, alike func(name, before, after []byte) bool) bool {
 	b, a := outlineReader{rest: beforeOutline}, outlineReader{rest: afterOutline}
 	for len(b.rest) > 0 && len(a.rest) > 0 {
@@ -134,7 +131,7 @@ func SameBut(before, beforeOutline, after, afterOutline []byte, alike func(name,
 	return len(b.rest) == 0 && len(a.rest) == 0
 }
 
-// nameOf returns the name of a member as it is written; nil when it is none.
+// nameOf returns the undecoded name of a field, or nil if the field is malformed.
 func nameOf(member []byte) []byte {
 	if end := skipString(member, 0); len(member) > 0 && member[0] == '"' && end < len(member) {
 		return member[1 : end-1]
@@ -142,16 +139,16 @@ func nameOf(member []byte) []byte {
 	return nil
 }
 
-// valueOf returns the value of a member that has a name.
+// valueOf returns the raw value of a well-formed field.
 func valueOf(member []byte) []byte {
 	colon := skipSpace(member, skipString(member, 0))
 	return member[skipSpace(member, min(colon+1, len(member))):]
 }
 
-// splicer is a view in the making.
+// splicer builds a filtered view.
 type splicer struct {
 	out []byte
-	// first is where the first member goes: no comma comes before that one.
+	// first is the offset of the first field, which needs no comma.
 	first int
 	shown Classes
 }
@@ -163,8 +160,7 @@ func (s *splicer) member(part []byte) {
 	s.out = append(s.out, part...)
 }
 
-// items appends those items of an array member that are shown, or all of the member
-// as it stands, or nothing.
+// items appends an array field with its visible items, or nothing if they are all hidden.
 func (s *splicer) items(r *outlineReader, member []byte) {
 	before, kept, all := len(s.out), 0, true
 	count := r.uvarint()
@@ -196,7 +192,7 @@ func (s *splicer) items(r *outlineReader, member []byte) {
 	}
 }
 
-// arrayStart is a member's name up to and with its array's bracket.
+// arrayStart returns an array field up to and including its opening bracket.
 func arrayStart(member []byte) []byte {
 	name := skipString(member, 0)
 	for end := name; end < len(member); end++ {
@@ -223,7 +219,7 @@ func (r *outlineReader) uvarint() int {
 	return int(v)
 }
 
-// member reads one member with its items, and returns what it is in body; nil when there is none.
+// member consumes one field and its items, and returns its bytes in body, or nil if the outline is invalid.
 func (r *outlineReader) member(body []byte) []byte {
 	class, start, end := r.part()
 	if class == itemisedClass {

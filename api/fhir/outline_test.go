@@ -10,7 +10,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The classes of the tests: everything, a list's items by their first letter.
+// classify assigns classes to fields by name, and to list items by their first letter.
 func classify(name, item []byte) (fhir.Class, bool) {
 	switch member := string(name); {
 	case member == "list" && item == nil:
@@ -76,8 +76,7 @@ func TestAppendOutlineRefusesWhatIsNoObject(t *testing.T) {
 	}
 }
 
-// Splicing says the same as decoding, filtering and encoding does.
-// resource draws one with some of the members that classify knows.
+// resource generates an object with some of the fields that classify knows.
 func resource(t *rapid.T) *fhir.Value {
 	v := fhir.NewObject()
 	for _, name := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"id", "secret", "list", "end", "x"}), 0, 5, rapid.ID).Draw(t, "names") {
@@ -110,7 +109,7 @@ func TestSpliceIsFiltering(t *testing.T) {
 	})
 }
 
-// TestSameBut: it asks about exactly those members that differ, and other members are a no.
+// The callback sees exactly the fields that differ, and resources with different sets of fields are unequal.
 func TestSameBut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		before, after := resource(t), fhir.NewObject()
@@ -168,8 +167,8 @@ func filtered(v *fhir.Value, shown fhir.Classes) *fhir.Value {
 	return out
 }
 
-// A damaged outline, or one of another body, may give a wrong view but no panic; one
-// that points outside is refused, and dst is as it was.
+// A corrupt or mismatched outline may produce a wrong view, but not a panic. One that points outside the body is
+// rejected, leaving dst unchanged.
 func TestSpliceSurvivesAnyOutline(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		outline := rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, "outline")

@@ -6,11 +6,10 @@ import (
 	"strings"
 )
 
-// Pointer is a JSON Pointer (RFC 6901), taken apart. The empty one is the whole
-// document.
+// Pointer is a parsed JSON Pointer (RFC 6901). An empty Pointer refers to the whole document.
 type Pointer []string
 
-// ParsePointer reads a JSON Pointer; false when it is none.
+// ParsePointer parses a JSON Pointer and reports whether it is valid.
 func ParsePointer(s string) (Pointer, bool) {
 	if s == "" {
 		return Pointer{}, true
@@ -49,10 +48,10 @@ func (p Pointer) Index(i int) (int, bool) {
 	return parseIndex(p[i])
 }
 
-// PatchOp is what an operation of a JSON Patch does.
+// PatchOp is the type of a JSON Patch operation.
 type PatchOp string
 
-// The operations of the contracts (demographics 1.9.1). move and copy are not.
+// The supported operations. The services do not accept move or copy.
 const (
 	PatchAdd     PatchOp = "add"
 	PatchReplace PatchOp = "replace"
@@ -68,22 +67,20 @@ type PatchOperation struct {
 	Value *Value
 }
 
-// PatchError says why an operation could not be applied, in the words of
-// python-jsonpatch, which clients of the services know and some compare with
-// (demographics contract 1.9.2 (5)). A failed test repeats what is stored: it is
-// for the one who asked, never for a log.
+// PatchError describes why an operation failed. Reason uses the wording of python-jsonpatch, which some clients match
+// on. It may quote stored data, so it must never be logged.
 type PatchError struct{ Reason string }
 
-// Error implements error without the reason, since that may hold what is stored.
+// Error omits the reason, which may contain patient data.
 func (*PatchError) Error() string { return "fhir: patch does not apply" }
 
 func patchError(parts ...string) error { return &PatchError{Reason: strings.Join(parts, "")} }
 
-// Apply applies the operation to root in place. After an error root is as it was.
-// The operation's value becomes part of root. The error is a *PatchError.
+// Apply applies the operation to root in place, without copying o.Value. On failure it returns a *PatchError and leaves
+// root unchanged.
 //
-// The evaluator is our own: evanphx/json-patch decodes and encodes at every
-// operation (147 µs for two on a Patient, this 1 µs) and its errors read otherwise.
+// evanphx/json-patch is unsuitable because its error texts differ, and its decoding and encoding make it about 100
+// times slower.
 func (o *PatchOperation) Apply(root *Value) error {
 	if len(o.Path) == 0 {
 		if o.Op == PatchTest {

@@ -48,7 +48,7 @@ func TestPatchApplies(t *testing.T) {
 	}
 }
 
-// The wording is python-jsonpatch's, where clients compare with it.
+// Clients match on python-jsonpatch's wording.
 func TestPatchFails(t *testing.T) {
 	const before = `{"a":{"b":[1,2,3]},"n":{"given":["Anne"],"live":true}}`
 	for _, c := range []struct{ op, path, value, want string }{

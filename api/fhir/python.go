@@ -2,11 +2,11 @@ package fhir
 
 import "strings"
 
-// maxPythonBytes bounds what Python writes: it ends up in an error text.
+// maxPythonBytes limits the output of Python, which is used in error texts.
 const maxPythonBytes = 1024
 
-// Python returns v as Python's repr writes it, which is how the public services
-// quote a list or an object in their error texts. What is over a kilobyte is cut.
+// Python formats v like Python's repr, as the national services do in their error texts. It truncates the result to
+// about 1 KiB.
 func Python(v *Value) string {
 	var b strings.Builder
 	writePython(&b, v)

@@ -5,50 +5,47 @@ import (
 	"strings"
 )
 
-// Words are the refusals that every service of the spine has (contract services.md,
-// section 0, the generic code map), coded by one code system.
+// Words builds the errors that all services have in common, with the codes of one code system.
 type Words struct {
-	// System and Version are those of the codes.
+	// System and Version identify the code system.
 	System, Version string
 }
 
-// SpineWords are the words of the R4 services, SpineWordsSTU3 those of the STU3 ones. CatalogueWords are those of the national
-// catalogue (contract 1.3), in which demographics and the edge speak.
+// The code systems. CatalogueWords is the national error catalogue, used by demographics and by the edge. SpineWords is
+// for the other R4 services, and SpineWordsSTU3 for the STU3 services.
 var (
 	CatalogueWords = Words{System: "https://fhir.nhs.uk/R4/CodeSystem/Spine-ErrorOrWarningCode", Version: "1"}
 	SpineWords     = Words{System: "https://fhir.nhs.uk/CodeSystem/Spine-ErrorOrWarningCode", Version: "1"}
 	SpineWordsSTU3 = Words{System: "https://fhir.nhs.uk/STU3/CodeSystem/Spine-ErrorOrWarningCode-1"}
 )
 
-// Coded is an issue with a code of the system. kind is issue.code.
+// Coded returns an issue with the given code. kind is the FHIR issue type.
 func (w Words) Coded(status int, kind, code, display, diagnostics string) *Issue {
 	return &Issue{Status: status, Severity: "error", Type: kind, Diagnostics: diagnostics,
 		Coding: Coding{System: w.System, Version: w.Version, Code: code, Display: display}}
 }
 
-// Unauthorised is 401: a caller who is nobody. All services say it in the words of the R4
-// ones (contract services.md, section 6).
+// Unauthorised returns the 401 error for an unauthenticated caller. It uses the R4 code system for every service.
 func (w Words) Unauthorised(reason string) *Issue {
 	return SpineWords.Coded(401, "forbidden", "ACCESS_DENIED", "Access Denied - Unauthorised", reason)
 }
 
-// Forbidden is 403: a caller who may not.
+// Forbidden returns the 403 error for a caller that lacks permission.
 func (w Words) Forbidden(reason string) *Issue {
 	return w.Coded(403, "forbidden", "ACCESS_DENIED", "Access has been denied to process this request", reason)
 }
 
-// BadValue is 400: a value, of a header or a parameter, that cannot be.
+// BadValue returns the 400 error for an invalid header or parameter.
 func (w Words) BadValue(diagnostics string) *Issue {
 	return w.Coded(400, "value", "INVALID_VALUE", "Invalid value", diagnostics)
 }
 
-// InvalidValue is BadValue for a value that is quoted as it was sent. It must not be
-// one that could be a person's.
+// InvalidValue is like BadValue, but quotes the value. Do not use it for values that may be personal data.
 func (w Words) InvalidValue(value, field string) *Issue {
 	return w.BadValue("Invalid value - " + Shortened(value) + " in field '" + field + "'")
 }
 
-// Malformed is 400 for a body that ParseJSON refused. Any other error is returned as it is.
+// Malformed converts a ParseJSON error to a 400 error. It returns other errors unchanged.
 func (w Words) Malformed(err error) error {
 	var syntax *SyntaxError
 	if !errors.As(err, &syntax) {
@@ -57,29 +54,28 @@ func (w Words) Malformed(err error) error {
 	return w.BadValue("Failed to parse JSON content: " + Shortened(syntax.Error()))
 }
 
-// InvalidNumber is 400: what was sent is no NHS number. It is not repeated.
+// InvalidNumber returns the 400 error for an invalid NHS number. It does not quote the number.
 func (w Words) InvalidNumber() *Issue {
 	return w.Coded(400, "value", "INVALID_NHS_NUMBER", "Invalid NHS number", "The NHS number is not ten digits with the right check digit")
 }
 
-// NotFound is 404.
+// NotFound returns a 404 error.
 func (w Words) NotFound(diagnostics string) *Issue {
 	return w.Coded(404, "not-found", "NO_RECORD_FOUND", "No record found", diagnostics)
 }
 
-// MethodNotAllowed is 405. The answer carries Allow.
+// MethodNotAllowed returns a 405 error. The response must also have an Allow header.
 func (w Words) MethodNotAllowed() *Issue {
 	return w.Coded(405, "not-supported", "NOT_SUPPORTED", "Not supported", "The request method is not supported by this resource")
 }
 
-// UnsupportedType is 415: a body that is not of the type.
+// UnsupportedType returns the 415 error for a body that is not of the accepted media type.
 func (w Words) UnsupportedType(accepted string) *Issue {
 	return w.Coded(415, "not-supported", "UNSUPPORTED_MEDIA_TYPE", "Unsupported Media Type", "The content type must be "+accepted)
 }
 
-// InOwnWords says an issue of another catalogue as these services say things. unknown:
-// nobody can tell in time whether what was asked for was done; the same X-Request-ID and
-// body ask for it again.
+// InOwnWords converts an issue from another catalogue to this code system. unknown means that the request timed out
+// with an unknown outcome, and should be retried with the same X-Request-ID and body.
 func (w Words) InOwnWords(i *Issue, unknown bool) *Issue {
 	const retry = "Retry the request with the same X-Request-ID"
 	switch {
@@ -95,11 +91,11 @@ func (w Words) InOwnWords(i *Issue, unknown bool) *Issue {
 	return &Issue{Status: i.Status, Severity: "error", Type: i.Type, Diagnostics: i.Diagnostics}
 }
 
-// maxQuotedBytes bounds what an answer repeats of a request.
+// maxQuotedBytes limits how much client input a response quotes.
 const maxQuotedBytes = 256
 
-// Shortened is what an answer repeats of a value that was sent: at most 256 bytes, cut
-// at a character.
+// Shortened truncates client input for quoting in a response. It keeps at most 256 bytes, cuts at a character boundary
+// and appends "...".
 func Shortened(s string) string {
 	if len(s) <= maxQuotedBytes {
 		return s
@@ -107,7 +103,8 @@ func Shortened(s string) string {
 	return strings.ToValidUTF8(s[:maxQuotedBytes], "") + "..."
 }
 
-// Refused is a refusal in the words of the catalogue, which has no code for it. kind is issue.code.
+// Refused returns a generic INVALID_VALUE error, for cases that have no code in the national catalogue. kind is the
+// FHIR issue type.
 func Refused(status int, kind, diagnostics string) *Issue {
 	return CatalogueWords.Coded(status, kind, "INVALID_VALUE", "Provided value is invalid", diagnostics)
 }

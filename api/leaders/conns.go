@@ -18,38 +18,38 @@ import (
 )
 
 const (
-	// askedEvery is how long the leaders are believed. Thousands of clients may ask, and who is out of
-	// date pays with one hop.
+	// askedEvery is the mean interval between routing updates. Thousands of clients may poll, and an outdated route
+	// costs only one hop.
 	askedEvery = 10 * time.Second
-	// patience is for one answer.
+	// patience is the timeout of one Leaders call.
 	patience = 5 * time.Second
 )
 
-// Conns are connections to one node and to the leaders in its data centre. They are safe for
-// concurrent use.
+// Conns holds connections to one node and to the shard leaders in its data centre. It is safe for concurrent use.
 type Conns struct {
 	node    *grpc.ClientConn
 	options []grpc.DialOption
 	led     atomic.Pointer[[]led]
 	end     context.CancelFunc
 	asking  sync.WaitGroup
-	// leaders are by address. One that leads no more soon does again, and stays for as long as it is connected.
+	// leaders maps addresses to connections. A former leader is kept while it is connected, because it is likely to
+	// lead again.
 	leaders map[string]*grpc.ClientConn
 }
 
-// led are the people of a range of slots.
+// led maps a range of slots to its leader.
 type led struct {
 	first, last record.Slot
 	leader      *grpc.ClientConn
 }
 
-// Dial connects to a node and asks it for the leaders, then and every ten seconds until Close. The options
-// are for all connections. So are the outgoing metadata of ctx; a token that expires belongs into
-// grpc.WithPerRPCCredentials instead. The error is that of gRPC, when the node does not answer or does
-// not know the call.
+// Dial connects to a node and fetches the shard leaders. It refreshes them about every ten seconds until Close, using
+// the outgoing metadata of ctx. Supply a token that expires through grpc.WithPerRPCCredentials instead. The options
+// apply to all connections.
+//
+// Dial returns the gRPC error if the node is unreachable or does not support the Leaders method.
 func Dial(ctx context.Context, target string, options ...grpc.DialOption) (*Conns, error) {
-	// A connection ends soon after the other machine lost its power or its network. TCP alone notices that after a
-	// quarter of an hour, and calls would wait as long.
+	// Keepalives detect a dead peer quickly. TCP alone would leave calls hanging for about 15 minutes.
 	options = append([]grpc.DialOption{grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 5 * time.Second})}, options...)
 	node, err := grpc.NewClient(target, options...)
 	if err != nil {
@@ -58,15 +58,15 @@ func Dial(ctx context.Context, target string, options ...grpc.DialOption) (*Conn
 	asking, end := context.WithCancel(context.WithoutCancel(ctx))
 	c := &Conns{node: node, options: options, end: end, leaders: map[string]*grpc.ClientConn{}}
 	if err := c.ask(ctx); err != nil {
-		_ = c.Close() // the first error says more
+		_ = c.Close() // report the original error
 		return nil, err
 	}
 	c.asking.Go(func() { c.keepAsking(asking) })
 	return c, nil
 }
 
-// Of returns the connection for writes about a person: to the node that leads them, or to the one of
-// Dial where that is as good, or as long as there is no connection to the leader.
+// Of returns the connection to use for writes to a patient. This is the shard leader's if it is known and ready, and
+// otherwise the connection to the node passed to Dial.
 func (c *Conns) Of(nhsNumber string) *grpc.ClientConn {
 	slot, all := record.Subject(nhsNumber).Slot(), *c.led.Load()
 	i, found := slices.BinarySearchFunc(all, slot, func(l led, slot record.Slot) int {
@@ -84,21 +84,21 @@ func (c *Conns) Of(nhsNumber string) *grpc.ClientConn {
 	switch leader := all[i].leader; leader.GetState() {
 	case connectivity.Ready:
 		return leader
-	case connectivity.Idle: // a call would wait until it connects, or for a node that is gone
+	case connectivity.Idle: // connect in the background, because the node may be down
 		leader.Connect()
 	}
 	return c.node
 }
 
-// Node returns the connection to the node of Dial, for everything that is not a write about one person.
+// Node returns the connection to the node passed to Dial. Use it for everything except single-patient writes.
 func (c *Conns) Node() *grpc.ClientConn { return c.node }
 
-// Close ends all connections, and the calls on them.
+// Close closes all connections and cancels their calls.
 func (c *Conns) Close() error {
 	c.end()
 	c.asking.Wait()
 	for _, leader := range c.leaders {
-		_ = leader.Close() // the only error is that it was closed before
+		_ = leader.Close() // fails only if already closed
 	}
 	return c.node.Close()
 }
@@ -106,15 +106,15 @@ func (c *Conns) Close() error {
 func (c *Conns) keepAsking(ctx context.Context) {
 	for {
 		select {
-		case <-time.After(askedEvery/2 + rand.N(askedEvery)): // not all clients at once
-			_ = c.ask(ctx) // what was known still helps
+		case <-time.After(askedEvery/2 + rand.N(askedEvery)): // jitter spreads the clients out
+			_ = c.ask(ctx) // on failure, keep the previous routes
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// ask finds out who leads.
+// ask refreshes the routes, and closes the inactive connections to former leaders.
 func (c *Conns) ask(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -140,10 +140,10 @@ func (c *Conns) ask(ctx context.Context) error {
 			return false
 		}
 		state := leader.GetState()
-		if state != connectivity.Idle && state != connectivity.TransientFailure { // a call may wait for it
+		if state != connectivity.Idle && state != connectivity.TransientFailure { // a call may still be using it
 			return false
 		}
-		_ = leader.Close() // the only error is that it was closed before
+		_ = leader.Close() // fails only if already closed
 		return true
 	})
 	return nil

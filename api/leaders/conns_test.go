@@ -19,7 +19,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// node answers Leaders with what is set.
+// node is a server with a fixed Leaders response.
 type node struct {
 	vertebrav1.UnimplementedLocatorServer
 	says *vertebrav1.LeadersResponse
@@ -105,7 +105,7 @@ func becomes(t *testing.T, c *grpc.ClientConn, want connectivity.State) {
 	}
 }
 
-// A machine that has gone refuses no connection: calls would wait for it for as long as they may take.
+// An unreachable machine does not reject connections, so calls routed to it would hang until their deadline.
 func TestNobodyWaitsForALeader(t *testing.T) {
 	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -127,15 +127,14 @@ func TestNobodyWaitsForALeader(t *testing.T) {
 
 func TestDialWithoutAnswer(t *testing.T) {
 	t.Parallel()
-	address, _ := serve(t, vertebrav1.UnimplementedLocatorServer{}) // an older build
+	address, _ := serve(t, vertebrav1.UnimplementedLocatorServer{}) // an older release
 	if c, err := Dial(t.Context(), address, grpc.WithTransportCredentials(insecure.NewCredentials())); err == nil {
 		_ = c.Close()
 		t.Error("no error")
 	}
 }
 
-// Calls do not wait for a node whose machine has lost its power: nothing comes from there any more, and TCP notices
-// that after a quarter of an hour only.
+// Calls to a machine that has lost power fail long before TCP's timeout of about 15 minutes.
 func TestCallsDoNotWaitForADeadMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := bufconn.Listen(1 << 16)

@@ -1,14 +1,12 @@
-// Package leaders is for Go clients that write much: it connects them to the nodes that lead the
-// people whom they write about.
+// Package leaders routes a Go client's writes directly to the leader of each patient's shard.
 //
 //	conns, err := leaders.Dial(ctx, "n1.vertebra.example:9090", options...)
 //	...
 //	locator := vertebrav1.NewLocatorClient(conns.Of(nhsNumber))
 //	_, err = locator.Write(ctx, request)
 //
-// Every node takes every write, and sends it on to the leader. That hop is a tenth to a fifth of what a
-// write costs the cluster (docs/benchmarks.md). Who asks at the leader saves it, as the clients of other
-// sharded stores do, and loses nothing if the leader has changed meanwhile: the write is sent on then.
+// Any node accepts a write and forwards it to the leader, but the extra hop is 10% to 20% of the write's cost (see
+// docs/benchmarks.md). Outdated routing is harmless, because a former leader forwards the write too.
 //
-// Reads need none of this. Any replica answers them.
+// Reads do not need this package, because any replica serves them.
 package leaders

@@ -86,7 +86,7 @@ var (
 func Damages(resource *fhir.Value, tolerance Tolerance) []Damage {
 	g := generator{root: resource, tolerance: tolerance}
 	g.visit(resource, place{path: resource.Get("resourceType").Str()})
-	if len(g.numbers) > 1 && !tolerance.SeveralNumbers { // a single number can be anybody's
+	if len(g.numbers) > 1 && !tolerance.SeveralNumbers { // with only one number, there is nothing to contradict
 		g.all = append(g.all, g.numbers...)
 	}
 	return g.all

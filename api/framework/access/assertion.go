@@ -14,14 +14,13 @@ const (
 	assertionLife     = 5*time.Minute + clocksDiffer
 )
 
-// TokenLife is how long a token is good for: a second less than the ten minutes that
-// clients are told of in other places.
+// TokenLife is the lifetime of an access token, one second short of the advertised ten minutes.
 const TokenLife = 599 * time.Second
 
-// TokenRefusal is why no token is given out: the body of an answer of /oauth2/token.
+// TokenRefusal is an OAuth error response from a token endpoint.
 type TokenRefusal struct {
 	Status int
-	// Code is error, Description error_description.
+	// Code and Description are the error and error_description fields.
 	Code, Description string
 }
 
@@ -36,21 +35,19 @@ func unauthorised(description string) *TokenRefusal {
 	return &TokenRefusal{401, "invalid_request", description}
 }
 
-// The refusals that more than one check makes.
 func malformedAssertion() *TokenRefusal { return invalidRequest("Malformed JWT in client_assertion") }
 
-// ReusedAssertion: the jti was used before.
+// ReusedAssertion returns the error for an assertion whose jti has already been used.
 func ReusedAssertion() *TokenRefusal {
 	return invalidRequest("Non-unique 'jti' claim in client_assertion JWT")
 }
 
-// Assertion is a signed assertion whose form is right. Whether its signature is, Verify
-// says; until then nothing in it is true.
+// Assertion is a well-formed client assertion. Its contents are untrusted until Verify succeeds.
 type Assertion struct {
 	keyID string
-	// APIKey is who says to have signed it, ID the jti.
+	// APIKey is the iss claim, and ID the jti claim.
 	APIKey, ID string
-	// Expires is when it ends.
+	// Expires is the exp claim.
 	Expires time.Time
 	token   signedToken
 	// smart is set for an assertion that was sent to a SMART token endpoint.
@@ -145,11 +142,10 @@ func (a Assertion) Verify(app Client, found bool, audiences func(url string) boo
 	return nil
 }
 
-// KeyID is the kid: the key that it says to be signed with.
+// KeyID returns the kid header.
 func (a Assertion) KeyID() string { return a.keyID }
 
-// TooFar reports, as an error, that the assertion is for longer than it may be. It is the
-// last check, behind that of the jti.
+// TooFar returns an error if the assertion expires too far in the future. Call it last, after checking the jti.
 func (a Assertion) TooFar(now time.Time) error {
 	if a.Expires.After(now.Add(assertionLife)) {
 		return invalidRequest("Invalid 'exp' claim in client_assertion JWT - more than 5 minutes in future")

@@ -39,7 +39,7 @@ func newSigner(t testing.TB) signer {
 	return signer{key, access.Client{APIKey: "app-1", Keys: []json.RawMessage{jwk("key-1", key.N, nil)}, Scopes: []string{"s"}, Organisation: "X26"}}
 }
 
-// jwk is a key as it is registered, with more members where given.
+// jwk returns a JWK for registration, with optional extra fields.
 func jwk(id string, n *big.Int, more map[string]any) json.RawMessage {
 	members := map[string]any{"kty": "RSA", "kid": id, "alg": "RS512", "use": "sig", "e": "AQAB", "n": base64.RawURLEncoding.EncodeToString(n.Bytes())}
 	maps.Copy(members, more)
@@ -59,7 +59,7 @@ func claims(more object) object {
 	return with(c, more)
 }
 
-// with sets members; nil takes one out.
+// with sets fields of o. A nil value deletes the field.
 func with(o, more object) object {
 	for name, value := range more {
 		if o[name] = value; value == nil {
@@ -89,7 +89,7 @@ func (s signer) sign(t testing.TB, header, claims any) string {
 	return text + "." + base64.RawURLEncoding.EncodeToString(signature)
 }
 
-// check makes every check but that of the jti's use.
+// check runs every check except that for a reused jti.
 func check(client access.Client, text string) error {
 	a, err := access.ParseAssertion(text, at)
 	if err == nil {
@@ -111,8 +111,7 @@ func refusal(err error) string {
 
 const of = " in client_assertion JWT"
 
-// TestAssertionChecks: every text of the contract, and their order: each case also has
-// what the checks behind it would refuse.
+// TestAssertionChecks covers each error text. To pin the order, each case would also fail the later checks.
 func TestAssertionChecks(t *testing.T) {
 	s := newSigner(t)
 	past, soon, far := at.Add(-time.Second).Unix(), at.Add(time.Minute).Unix(), at.Add(time.Hour).Unix()
@@ -166,7 +165,7 @@ func TestAssertionChecks(t *testing.T) {
 	}
 }
 
-// TestHostileAssertions: what is made to be taken for signed.
+// Forged assertions are rejected.
 func TestHostileAssertions(t *testing.T) {
 	s, other := newSigner(t), newSigner(t)
 	right := s.sign(t, header(nil), claims(nil))
@@ -178,7 +177,7 @@ func TestHostileAssertions(t *testing.T) {
 	mac := hmac.New(sha512.New, s.key.N.Bytes())
 	mac.Write([]byte(forged))
 	forged += "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
-	// The header says RS512, the signature is RS256's.
+	// The header claims RS512, but the signature is RS256.
 	sum := sha256.Sum256([]byte(parts[0] + "." + parts[1]))
 	short, _ := rsa.SignPKCS1v15(rand.Reader, s.key, crypto.SHA256, sum[:])
 	pss := sha512.Sum512([]byte(parts[0] + "." + parts[1]))
@@ -214,13 +213,13 @@ func TestHostileAssertions(t *testing.T) {
 	}
 }
 
-// next is another letter of base64url with the same six bits but the last.
+// next returns the base64url character that differs from letter in the lowest bit.
 func next(letter byte) string {
 	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	return string(letters[strings.IndexByte(letters, letter)^1])
 }
 
-// TestClients: what can be registered, and what a token of it stands for.
+// TestClients covers the validation of applications, and the callers of their tokens.
 func TestClients(t *testing.T) {
 	s := newSigner(t)
 	small, _ := rsa.GenerateKey(rand.Reader, 1024)
@@ -256,7 +255,6 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestTokenRequests: the form, and what is said of one that is none.
 func TestTokenRequests(t *testing.T) {
 	const kind = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 	form := func(grant, kind, assertion string) map[string][]string {
@@ -278,7 +276,7 @@ func TestTokenRequests(t *testing.T) {
 	}
 }
 
-// FuzzAssertion: nothing that was not signed is taken for signed.
+// No assertion is accepted without a valid signature.
 func FuzzAssertion(f *testing.F) {
 	s := newSigner(f)
 	right := s.sign(f, header(nil), claims(nil))

@@ -2,25 +2,23 @@ package access
 
 import "slices"
 
-// Attribute is something that the callers of an application are told beyond what others are
-// (demographics contract 1.11). An operator gives it to the application.
+// Attribute gives an application access to demographic data that is hidden by default. Operators grant attributes.
 type Attribute string
 
 const (
-	// ConfidentialRemovals: why somebody was removed from registration, also where others read
-	// "other reason".
+	// ConfidentialRemovals shows the real reason for a removal from registration, where others see "other reason".
 	ConfidentialRemovals Attribute = "return-confidential-reason-for-removal"
-	// SharingConsent: whether somebody consented to having their record shared.
+	// SharingConsent shows whether the patient has consented to record sharing.
 	SharingConsent Attribute = "return-nhs-record-sharing-consent"
 )
 
-// Attributes are those of one application.
+// Attributes is the set of attributes granted to an application.
 type Attributes []Attribute
 
-// Has reports whether the attribute is among them.
+// Has reports whether the set contains one.
 func (a Attributes) Has(one Attribute) bool { return slices.Contains(a, one) }
 
-// known reports whether there are no others among them than the above.
+// known reports whether every attribute is defined by this release.
 func (a Attributes) known() bool {
 	return !slices.ContainsFunc(a, func(one Attribute) bool { return one != ConfidentialRemovals && one != SharingConsent })
 }

@@ -9,8 +9,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// TestAttributes: what an operator gives an application, its tokens have; a gateway in front says it
-// of its own applications.
+// Attributes reach the caller from the application's registration, or from a gateway header.
 func TestAttributes(t *testing.T) {
 	told := access.Attributes{access.SharingConsent}
 	client, err := access.Client{APIKey: "a"}.Changed(access.ClientChange{APIKey: "a", Attributes: &told})

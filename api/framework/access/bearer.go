@@ -5,17 +5,15 @@ import (
 	"strings"
 )
 
-// Tokens is where access tokens are kept. It is safe for concurrent use. Tokens
-// are kept by TokenID, never as themselves.
+// Tokens stores access tokens by their [TokenID], never in plain text. Implementations must be safe for concurrent use.
 type Tokens interface {
-	// PutToken keeps the caller of a token. When it returns nil, Token finds it on every node.
+	// PutToken stores the caller for a token. Once it returns nil, Token finds the caller on every node.
 	PutToken(ctx context.Context, id string, caller Caller) error
 	// Token returns the caller of a token, or false when there is no such token.
 	Token(ctx context.Context, id string) (Caller, bool, error)
 }
 
-// bearer reads the token out of an Authorization header. The texts are those of
-// demographics contract 1.2.
+// bearer extracts the token from an Authorization header. Its error texts are part of the API.
 func bearer(authorization string) (string, error) {
 	scheme, token, _ := strings.Cut(strings.TrimSpace(authorization), " ")
 	token = strings.TrimSpace(token)
@@ -33,13 +31,12 @@ func bearer(authorization string) (string, error) {
 	return token, nil
 }
 
-// maxSchemeBytes bounds what a refusal repeats of a header. A client that forgets
-// the scheme sends its token in that place: so much of it does not open anything.
+// maxSchemeBytes limits how much of a scheme an error quotes. If a client omits the scheme, its token takes that
+// position, and a prefix this short is useless to an attacker.
 const maxSchemeBytes = 16
 
-// Sandbox identifies callers by the rules of the public sandbox: without an
-// Authorization header the caller is a healthcare worker; with one it must be a
-// token that was given out, or a word with a letter and a digit.
+// Sandbox authenticates like the public NHS sandbox. It accepts issued tokens. A request with no Authorization header,
+// or with any token made of letters and digits, is treated as a healthcare worker's.
 type Sandbox struct {
 	Tokens Tokens
 }
@@ -66,8 +63,7 @@ func (s Sandbox) Identify(ctx context.Context, header Headers) (Caller, error) {
 	return Caller{}, InvalidToken()
 }
 
-// Known identifies by tokens that were given out and by nothing else: the public sandbox
-// takes callers on trust for demographics only.
+// Known returns an authenticator that accepts only issued tokens. The public sandbox is lenient only for demographics.
 func (s Sandbox) Known() Authenticator { return known{s.Tokens} }
 
 type known struct{ tokens Tokens }
@@ -75,7 +71,7 @@ type known struct{ tokens Tokens }
 // headerRole names the role that a user acts in.
 const headerRole = "NHSD-Session-URID"
 
-// Identify implements Authenticator. A user with roles is taken in the one that the request names.
+// Identify implements Authenticator. It selects the role that the request names.
 func (k known) Identify(ctx context.Context, header Headers) (Caller, error) {
 	authorization, sent := header("Authorization")
 	if !sent {
@@ -92,9 +88,8 @@ func (k known) Identify(ctx context.Context, header Headers) (Caller, error) {
 	return caller.InRole(header.Get(headerRole)), err
 }
 
-// sandboxWord reports whether the public sandbox takes the word for a token:
-// letters and digits, one of each at least, and at most one group behind an
-// underscore.
+// sandboxWord reports whether the public sandbox would accept token: letters and digits, at least one of each, with at
+// most one inner underscore.
 func sandboxWord(token string) bool {
 	const longest = 256
 	if len(token) > longest {

@@ -2,10 +2,10 @@ package access
 
 import "time"
 
-// Mode is how a caller was authenticated, in the words that error messages use.
+// Mode is the way in which a caller was authenticated. Its values appear in error messages.
 type Mode string
 
-// The access modes (demographics contract 1.4).
+// The access modes.
 const (
 	HealthcareWorker      Mode = "user-restricted"
 	Application           Mode = "application-restricted"
@@ -13,7 +13,7 @@ const (
 	Patient               Mode = "patient-access"
 )
 
-// Caller is who makes a request, as the token says.
+// Caller is the authenticated identity behind a request.
 type Caller struct {
 	Mode Mode `json:"mode"`
 	// Application is the id of the calling application; request ids are scoped to it.
@@ -25,12 +25,11 @@ type Caller struct {
 	// User is the user's id, and RoleIDs the ids of the roles that the user holds.
 	User    string   `json:"user,omitempty"`
 	RoleIDs []string `json:"roleIds,omitempty"`
-	// Roles are role codes, such as R8000: those that the user acts in.
+	// Roles holds the codes of the user's active roles, such as R8000.
 	Roles []string `json:"roles,omitempty"`
-	// UserRoles are the roles of a user whom an identity provider vouched for to us. Activities
-	// are those of the one that the user acts in, and Roleless says that it is none: both are
-	// InRole's. The token of a user who has lost every role is Roleless itself: without UserRoles
-	// alone, a gateway has checked the roles.
+	// UserRoles holds the roles from the identity provider. InRole sets Activities to those of the selected role, or
+	// sets Roleless if none is selected. Roleless is also stored in the token of a user with no roles left, because an
+	// empty UserRoles alone means that a gateway has checked the roles.
 	UserRoles  []UserRole `json:"userRoles,omitempty"`
 	Activities []string   `json:"-"`
 	Roleless   bool       `json:"roleless,omitempty"`
@@ -39,22 +38,20 @@ type Caller struct {
 	Scopes       []string `json:"scopes,omitempty"`
 	// Privileged sources may record a formal death and other restricted data.
 	Privileged bool `json:"privileged,omitempty"`
-	// Attributes are the application's.
+	// Attributes holds the application's attributes.
 	Attributes Attributes `json:"attributes,omitempty"`
-	// Certificate is the one over which alone the token is good, as Client.Over was told of it;
-	// empty for any connection.
+	// If set, Certificate is the hash of the client certificate to which the token is bound.
 	Certificate string `json:"certificate,omitempty"`
 	// If set, SMART restricts the token to reading some resource types of one service.
 	SMART *SMARTGrant `json:"smart,omitempty"`
-	// Ends is the number of the newest end of anybody's sessions when this user's began: a later one of the user's
-	// ends them.
+	// Ends is the sequence number of the newest session revocation, for any user, when this session began. A revocation
+	// of this user with a higher number ends the session.
 	Ends int64 `json:"ends,omitempty"`
-	// Expires is when the token ends, by the cluster's clock; zero for one that does not.
+	// Expires is the token's expiry time on the cluster's clock. Zero means that it never expires.
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Proved reports whether a patient's identity was proved well enough: level P9 in one of the
-// ways that demographics contract 1.4 lists.
+// Proved reports whether a patient's identity was verified to level P9 with an accepted vector of trust.
 func (c Caller) Proved() bool {
 	switch c.IdentityProofing {
 	case "P9.Cp.Cd", "P9.Cp.Ck", "P9.Cm":

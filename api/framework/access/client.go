@@ -10,39 +10,35 @@ import (
 
 // Bounds of a registered application.
 const (
-	// MaxAPIKeyBytes is as long as an API key may be.
+	// MaxAPIKeyBytes is the maximum length of an API key.
 	MaxAPIKeyBytes = 100
 	maxNameBytes   = 200
 	maxKeys        = 20
 )
 
-// ErrBadClient is returned for an application that cannot be registered. What it
-// wraps says why.
+// ErrBadClient is wrapped by errors that reject an application's registration.
 var ErrBadClient = errors.New("access: no such application can be registered")
 
-// Client is a registered application: who signs with which keys, and what its
-// tokens are for.
+// Client is a registered application, with its signing keys and permissions.
 type Client struct {
 	APIKey string `json:"apiKey"`
 	Name   string `json:"name,omitempty"`
-	// Organisation is the ODS code of whose application it is.
+	// Organisation is the ODS code of the application's owner.
 	Organisation string `json:"organisation,omitempty"`
-	// Privileged: its tokens are those of a privileged application.
+	// Privileged gives the application's own tokens the PrivilegedApplication mode.
 	Privileged bool `json:"privileged,omitempty"`
-	// CertificateBound: its tokens are good only over the client certificate that they were
-	// asked for with (RFC 8705, section 3).
+	// CertificateBound binds each token to the client certificate that requested it (RFC 8705, section 3).
 	CertificateBound bool `json:"certificateBound,omitempty"`
-	// Attributes are what its callers are told beyond what others are.
+	// Attributes grants access to data that is hidden by default.
 	Attributes Attributes `json:"attributes,omitempty"`
-	// Scopes are what its tokens may be used for.
+	// Scopes lists the scopes that the application's tokens may have.
 	Scopes []string `json:"scopes,omitempty"`
-	// Keys are the JSON Web Keys that it signs with. Each has a kid of its own: a new one is
-	// added before the old one is removed.
+	// Keys holds the public signing keys as JWKs, each with a unique kid. To rotate, add the new key before removing
+	// the old.
 	Keys []json.RawMessage `json:"keys,omitempty"`
-	// KeysURL is where the application publishes its keys, as a JSON Web Key Set. With it
-	// there are no Keys.
+	// KeysURL is the URL of the application's JSON Web Key Set. If it is set, Keys must be empty.
 	KeysURL string `json:"keysUrl,omitempty"`
-	// certificate is what Over was told, for the tokens of one request.
+	// certificate is set by [Client.Over] for the current token request.
 	certificate string
 }
 
@@ -68,9 +64,8 @@ func (a Client) Check() error {
 	return fmt.Errorf("%w: %s", ErrBadClient, reason)
 }
 
-// Over is the application in a request that came over a connection with that client
-// certificate, named by its hash; empty for none. One that is bound to its certificates gets
-// no token without.
+// Over returns a copy of the application for a request made with the given client certificate hash. It fails if the
+// application is certificate-bound and the hash is empty.
 func (a Client) Over(certificate string) (Client, error) {
 	if !a.CertificateBound {
 		return a, nil
@@ -81,8 +76,7 @@ func (a Client) Over(certificate string) (Client, error) {
 	return a, nil
 }
 
-// Grant is the caller whom a token for the application alone stands for, until it ends.
-// What the application may do for users only (userScope) is not in it.
+// Grant returns the caller for a client credentials token. It omits the scopes that apply only to users.
 func (a Client) Grant(now time.Time) Caller {
 	c := Caller{
 		Mode: Application, Application: a.APIKey, Organisation: a.Organisation, Attributes: a.Attributes,
@@ -92,7 +86,7 @@ func (a Client) Grant(now time.Time) Caller {
 		c.Mode, c.Privileged = PrivilegedApplication, true
 	}
 	for _, scope := range a.Scopes {
-		if !strings.HasPrefix(scope, scopeUser) && !strings.HasPrefix(scope, scopeAnyPatient) { // those are for what it does for a user
+		if !strings.HasPrefix(scope, scopeUser) && !strings.HasPrefix(scope, scopeAnyPatient) {
 			c.Scopes = append(c.Scopes, scope)
 		}
 	}

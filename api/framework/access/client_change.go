@@ -5,24 +5,21 @@ import (
 	"slices"
 )
 
-// ClientChange is what an operator changes of a registered application; what is nil
-// stays as it is.
+// ClientChange is a partial update of a [Client]. Nil fields are left unchanged.
 type ClientChange struct {
 	APIKey       string    `json:"apiKey"`
 	Name         *string   `json:"name,omitempty"`
 	Organisation *string   `json:"organisation,omitempty"`
 	Privileged   *bool     `json:"privileged,omitempty"`
 	Scopes       *[]string `json:"scopes,omitempty"`
-	// Attributes are Client's, all of them.
-	Attributes *Attributes `json:"attributes,omitempty"`
-	// CertificateBound is Client's.
-	CertificateBound *bool `json:"certificateBound,omitempty"`
-	// KeysURL is where the application publishes its keys; empty for nowhere.
+	// Attributes replaces the whole set.
+	Attributes       *Attributes `json:"attributes,omitempty"`
+	CertificateBound *bool       `json:"certificateBound,omitempty"`
+	// KeysURL replaces the JWKS URL. An empty string removes it.
 	KeysURL *string `json:"keysUrl,omitempty"`
-	// RemoveKeys are the kids of keys that no longer sign. A kid that is not there is no
-	// error: it does not sign.
+	// RemoveKeys lists the kids of the keys to remove. Unknown kids are ignored.
 	RemoveKeys []string `json:"removeKeys,omitempty"`
-	// AddKeys are JSON Web Keys that sign as well; one with a kid that is there replaces it.
+	// AddKeys lists JWKs to add. Each replaces any existing key with the same kid.
 	AddKeys []json.RawMessage `json:"addKeys,omitempty"`
 }
 
@@ -53,7 +50,7 @@ func (a Client) Changed(c ClientChange) (Client, error) {
 	}
 	gone := slices.Clone(c.RemoveKeys)
 	for _, key := range c.AddKeys {
-		if k, err := parseKey(key, applicationAlgorithms()...); err == nil { // Check says what is wrong with the others
+		if k, err := parseKey(key, applicationAlgorithms()...); err == nil { // Check reports invalid keys
 			gone = append(gone, k.KeyID)
 		}
 	}

@@ -1,7 +1,6 @@
-// Package access says who calls: the Caller, the ways of identifying one
-// (Authenticator), what tokens are given out for, and the tokens of the sandbox.
+// Package access defines authentication and authorisation: the [Caller], the [Authenticator] implementations, the
+// checks for issuing OAuth tokens, and the sandbox's personas.
 //
-// It decides nothing about records: what a caller may do is in the Table of each
-// service. It keeps nothing either; where tokens live is the interface Tokens.
-// Nothing here logs, and no error carries a token.
+// Each service declares its own permissions in a [Table]. The package has no storage, and reaches tokens through the
+// [Tokens] interface. It does not log, and its errors never contain a token.
 package access

@@ -5,26 +5,25 @@ import (
 	"strings"
 )
 
-// Gateway takes the caller from the headers that an API gateway in front of the
-// node sets, having checked the token itself. It believes them: a node uses it
-// only where nobody but the gateway can reach it.
+// Gateway reads the caller from headers set by an API gateway that has already verified the token. It trusts these
+// headers, so the node must be reachable only through the gateway.
 //
-//	NHSD-Access-Mode                user-restricted, application-restricted, ...: required
-//	NHSD-Application-ID             the calling application: required
+//	NHSD-Access-Mode                the access mode, such as user-restricted (required)
+//	NHSD-Application-ID             the calling application (required)
 //	NHSD-Identity-UUID              the user
-//	NHSD-User-Role-IDs              the ids of the user's roles, comma between
-//	NHSD-User-Roles                 their codes, such as R8000
+//	NHSD-User-Role-IDs              the user's role IDs, comma-separated
+//	NHSD-User-Roles                 the user's role codes, such as R8000
 //	NHSD-NHS-Number                 the patient, in patient access
-//	NHSD-Vector-Of-Trust            how the patient's identity was proved
+//	NHSD-Vector-Of-Trust            how the patient's identity was verified
 //	NHSD-End-User-Organisation-ODS  the organisation
-//	NHSD-Scopes                     the token's scopes, blank between
+//	NHSD-Scopes                     the token's scopes, space-separated
 //	NHSD-Privileged-Source          true for sources that may record a formal death
-//	Nhse-Pds-Custom-Attributes      the application's Attributes, comma between
+//	Nhse-Pds-Custom-Attributes      the application's attributes, comma-separated
 type Gateway struct{}
 
 // Identify implements Authenticator.
 func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
-	// A gateway may know more attributes than this build.
+	// Ignore attributes that this release does not know.
 	var known Attributes
 	for _, name := range list(header.Get("Nhse-Pds-Custom-Attributes"), ",") {
 		if one := (Attributes{Attribute(name)}); one.known() {
@@ -53,8 +52,8 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 	return caller, nil
 }
 
-// SaysWhoCalls reports whether a gateway names the caller with a header of that name, here or to a service that reads it
-// itself. The name is in lower case.
+// SaysWhoCalls reports whether a lower-case header name carries the caller's identity from a gateway. This includes
+// headers that services read directly.
 func SaysWhoCalls(name string) bool {
 	switch name {
 	case "nhsd-access-mode", "nhsd-application-id", "nhsd-identity-uuid", "nhsd-user-role-ids", "nhsd-user-roles", "nhsd-nhs-number",
@@ -65,7 +64,7 @@ func SaysWhoCalls(name string) bool {
 	return false
 }
 
-// Known reports whether there is such a mode.
+// Known reports whether m is a defined mode.
 func (m Mode) Known() bool {
 	switch m {
 	case HealthcareWorker, Application, PrivilegedApplication, Patient:
@@ -74,7 +73,7 @@ func (m Mode) Known() bool {
 	return false
 }
 
-// maxListed bounds the roles and scopes that are read of one header.
+// maxListed limits the length of lists such as roles and scopes.
 const maxListed = 100
 
 // list splits a header's value; empty items are left out.

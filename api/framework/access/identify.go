@@ -2,8 +2,7 @@ package access
 
 import "context"
 
-// Headers returns the first value of a request header, and whether the request
-// has that header at all. Names are compared whatever their case.
+// Headers returns the first value of a request header, and whether the header is present. Names are case-insensitive.
 type Headers func(name string) (value string, sent bool)
 
 // Get returns the first value of a header, or "".
@@ -12,20 +11,20 @@ func (h Headers) Get(name string) string {
 	return value
 }
 
-// Authenticator says who calls. It is safe for concurrent use.
+// Authenticator identifies the caller of a request. Implementations must be safe for concurrent use.
 type Authenticator interface {
-	// Identify returns the caller, a *Refusal when the request does not say who calls or
-	// says it wrongly, or another error when that could not be found out.
+	// Identify returns the caller. It returns a [Refusal] if the credentials are missing or invalid, and another error
+	// if they could not be checked.
 	Identify(ctx context.Context, header Headers) (Caller, error)
 }
 
-// Refusal is a request that does not say who calls. It is answered 401.
+// Refusal is the error for missing or invalid credentials. It results in a 401 response.
 type Refusal struct {
-	// Reason is the text for the client (demographics contract 1.2).
+	// Reason is the message for the client.
 	Reason string
 }
 
-// InvalidToken: the token is none, or none any more, or none here.
+// InvalidToken returns the error for a token that is unknown, expired or not valid for this request.
 func InvalidToken() *Refusal { return &Refusal{"Invalid Access Token"} }
 
 // Error implements error.

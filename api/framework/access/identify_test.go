@@ -33,8 +33,7 @@ func headers(pairs ...string) access.Headers {
 	}
 }
 
-// TestSandbox: who calls by the rules of the public sandbox, and the five ways of
-// being nobody (contract 1.2).
+// TestSandbox covers the accepted tokens and the five authentication errors.
 func TestSandbox(t *testing.T) {
 	sandbox := access.Sandbox{Tokens: known{token: "given-out"}}
 	for _, c := range []struct{ authorization, mode, refusal string }{
@@ -72,7 +71,7 @@ func TestSandbox(t *testing.T) {
 	}
 }
 
-// TestGateway: the caller is what the gateway says, whole or not at all.
+// A gateway's headers are accepted only if they describe a complete caller.
 func TestGateway(t *testing.T) {
 	for _, c := range []struct {
 		headers       []string
@@ -109,7 +108,7 @@ func checkCaller(t *testing.T, what string, caller access.Caller, err error, mod
 	}
 }
 
-// TestPersonas: every persona of the sandbox's table, and no other word.
+// Every documented persona is accepted, and other names are not.
 func TestPersonas(t *testing.T) {
 	for persona, mode := range map[string]access.Mode{
 		"healthcare-worker": access.HealthcareWorker, "user:clinician": access.HealthcareWorker, "user:prescriber": access.HealthcareWorker,
@@ -140,7 +139,7 @@ func TestPersonas(t *testing.T) {
 	}
 }
 
-// TestNewToken: tokens differ, and what is kept is not the token.
+// Tokens are distinct, and differ from their stored IDs.
 func TestNewToken(t *testing.T) {
 	a, err := access.NewToken(strings.NewReader(strings.Repeat("x", 24)))
 	if err != nil || len(a) != 32 || access.TokenID(a) == a {

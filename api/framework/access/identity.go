@@ -13,35 +13,33 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Provider is a kind of identity provider: what its id_tokens say.
+// Provider is a type of identity provider. It determines which claims are read from an ID token.
 type Provider string
 
-// The kinds (contract section 6).
+// The supported provider types.
 const (
-	// CIS2 vouches for healthcare workers, with their roles.
+	// CIS2 authenticates healthcare workers and lists their roles.
 	CIS2 Provider = "cis2"
-	// NHSLogin vouches for patients.
+	// NHSLogin authenticates patients.
 	NHSLogin Provider = "nhs-login"
 )
 
-// ErrBadIssuer is returned for an identity provider that cannot be registered. What it
-// wraps says why.
+// ErrBadIssuer is wrapped by errors that reject an identity provider's registration.
 var ErrBadIssuer = errors.New("access: no such issuer can be registered")
 
 // Issuer is a registered identity provider.
 type Issuer struct {
-	// Issuer is what its tokens have as iss, to the letter.
+	// Issuer must equal the iss claim exactly.
 	Issuer   string   `json:"issuer"`
 	Provider Provider `json:"provider"`
-	// Audiences are the ids under which it knows applications: what its tokens have as aud.
-	// Without any it is the API key of the application that exchanges the token.
+	// Audiences lists the accepted aud claims. If it is empty, aud must be the API key of the application that
+	// exchanges the token.
 	Audiences []string `json:"audiences,omitempty"`
-	// Keys are the JSON Web Keys that it signs with. Without any they are fetched: from
-	// KeysURL, or from where OpenID Connect's discovery says.
+	// Keys holds the provider's public JWKs. If it is empty, they are fetched from KeysURL, or else through OpenID
+	// Connect discovery.
 	Keys    []json.RawMessage `json:"keys,omitempty"`
 	KeysURL string            `json:"keysUrl,omitempty"`
-	// RolesURL is where it says which roles a healthcare worker has now, with {user} in place of the id; empty where it
-	// cannot be asked.
+	// If set, RolesURL returns a healthcare worker's current roles. {user} is replaced by the user's ID.
 	RolesURL string `json:"rolesUrl,omitempty"`
 }
 
@@ -69,10 +67,10 @@ func (i Issuer) Check() error {
 	return nil
 }
 
-// Discovered reports whether where the keys are is asked of the issuer itself.
+// Discovered reports whether the keys are located through OpenID Connect discovery.
 func (i Issuer) Discovered() bool { return len(i.Keys) == 0 && i.KeysURL == "" }
 
-// Source is where the keys are, or where that is said; empty where they are given.
+// Source returns the URL of the key set or discovery document, or "" if the keys are configured directly.
 func (i Issuer) Source() string {
 	switch {
 	case len(i.Keys) > 0:
@@ -83,10 +81,9 @@ func (i Issuer) Source() string {
 	return strings.TrimRight(i.Issuer, "/") + "/.well-known/openid-configuration"
 }
 
-// Identity is an id_token whose form is right. Whether its signature is, Verify says;
-// until then nothing in it is true.
+// Identity is a well-formed ID token. Its contents are untrusted until Verify succeeds.
 type Identity struct {
-	// Issuer is who says to have signed it, KeyID with which key.
+	// Issuer is the iss claim, and KeyID the kid header.
 	Issuer, KeyID string
 	token         signedToken
 }
@@ -101,17 +98,16 @@ func invalidSubject(what, why string) *TokenRefusal {
 
 func malformedSubject() *TokenRefusal { return invalidRequest("Malformed JWT in subject_token") }
 
-// noKeys: nobody's keys are known who publishes them.
+// noKeys returns the error for published keys that could not be fetched.
 func noKeys(of string) *TokenRefusal {
 	return &TokenRefusal{403, codeNoKeys, "The JWKS endpoint, for your " + of + " can't be reached"}
 }
 
-// codeNoKeys is the contract's error where there is no key to check with.
+// codeNoKeys is the error code for having no key with which to verify a signature.
 const codeNoKeys = "public_key error"
 
-// ParseIdentity reads an id_token and makes the checks that need nothing but the token
-// and the time, in the order in which an assertion's are made. ParseAssertion says how
-// strict it is.
+// ParseIdentity parses an ID token and makes the checks that need only the token and the time. It is as strict as
+// [ParseAssertion], and checks in the same order.
 func ParseIdentity(text string, now time.Time) (Identity, error) {
 	token, ok := parseSigned(text)
 	if !ok {
@@ -169,8 +165,8 @@ func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 	return nil
 }
 
-// Caller is the user whom the token, once it is verified, is about, in the hands of the
-// application: with those of its scopes that are for such users, of which there must be one.
+// Caller returns the user of a verified token, with the application's scopes for that kind of user. It fails if the
+// application has no such scope.
 func (i Identity) Caller(issuer Issuer, app Client) (Caller, error) {
 	read := i.worker
 	if issuer.Provider == NHSLogin {
@@ -185,8 +181,8 @@ func (i Identity) Caller(issuer Issuer, app Client) (Caller, error) {
 	return c, err
 }
 
-// patient reads an id_token of NHS login. What it has proved is checked again by the rules
-// of the services, which list the vectors of trust that they take.
+// patient reads an NHS login ID token. The services check its vector of trust again, against the values that they
+// accept.
 func (i Identity) patient(app Client) (Caller, error) {
 	claims := i.token.claims
 	number, ok := fhir.ParseNumber(claims.Get("nhs_number").Str())
@@ -201,16 +197,16 @@ func (i Identity) patient(app Client) (Caller, error) {
 	return Caller{Mode: Patient, Patient: string(number), IdentityProofing: claims.Get("vot").Str(), Scopes: scopesOf(app, scopePatient)}, nil
 }
 
-// UserRole is a role of a healthcare worker, as the user info has it.
+// UserRole is a healthcare worker's role, in the format of the userinfo response.
 type UserRole struct {
-	// ID is person_roleid: what NHSD-Session-URID names.
+	// ID is the value by which the NHSD-Session-URID header selects the role.
 	ID string `json:"person_roleid"`
 	// PersonOrganisation is person_orgid, Organisation the ODS code.
 	PersonOrganisation string `json:"person_orgid,omitempty"`
 	Organisation       string `json:"org_code"`
-	// Code is such as S8000:G8000:R8000.
+	// Code is the role code, such as S8000:G8000:R8000.
 	Code string `json:"role_code"`
-	// Activities are such as B0570.
+	// Activities holds activity codes, such as B0570.
 	Activities []string `json:"activity_codes"`
 }
 
@@ -229,8 +225,7 @@ func (i Identity) user() string {
 	return cmp.Or(i.token.claims.Get("nhsid_useruid").Str(), i.token.claims.Get("sub").Str())
 }
 
-// worker reads an id_token of CIS2: who it is and which roles that one has. What is no
-// role gives nothing; a worker without any has no work here.
+// worker reads the user and roles from a CIS2 ID token. It skips malformed roles, and fails if none is left.
 func (i Identity) worker(app Client) (Caller, error) {
 	claims, user := i.token.claims, i.user()
 	prefixes := []string{scopeAAL2}
@@ -249,7 +244,7 @@ func (i Identity) worker(app Client) (Caller, error) {
 	return c, nil
 }
 
-// holding is the caller with these roles and no others.
+// holding returns c with its roles replaced.
 func (c Caller) holding(roles []UserRole) Caller {
 	c.UserRoles, c.RoleIDs, c.Roleless = roles, nil, len(roles) == 0
 	for _, role := range roles {
@@ -258,7 +253,7 @@ func (c Caller) holding(roles []UserRole) Caller {
 	return c
 }
 
-// readRoles reads the roles that a user info or an id_token lists, each once.
+// readRoles returns the distinct, well-formed roles in a userinfo response or an ID token.
 func readRoles(info *fhir.Value) (roles []UserRole) {
 	for _, r := range info.Get(claimRoles).List() {
 		role := UserRole{ID: r.Get("person_roleid").Str(), PersonOrganisation: r.Get("person_orgid").Str(),
@@ -277,14 +272,13 @@ func readRoles(info *fhir.Value) (roles []UserRole) {
 	return roles
 }
 
-// checkedElsewhere reports whether a gateway or the sandbox has checked the caller's roles, and no identity provider
-// named them to us. A user who has lost every role does not count as one of those.
+// checkedElsewhere reports whether the caller's roles come from a gateway or the sandbox rather than an identity
+// provider. It is false for a user with no roles left.
 func (c Caller) checkedElsewhere() bool { return len(c.UserRoles) == 0 && !c.Roleless }
 
-// InRole is the caller in the role of that id, as NHSD-Session-URID names it. A user with
-// one role need not name it. In no role, because none of the user's is named or it is not
-// said which of several, a caller has no codes and no activities: services refuse it, each
-// in its own words (Roleless).
+// InRole returns the caller acting in the role with the given ID, which may be empty if the user has only one role. If
+// no role matches, the result is Roleless and has no role codes, activities or organisation. Each service rejects such
+// a caller with its own error.
 func (c Caller) InRole(id string) Caller {
 	if c.checkedElsewhere() {
 		return c // the roles are as the gateway or the sandbox gave them
@@ -298,8 +292,8 @@ func (c Caller) InRole(id string) Caller {
 	return c
 }
 
-// InJob is the caller in the role of that code, such as S8000:G8000:R8000 or R8000, at the organisation if there is one
-// there: it is InRole for services whose clients name no ids.
+// InJob is like InRole, for services whose clients send a role code such as S8000:G8000:R8000 or R8000. Among matching
+// roles it prefers one at the given organisation.
 func (c Caller) InJob(code, organisation string) Caller {
 	if c.checkedElsewhere() {
 		return c
@@ -316,12 +310,12 @@ func (c Caller) InJob(code, organisation string) Caller {
 	return c
 }
 
-// OtherOrganisation is said to a user for whom ActsFor is not ok.
+// OtherOrganisation is the error text to use when ActsFor returns false.
 const OtherOrganisation = "The NHSD-End-User-Organisation-ODS header names another organisation than that of your role"
 
-// ActsFor is the organisation, with the extension of its code, on whose behalf the caller asks when the request's
-// headers name that one. A user acts for the organisation of the role that the identity provider named: the headers may
-// leave it out, and ok is false when they name another. Applications serve many organisations, and say which.
+// ActsFor returns the ODS code and extension of the organisation that the caller acts for, given those in the request
+// headers. A user from an identity provider always acts for the role's organisation: the headers are optional, and ok
+// is false if they name another. For other callers, the headers decide.
 func (c Caller) ActsFor(ods, extension string) (organisation, its string, ok bool) {
 	if c.checkedElsewhere() {
 		return ods, extension, true
@@ -329,9 +323,8 @@ func (c Caller) ActsFor(ods, extension string) (organisation, its string, ok boo
 	return c.Organisation, "", (ods == "" || ods == c.Organisation) && extension == ""
 }
 
-// May reports whether the caller's role has one of the activities. Of a caller whose roles
-// somebody else has checked, a gateway or the sandbox, the activities are not known: that
-// one may. A user who has lost every role may do nothing, whatever it needs.
+// May reports whether the caller's role has one of the activities. It is true if a gateway or the sandbox checked the
+// roles, because their activities are unknown. It is always false for a user with no roles left.
 func (c Caller) May(activities ...string) bool {
 	switch {
 	case c.Roleless && len(c.UserRoles) == 0:

@@ -62,7 +62,7 @@ func patientClaims(more object) object {
 
 const ofSubject = " in subject_token JWT"
 
-// TestIdentityChecks: every refusal of an id_token, and their order.
+// TestIdentityChecks covers each ID token error, and their order.
 func TestIdentityChecks(t *testing.T) {
 	workers, patients := newProvider(t, access.CIS2), newProvider(t, access.NHSLogin)
 	for _, c := range []struct {
@@ -103,7 +103,7 @@ func TestIdentityChecks(t *testing.T) {
 	}
 }
 
-// TestHostileIdentities: what is made to be taken for an identity provider's.
+// Forged ID tokens are rejected.
 func TestHostileIdentities(t *testing.T) {
 	p, other := newProvider(t, access.CIS2), newProvider(t, access.CIS2)
 	parts := strings.Split(p.sign(t, header(nil), worker(nil)), ".")
@@ -111,7 +111,7 @@ func TestHostileIdentities(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The public key, in the forms in which it is at hand, as the secret of an HMAC.
+	// Use each available encoding of the public key as an HMAC secret.
 	forged := func(alg string, secret []byte) string {
 		text := encode(header(object{"alg": alg})) + "." + encode(worker(nil))
 		mac := hmac.New(sha256.New, secret)
@@ -162,14 +162,14 @@ func TestHostileIdentities(t *testing.T) {
 			t.Errorf("%s: %+v %v", name, caller, err)
 		}
 	}
-	// A key that is for one algorithm checks no other.
+	// A key declared for one algorithm must not verify another.
 	p.issuer.Keys = []json.RawMessage{jwk("key-1", p.key.N, object{"alg": "RS256"})}
 	if _, err := p.identify(p.sign(t, header(nil), worker(nil))); refusal(err) != "401 invalid_request: Invalid 'kid' header"+ofSubject+" - no matching public key" {
 		t.Error("RS512 by a key for RS256:", refusal(err))
 	}
 }
 
-// TestIdentityCaller: who an id_token is taken for, and with which of the application's scopes.
+// TestIdentityCaller checks the user and the scopes that an ID token yields.
 func TestIdentityCaller(t *testing.T) {
 	p := newProvider(t, access.CIS2)
 	c, err := p.identify(p.sign(t, header(nil), worker(nil)))
@@ -220,7 +220,7 @@ func TestIdentityCaller(t *testing.T) {
 	}
 }
 
-// TestReaches: a scope is for one way of being authenticated and for one API.
+// A scope applies to one access mode and one API.
 func TestReaches(t *testing.T) {
 	modes := []access.Mode{access.HealthcareWorker, access.Application, access.PrivilegedApplication, access.Patient, "", "other"}
 	for scope, want := range map[string][]access.Mode{
@@ -237,7 +237,7 @@ func TestReaches(t *testing.T) {
 	}
 }
 
-// TestSessions: a refresh token is good once, for its application, for twelve hours.
+// A refresh token works once, for its own application, until the session expires.
 func TestSessions(t *testing.T) {
 	app := access.Client{APIKey: "a", Scopes: []string{"kept"}}
 	s := access.Session{Caller: access.Caller{Application: "a", Scopes: []string{"kept", "gone"}}, TokenID: "1", Expires: at.Add(time.Hour)}
@@ -272,7 +272,6 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// TestIssuers: what can be registered.
 func TestIssuers(t *testing.T) {
 	p := newProvider(t, access.CIS2)
 	key := p.client.Keys
@@ -314,8 +313,7 @@ func TestIssuers(t *testing.T) {
 	}
 }
 
-// FuzzIdentity: an id_token and a set of keys come from outside. Whatever they say, nobody is anybody without a signature, and
-// a caller has no more than the application is registered for.
+// No ID token or key set authenticates a user without a valid signature, or grants more than the application's scopes.
 func FuzzIdentity(f *testing.F) {
 	workers, patients := newProvider(f, access.CIS2), newProvider(f, access.NHSLogin)
 	for _, claims := range []object{worker(nil), patientClaims(nil)} {

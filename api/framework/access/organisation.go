@@ -6,20 +6,19 @@ import (
 	"slices"
 )
 
-// ErrBadOrganisation is returned for an organisation that cannot be registered. What it
-// wraps says why.
+// ErrBadOrganisation is wrapped by errors that reject an organisation's registration.
 var ErrBadOrganisation = errors.New("access: no such organisation can be registered")
 
-// Organisation is a registered organisation: whose systems there are.
+// Organisation is a registered organisation and its accredited systems.
 type Organisation struct {
 	// ODS is its code.
 	ODS  string `json:"ods"`
 	Name string `json:"name,omitempty"`
-	// ASIDs are its systems: 12 digits each. A system belongs to one organisation.
+	// ASIDs holds the 12-digit IDs of its systems. A system belongs to only one organisation.
 	ASIDs []string `json:"asids,omitempty"`
 }
 
-// Check says why an organisation cannot be registered, or nothing.
+// Check returns an error if the organisation cannot be registered.
 func (o Organisation) Check() error {
 	reason := ""
 	switch {

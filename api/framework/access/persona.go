@@ -2,7 +2,7 @@ package access
 
 import "strings"
 
-// Fixtures of the sandbox (sandbox.md, Access in the sandbox).
+// Sandbox fixtures. See docs/sandbox.md.
 const (
 	sandboxUser         = "555254239107"
 	sandboxRoleID       = "555254240100"
@@ -11,18 +11,17 @@ const (
 	sandboxApplication  = "sandbox"
 )
 
-// SandboxDomains are the domains of pseudonyms that the sandbox has.
+// SandboxDomains returns the sandbox's pseudonym domains.
 func SandboxDomains() []string { return []string{"dars-0001", "dars-0002"} }
 
-// LoadScope allows a caller to create or replace records as they are, past the rules
-// that bind clients: what `vertebra load` needs.
+// LoadScope allows a caller to create or replace records directly, bypassing the business rules for clients. The load
+// command needs it.
 const LoadScope = "vertebra:load"
 
-// AuditScope allows its caller to ask who looked at whom.
+// AuditScope allows a caller to query the audit log.
 const AuditScope = "vertebra:audit"
 
-// healthcareWorker is who calls when nobody says otherwise. In the sandbox that
-// caller may load, so that a sandbox can be filled without further ado.
+// healthcareWorker returns the sandbox's default caller. It has LoadScope, so that loading a sandbox needs no setup.
 func healthcareWorker() Caller {
 	return Caller{Mode: HealthcareWorker, Application: sandboxApplication, User: sandboxUser,
 		RoleIDs: []string{sandboxRoleID}, Roles: []string{"R8000"}, Organisation: sandboxOrganisation,
@@ -33,7 +32,7 @@ func application(name string, scopes ...string) Caller {
 	return Caller{Mode: Application, Application: name, Organisation: sandboxOrganisation, Scopes: scopes}
 }
 
-// Personas are the words that PersonaCaller knows, for who has to choose one.
+// Personas lists the names that PersonaCaller accepts, for display. Upper-case parts are placeholders.
 func Personas() []string {
 	return []string{
 		"healthcare-worker", "user:clinician", "user:prescriber", "user:dispenser", "user:ndop", "user:backoffice", "user:dispenser:ORGANISATION",
@@ -43,12 +42,8 @@ func Personas() []string {
 	}
 }
 
-// PersonaCaller returns the caller whom a persona of the sandbox stands for, or
-// false for a word that is none. An argument stands behind a colon.
-//
-// The modes and identities are what the demographics rules read. Scopes name what
-// the sandbox's table says a persona may do; the services that read them come
-// with their own contracts.
+// PersonaCaller returns the caller for a sandbox persona, or false if the name is unknown. Some personas take an
+// argument after a colon. See docs/sandbox.md.
 func PersonaCaller(persona string) (Caller, bool) {
 	if caller, ok := plainPersona(persona); ok {
 		return caller, true
@@ -58,7 +53,7 @@ func PersonaCaller(persona string) (Caller, bool) {
 		return Caller{}, false
 	}
 	switch kind {
-	case "user": // of another organisation than the sandbox's
+	case "user": // with an explicit organisation
 		persona, organisation, _ := strings.Cut(argument, ":")
 		caller, ok := plainPersona("user:" + persona)
 		caller.Organisation = organisation

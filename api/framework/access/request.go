@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// Grant says what a token is asked for with.
+// Grant is an OAuth grant type.
 type Grant string
 
-// The grants (contract section 6).
+// The supported grant types. Each requires a client assertion.
 const (
-	// GrantCredentials: the application's own signed assertion.
+	// GrantCredentials requests a token for the application itself.
 	GrantCredentials Grant = "client_credentials"
-	// GrantExchange: beside it, what an identity provider says of a user.
+	// GrantExchange exchanges a user's ID token for an access token.
 	GrantExchange Grant = "urn:ietf:params:oauth:grant-type:token-exchange"
-	// GrantRefresh: beside it, what a token of a user came with.
+	// GrantRefresh exchanges a refresh token for a new access token.
 	GrantRefresh Grant = "refresh_token"
 )
 
 // The types of tokens (RFC 8693).
 const (
 	typeIDToken = "urn:ietf:params:oauth:token-type:id_token"
-	// TypeAccessToken is what is given out: issued_token_type.
+	// TypeAccessToken is the issued_token_type of a token exchange.
 	TypeAccessToken = "urn:ietf:params:oauth:token-type:access_token"
 )
 
-// How long a user is known without being asked again, and how often a token may be made
-// new in that time: more often than one ends.
+// SessionLife is the time after which a user must sign in again. maxRefresh limits the refreshes of a session, well
+// above the number that token expiry requires.
 const (
 	SessionLife = 12 * time.Hour
 	maxRefresh  = 500
@@ -35,14 +35,13 @@ const (
 // TokenRequest is a request for a token.
 type TokenRequest struct {
 	Grant Grant
-	// Assertion is the application's; every grant has one.
+	// Assertion is the client assertion, which every grant requires.
 	Assertion string
 	// Subject is the id_token of GrantExchange, Refresh the refresh token of GrantRefresh.
 	Subject, Refresh string
 }
 
-// ParseTokenRequest reads the form of a request for a token. A parameter that came several
-// times is none.
+// ParseTokenRequest parses the form of a token request. A repeated parameter counts as invalid.
 func ParseTokenRequest(form map[string][]string) (TokenRequest, error) {
 	value := func(name string) string {
 		if len(form[name]) != 1 {
@@ -80,25 +79,23 @@ func ParseTokenRequest(form map[string][]string) (TokenRequest, error) {
 	return q, nil
 }
 
-// Session is what a refresh token makes new tokens of: the user whom an identity provider
-// vouched for, until it ends. Each refresh token is good once.
+// Session is a user's sign-in, from which single-use refresh tokens obtain new access tokens.
 type Session struct {
-	// Caller is whom its tokens stand for.
+	// Caller is the identity that the session's tokens carry.
 	Caller Caller `json:"caller"`
-	// Issuer is who vouched for that one: when it is not registered any more the session ends.
+	// Issuer is the identity provider. Unregistering it ends the session.
 	Issuer string `json:"issuer"`
-	// TokenID is of the one refresh token that is good now.
+	// TokenID identifies the only valid refresh token.
 	TokenID string `json:"tokenId"`
-	// Count is how many tokens were made since the first.
+	// Count is the number of refreshes so far.
 	Count int `json:"count"`
-	// Expires is when the user has to be asked for again.
+	// Expires is when the user must sign in again.
 	Expires time.Time `json:"expires"`
 }
 
-// Renewed is the session after its refresh token, of that id, was given for a new token
-// and another refresh token, of the id next. One that is not the newest was given before:
-// then two have it, and neither is believed any more (ended). What the application may no
-// more do for users, its sessions may no more either.
+// Renewed returns the session with the refresh token tokenID replaced by next, and without any scopes that the
+// application has lost. It reports ended if the session has expired, or if tokenID is not the current token, because
+// reuse indicates theft.
 func (s Session) Renewed(app Client, tokenID, next string, now time.Time) (renewed Session, ended bool, err error) {
 	switch {
 	case s.Caller.Application != app.APIKey:
@@ -114,7 +111,7 @@ func (s Session) Renewed(app Client, tokenID, next string, now time.Time) (renew
 	return s, false, nil
 }
 
-// Token is the caller of a token that the session makes now.
+// Token returns the caller for a new access token, which expires no later than the session.
 func (s Session) Token(now time.Time) Caller {
 	c := s.Caller
 	if c.Expires = now.Add(TokenLife); c.Expires.After(s.Expires) {
@@ -123,7 +120,7 @@ func (s Session) Token(now time.Time) Caller {
 	return c
 }
 
-// InvalidRefresh: there is no such refresh token, or no more.
+// InvalidRefresh returns the error for an unknown, used or expired refresh token.
 func InvalidRefresh() *TokenRefusal {
 	return &TokenRefusal{401, "invalid_grant", "refresh_token is invalid"}
 }

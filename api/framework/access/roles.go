@@ -9,19 +9,19 @@ import (
 	"vertebra/api/fhir"
 )
 
-// claimRoles is the claim of an id_token, and the member of a user info, that lists the user's roles.
+// claimRoles is the field that lists a user's roles in an ID token or a userinfo response.
 const claimRoles = "nhsid_nrbac_roles"
 
-// userPlace stands in Issuer.RolesURL for the user's id.
+// userPlace is the placeholder for the user's ID in Issuer.RolesURL.
 const userPlace = "{user}"
 
-// RolesOf is where the issuer says which roles a user has now; empty where it cannot be asked.
+// RolesOf returns the URL of a user's current roles, or "" if the issuer has no RolesURL.
 func (i Issuer) RolesOf(user string) string {
 	return strings.ReplaceAll(i.RolesURL, userPlace, strings.ReplaceAll(url.QueryEscape(user), "+", "%20"))
 }
 
-// RolesIn reads the roles that a user info lists. ok is false where the text is none of this user. One that names the
-// user and no roles says that there are none.
+// RolesIn parses the roles in a userinfo response. It returns false if the response is malformed or describes another
+// user. A response that names the user but omits the list means that the user has no roles.
 func RolesIn(info []byte, of string) (roles []UserRole, ok bool) {
 	v, err := fhir.ParseJSON(info)
 	if err != nil || v.Kind != fhir.KindObject {
@@ -35,29 +35,29 @@ func RolesIn(info []byte, of string) (roles []UserRole, ok bool) {
 	return readRoles(v), true
 }
 
-// NoRole: the user may not go on, since the identity provider lists no role any more.
+// NoRole returns the error for a refresh by a user for which the identity provider lists no roles.
 func NoRole() *TokenRefusal {
 	return &TokenRefusal{401, "invalid_grant", "the user has no role any more"}
 }
 
-// StatedRoles are the roles of a healthcare worker that the identity provider stated last: in an id_token, whichever
-// application it was for, or when it was asked.
+// StatedRoles is a healthcare worker's role list at one point in time. It comes from the provider's RolesURL, or from
+// an ID token for any application.
 type StatedRoles struct {
-	// Issued is when it said so, in seconds since 1970.
+	// Issued is when the provider issued the list, in Unix seconds.
 	Issued int64      `json:"issued"`
 	Roles  []UserRole `json:"roles"`
 }
 
-// StatedRoles are the roles that a verified id_token lists, and whose they are; nil where it says nothing of roles: it is
-// about a patient, or the application did not ask the provider for them.
+// StatedRoles returns the user and the roles of a verified ID token. stated is nil if the token has no role list,
+// because it is a patient's or the application did not request roles.
 func (i Identity) StatedRoles(issuer Issuer, now time.Time) (user string, stated *StatedRoles) {
 	listed := i.token.claims.Get(claimRoles)
 	user = i.user()
 	if issuer.Provider != CIS2 || user == "" || len(user) > maxNameBytes || listed == nil || listed.Kind != fhir.KindArray {
 		return "", nil
 	}
-	stated = &StatedRoles{Issued: now.Unix(), Roles: readRoles(i.token.claims)} // as if new where there is no iat
-	// An iat of the far future would outlast every later statement.
+	stated = &StatedRoles{Issued: now.Unix(), Roles: readRoles(i.token.claims)} // without iat, treat the token as new
+	// Cap iat, because a far-future value would override every later list.
 	latest := float64(now.Add(clocksDiffer).Unix())
 	if iat := i.token.claims.Get("iat"); iat != nil && iat.Kind == fhir.KindNumber {
 		if seconds, err := strconv.ParseFloat(iat.Text, 64); err == nil {
@@ -67,8 +67,8 @@ func (i Identity) StatedRoles(issuer Issuer, now time.Time) (user string, stated
 	return user, stated
 }
 
-// After is the newer of two statements, s where both are of one second: an older id_token that is exchanged late
-// changes nothing.
+// After returns the newer of two role lists, preferring s in a tie. An old ID token that is exchanged late therefore
+// has no effect.
 func (s StatedRoles) After(before StatedRoles) StatedRoles {
 	if s.Issued < before.Issued {
 		return before
@@ -76,10 +76,11 @@ func (s StatedRoles) After(before StatedRoles) StatedRoles {
 	return s
 }
 
-// Refreshed is a session's caller with the roles that a refreshed token has, for every session of healthcare workers: those
-// that the provider lists now where it was asked (nil where it was not), else those that it stated last (nil where that
-// is not known), else those that the session has. A user whom a provider that was asked lists without roles may not go on;
-// one who lost them by an id_token keeps a session in which nothing can be done that needs a role.
+// Refreshed returns a healthcare worker with the roles for a refreshed token. It uses asked, the list just fetched from
+// the provider; if that is nil, last, the newest stored list; and otherwise the session's roles.
+//
+// If asked is empty, the refresh fails. If last is empty, the session continues but cannot perform operations that need
+// a role.
 func (c Caller) Refreshed(asked, last *StatedRoles) (Caller, error) {
 	switch {
 	case c.Mode != HealthcareWorker:
@@ -94,5 +95,5 @@ func (c Caller) Refreshed(asked, last *StatedRoles) (Caller, error) {
 	return c, nil
 }
 
-// BackOfficeRole is the role code of the national back office, whose users resolve what matching leaves open.
+// BackOfficeRole is the role code of the national back office, which resolves uncertain patient matches.
 const BackOfficeRole = "R8015"

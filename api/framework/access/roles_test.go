@@ -16,7 +16,6 @@ func holding(ids ...string) *access.StatedRoles {
 	return s
 }
 
-// TestRefreshedRolesDecided: which roles a refreshed token has.
 func TestRefreshedRolesDecided(t *testing.T) {
 	session, err := access.Caller{Mode: access.HealthcareWorker, User: "1"}.Refreshed(holding("1"), nil)
 	if err != nil {
@@ -54,7 +53,7 @@ func TestRefreshedRolesDecided(t *testing.T) {
 	}
 }
 
-// TestRolelessIsNobodyElse: a user who lost every role is neither a gateway's caller nor an application.
+// A user with no roles left must not be mistaken for a gateway's caller or an application.
 func TestRolelessIsNobodyElse(t *testing.T) {
 	lost, err := access.Caller{Mode: access.HealthcareWorker, User: "1", Organisation: "RR801", Roles: []string{"R8000"}}.Refreshed(nil, holding())
 	if err != nil {
@@ -72,14 +71,13 @@ func TestRolelessIsNobodyElse(t *testing.T) {
 	}
 }
 
-// TestStatedRoles: what an id_token says of roles, and since when.
 func TestStatedRoles(t *testing.T) {
 	p := newProvider(t, access.CIS2)
 	now := at.Unix()
 	for _, c := range []struct {
 		name   string
 		claims object
-		roles  int // -1: nothing is said
+		roles  int // -1 means no role list
 		issued int64
 	}{
 		{"a role", worker(object{"iat": now - 5}), 1, now - 5},

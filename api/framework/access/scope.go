@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// What the scopes of the public services begin with; the name of an API follows.
+// Prefixes of the national API scopes. The name of an API follows the prefix.
 const (
 	scopeApplication = "urn:nhsd:apim:app:level3:"
 	scopeUser        = "urn:nhsd:apim:user-nhs-id:"
@@ -15,9 +15,8 @@ const (
 	scopeAnyPatient  = "urn:nhsd:apim:user-nhs-login:"
 )
 
-// Reaches reports whether the caller's token is for one of the named APIs, in the way in
-// which the caller was authenticated: an application's token for users is none for the
-// application itself.
+// Reaches reports whether the caller has a scope for one of the APIs that matches its access mode. For example, a user
+// scope does not count for an application acting alone.
 func (c Caller) Reaches(apis ...string) bool {
 	return slices.ContainsFunc(c.Scopes, func(scope string) bool {
 		var name string
@@ -36,17 +35,15 @@ func (c Caller) Reaches(apis ...string) bool {
 	})
 }
 
-// ApplicationScope is the scope of an application's own calls of an API.
+// ApplicationScope returns the scope that an application needs to call an API without a user.
 func ApplicationScope(api string) string { return scopeApplication + api }
 
-// APIScopes are the scopes of an API for every kind of caller.
+// APIScopes returns an API's scopes for all access modes.
 func APIScopes(api string) []string {
 	return []string{scopeApplication + api, scopeAAL2 + api, scopeAAL3 + api, scopePatient + api}
 }
 
-// scopesOf are the scopes of an application that a user's token gets: those for such users,
-// and none of what the application may do on its own. Whoever proved more may do what
-// needs less.
+// scopesOf returns the application's scopes that start with one of the prefixes.
 func scopesOf(app Client, prefixes ...string) []string {
 	var scopes []string
 	for _, scope := range app.Scopes {

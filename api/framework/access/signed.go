@@ -69,7 +69,7 @@ func (t signedToken) hasAudience(accept func(string) bool) bool {
 	return slices.ContainsFunc(audiences, func(aud *fhir.Value) bool { return accept(aud.Str()) })
 }
 
-// claimState says what a claim is.
+// claimState classifies the value of a numeric claim.
 type claimState uint8
 
 const (
@@ -78,8 +78,7 @@ const (
 	isOther
 )
 
-// expiry reads exp: whole seconds since 1970. One beyond every clock is an integer all
-// the same, and too far.
+// expiry parses an exp claim in whole Unix seconds. Integers out of range are clamped, not treated as malformed.
 func expiry(claim *fhir.Value) (time.Time, claimState) {
 	if claim == nil {
 		return time.Time{}, isMissing
@@ -89,7 +88,7 @@ func expiry(claim *fhir.Value) (time.Time, claimState) {
 		return time.Time{}, isOther
 	}
 	seconds, err := strconv.ParseInt(claim.Text, 10, 64)
-	const most = math.MaxInt64 / int64(time.Second) // what time.Time can be compared with safely
+	const most = math.MaxInt64 / int64(time.Second) // avoids overflow in time arithmetic
 	if err != nil || seconds > most {
 		seconds = most
 		if claim.Text[0] == '-' {
@@ -99,11 +98,11 @@ func expiry(claim *fhir.Value) (time.Time, claimState) {
 	return time.Unix(max(seconds, 0), 0), isInteger
 }
 
-// clocksDiffer is by how much the clock of the one who signed may be ahead of this cluster's.
+// clocksDiffer is how far a signer's clock may be ahead of the cluster's.
 const clocksDiffer = 10 * time.Second
 
-// early says what is wrong with nbf, before which nobody may accept a token (RFC 7519, 4.1.5); "" where nothing is, or the
-// token has none. Unlike exp it may have a fraction: providers that say so are none of ours to correct.
+// early returns the reason why the nbf claim (RFC 7519, section 4.1.5) makes the token invalid, or "" if the claim is
+// absent or acceptable. Unlike exp, nbf may be fractional, because third-party providers may send it so.
 func (t signedToken) early(now time.Time) string {
 	claim := t.claims.Get("nbf")
 	if claim == nil {

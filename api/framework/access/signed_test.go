@@ -7,7 +7,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// TestNotBefore: neither an assertion nor an id_token is taken before its time, but for what clocks differ by.
+// Assertions and ID tokens are rejected before their nbf time, allowing for clock skew.
 func TestNotBefore(t *testing.T) {
 	application, provider := newSigner(t), newProvider(t, access.CIS2)
 	for _, test := range []struct {

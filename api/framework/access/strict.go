@@ -2,7 +2,7 @@ package access
 
 import "context"
 
-// Strict identifies callers by tokens that were given out and by nothing else.
+// Strict is the Authenticator that accepts only issued tokens.
 type Strict struct {
 	Tokens Tokens
 }

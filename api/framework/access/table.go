@@ -5,47 +5,46 @@ import (
 	"strings"
 )
 
-// Verdict says what an operation is to a mode of access.
+// Verdict is the permission that an access mode has for an operation.
 type Verdict uint8
 
-// The verdicts. The zero value refuses: what no line of a table says is denied.
+// The verdicts. The zero value denies access.
 const (
 	Denied Verdict = iota
-	// Open to all such callers.
+	// Open allows every caller of the mode.
 	Open
-	// Own: to a patient, about the patient.
+	// Own allows patients to access only their own records.
 	Own
-	// Asked: the service's rule decides once it knows what the request says: which message it
-	// is, which domain or event type it is about.
+	// Asked leaves the decision to the service, which needs the request's content, such as its message type, domain or
+	// event type.
 	Asked
 )
 
-// Table says who may use the operations of a service: a line for each. What it does not say
-// is refused. It is a value that nobody changes.
+// Table is a service's access policy, with one rule per operation. Anything not listed is denied. It must not be
+// modified.
 type Table []Line
 
-// Line is one operation.
+// Line is the access rule for one operation.
 type Line struct {
-	// Operation is its name, as the interface and the metrics have it.
+	// Operation is the name used in the gRPC service and in metrics.
 	Operation string
-	// What it is to each mode of access.
+	// The verdict for each access mode.
 	Worker, Application, Privileged, Patient Verdict
-	// Needs are permissions of which the token has one; none for none. One that ends in *
-	// stands for all that begin so.
+	// If set, Needs lists scopes of which the token must have one. A trailing * matches any suffix.
 	Needs []string
-	// Activities are those of which a worker's role has one, where its activities are known.
+	// If set, Activities lists codes of which a worker's role must have one. See [Caller.May].
 	Activities []string
-	// APIs are the names under which scopes are for the service. The token of a caller whom we
-	// identified ourselves has one (Reaches); none for none.
+	// If set, APIs lists the service's names in national scopes. A token issued by this cluster must have a scope for
+	// one of them.
 	APIs []string
-	// Late: the service refuses in its own words and order, which needs more of the request
-	// than its headers.
+	// Late means that the service enforces the rule itself, because its errors or their order depend on more than the
+	// headers.
 	Late bool
-	// Without says why the operation needs no token; empty for one that does.
+	// Without, if set, is the reason why the operation needs no token.
 	Without string
 }
 
-// Line returns the line of an operation, or one that refuses everybody.
+// Line returns the rule for an operation. If there is none, it returns a rule that denies all callers.
 func (t Table) Line(operation string) Line {
 	for i := range t {
 		if t[i].Operation == operation {
@@ -55,7 +54,7 @@ func (t Table) Line(operation string) Line {
 	return Line{Operation: operation}
 }
 
-// Verdict is what the operation is to a mode.
+// Verdict returns the verdict for an access mode.
 func (l Line) Verdict(mode Mode) Verdict {
 	switch mode {
 	case HealthcareWorker:
@@ -70,9 +69,8 @@ func (l Line) Verdict(mode Mode) Verdict {
 	return Denied
 }
 
-// Admits reports whether the line lets the caller come to the operation: what the mode is
-// denied, or a permission or an activity is missing for, it does not. About whom the request
-// is remains to be looked at where the verdict is Own, and what it says where it is Asked.
+// Admits reports whether the caller has the required mode, scope and activity. For the verdict [Own], the patient must
+// still be checked, and for [Asked], the request's content.
 func (l Line) Admits(c Caller) bool {
 	scoped := len(l.Needs) == 0 || slices.ContainsFunc(c.Scopes, func(scope string) bool {
 		return slices.ContainsFunc(l.Needs, func(need string) bool {
@@ -83,5 +81,5 @@ func (l Line) Admits(c Caller) bool {
 	return l.Verdict(c.Mode) != Denied && scoped && (c.Mode != HealthcareWorker || c.May(l.Activities...))
 }
 
-// Within reports whether the caller's token is for the service at all.
+// Within reports whether the caller's token has a scope for the rule's API.
 func (l Line) Within(c Caller) bool { return len(l.APIs) == 0 || c.Reaches(l.APIs...) }

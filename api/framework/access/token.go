@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// NewToken makes an access token: an opaque word of 192 random bits.
+// NewToken returns an opaque access token with 192 random bits.
 func NewToken(random io.Reader) (string, error) {
 	var bits [24]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {

@@ -1,8 +1,5 @@
-// Package fact writes down that something happened to a person's record: what
-// record.Event carries from the service that made a change to the outbox that tells
-// others of it.
+// Package fact encodes the events that services attach to their mutations, for the outbox to deliver to subscribers.
 //
-// A fact names the version that the change made and no more: what a message says is
-// read from that version when it is sent. It is a leaf, so that the services that make
-// changes need not know who is told. Values are plain and safe for concurrent reading.
+// A fact refers to the record version that a change created, and the message is built from that version at delivery
+// time. The package imports no service, so producers do not depend on consumers.
 package fact

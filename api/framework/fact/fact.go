@@ -7,8 +7,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// The kinds of fact about a person's demographics: the names of the public catalogue
-// without their version, since each is told in several forms (contract services.md, 3).
+// The kinds of demographic fact. They are the national event names without a version, because each is delivered in
+// several formats.
 const (
 	Birth         = "pds-birth-notification"
 	AddressChange = "pds-change-of-address"
@@ -19,15 +19,14 @@ const (
 	FlagsChange   = "patientflags-change"
 )
 
-// QualityChange: a person's record has got its first serious issue, or lost its last.
+// QualityChange reports that a record has gained its first serious data-quality issue, or lost its last.
 const QualityChange = "data-quality-change"
 
-// BirthToMother is a birth on its way to those who asked about the mother: her shard is
-// told by the newborn's.
+// BirthToMother relays a birth from the newborn's shard to the mother's, for her subscribers.
 const BirthToMother = "pds-birth-notification-to-mother"
 
-// Notification is what the notification of a birth says beside the newborn's Patient.
-// Codes and texts are as they were sent, bounded.
+// Notification holds the details of a birth that are not in the newborn's Patient. Values are kept as sent, up to a
+// length limit.
 type Notification struct {
 	BirthTime    string `json:"birthTime,omitempty"`
 	WeightGrams  string `json:"weightGrams,omitempty"`
@@ -42,39 +41,37 @@ type Notification struct {
 	NotifierName string `json:"notifierName,omitempty"`
 }
 
-// Published are the kinds of what others publish: a message and a signal.
+// The kinds of fact that external systems publish.
 const (
 	Message = "published-message"
 	Signal  = "published-signal"
 )
 
-// TestSignal is the kind of what is told every quarter of an hour, of nobody.
+// TestSignal is a heartbeat sent every 15 minutes. It concerns no patient.
 const TestSignal = "mns-test-signal"
 
 // ErrCorrupt is returned for a body that this package did not write.
 var ErrCorrupt = errors.New("fact: corrupt body")
 
-// format is the first byte of a body; on disk.
+// format is the version byte at the start of a stored body.
 const format = 1
 
-// Fact is one thing that happened.
+// Fact is an event about a patient.
 type Fact struct {
-	// Kind is one of the constants: record.Event.Type.
+	// Kind is one of the constants above. It is stored as record.Event.Type.
 	Kind string
-	// Of is whom it is about.
+	// Of is the subject of the event.
 	Of record.Subject
-	// Version of the Patient that the change made; 0 for what is no change of one.
+	// Version is the Patient version that the change created, or 0 if the Patient did not change.
 	Version uint64
-	// Related is the other person: the mother of a birth, the number that was retained when
-	// this one was superseded. Empty where there is none. Behind it, or alone for what was
-	// published, are the merged numbers that a fact came through, so that it is not passed round.
+	// Related starts with the NHS number of the other party, if any: the mother for a birth, or the surviving number
+	// for a merge. It then lists the merged numbers through which the fact has been relayed, to prevent loops.
 	Related string
-	// Detail is what the fact itself brings: the resources of a birth notification, a
-	// published message or signal.
+	// Detail is the payload of a birth notification, or of a published message or signal.
 	Detail []byte
 }
 
-// Event is the fact as a mutation carries it.
+// Event encodes f for inclusion in a mutation.
 func (f Fact) Event() record.Event {
 	b := make([]byte, 0, 16+len(f.Related)+len(f.Detail))
 	b = append(b, format)
@@ -84,7 +81,7 @@ func (f Fact) Event() record.Event {
 	return record.Event{Type: f.Kind, Subject: f.Of, Body: append(b, f.Detail...)}
 }
 
-// Parse reads what Event wrote. Detail is a part of the event's body.
+// Parse decodes the result of [Fact.Event]. The fact's Detail aliases e.Body.
 func Parse(e record.Event) (Fact, error) {
 	f := Fact{Kind: e.Type, Of: e.Subject}
 	b := e.Body

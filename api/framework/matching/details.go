@@ -38,8 +38,8 @@ type Probe struct {
 	Gender, Birth, Postcode string
 }
 
-// Index is the search for people. Its methods are pure. They take former names and addresses for current ones, and ignore the
-// postcode where a person is restricted.
+// Index searches for patients. Its methods are pure. They match former names and addresses as well as current ones, and
+// ignore the postcode of a restricted patient.
 type Index interface {
 	// Exact returns the query for people that meet every criterion, ignoring case, accents and spaces.
 	Exact(p Probe, limit int) *index.Query

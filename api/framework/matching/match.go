@@ -24,14 +24,14 @@ type Outcome string
 // The outcomes.
 const (
 	Matched Outcome = "matched"
-	// Several: more than one person fits about equally well.
+	// Several means that more than one person fits about equally well.
 	Several Outcome = "several"
 	None    Outcome = "none"
-	// TooLittle: the details were not enough for any step.
+	// TooLittle means that the details were insufficient for any step.
 	TooLittle Outcome = "too-little"
 )
 
-// Step is a step of matching, by the indicator that the national batch trace has for it.
+// Step identifies a matching step by its indicator in the national batch trace.
 type Step int
 
 // The steps, in their order.
@@ -60,9 +60,9 @@ type Result struct {
 	Number people.State
 }
 
-// Candidate is a person that details may mean.
+// Candidate is a possible match.
 type Candidate struct {
-	// Number is the retained one.
+	// Number is the surviving NHS number.
 	Number fhir.Number
 	// Security is the strictest of the numbers that led to the person.
 	Security people.Security
@@ -72,11 +72,11 @@ type Candidate struct {
 	Fit
 }
 
-// Matcher matches on a cluster.
+// Matcher matches details against the patients in a cluster.
 type Matcher struct {
 	Cluster service.Cluster
 	Index   Index
-	// Age is how old its reads may be; 0 is linearizable.
+	// Age is the maximum staleness of reads. Zero makes them linearizable.
 	Age time.Duration
 }
 
@@ -295,8 +295,8 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, 
 	return best[:min(len(best), most)], false, nil
 }
 
-// read follows a number to the retained record and compares the probes with it. The candidate has no number where the number
-// stands for no person. state is that of the number itself, or Invalidated where it leads to such a record or in a circle.
+// read resolves n to the surviving record and scores it against the probes. The candidate's number is empty if there is
+// no such patient. state is the state of n, or Invalidated if n leads to an invalidated record or a cycle.
 func (m Matcher) read(ctx context.Context, look people.Shards, n fhir.Number, probes []Probe) (c Candidate, state people.State, err error) {
 	for range people.MaxHops {
 		moved := false
