@@ -17,21 +17,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// errPanicked: answering a call panicked.
+// errPanicked means that the handler of a peer request panicked.
 var errPanicked = errors.New("cluster: panic")
 
-// answerPeer answers a call of another node. What went wrong is in the answer; an error
-// is for calls that are none, and those that panic: one of them must not end the node.
+// answerPeer handles a request from another node. Ordinary failures are encoded in the response. It returns an error
+// only for a malformed request or a panic, which it recovers so that one request cannot crash the node.
 func (n *Node) answerPeer(ctx context.Context, from transport.Peer, kind byte, body []byte) (answer []byte, err error) {
 	ctx, hop := n.HopAs(ctx, shard.HopAnswer, trace.SpanKindServer)
 	if hop.On() {
 		hop.Call(kind, n.Places.Centre(from.Node))
 	}
 	defer func() {
-		if p := recover(); p != nil { // its value may hold anything, a person's data too
+		if p := recover(); p != nil { // the value is not logged, because it may hold patient data
 			n.Log.Error("a call of another node panicked", "call", shard.CallName(kind), "type", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
 			answer, err = nil, errPanicked
-			if kind == shard.CallProposeAll { // an error would say that nothing was proposed
+			if kind == shard.CallProposeAll { // an error would imply that nothing was proposed
 				answer, err = shard.SayVerdict(nil, ErrOutcomeUnknown)
 			}
 		}
@@ -42,7 +42,7 @@ func (n *Node) answerPeer(ctx context.Context, from transport.Peer, kind byte, b
 
 func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body []byte) ([]byte, error) {
 	if kind == shard.CallClock {
-		return shard.SayVerdict(n.AnswerClock(), nil) // also while this node starts: others may lead, and wait for it
+		return shard.SayVerdict(n.AnswerClock(), nil) // served during startup too, because leaders may be waiting for it
 	}
 	select {
 	case <-n.opened:
@@ -68,7 +68,7 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 		return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 	}
 	s, body := n.Numbered(ShardID(id)), body[size:]
-	if s == nil { // a split has made it, of which this node has not heard: it has no replica
+	if s == nil { // created by a split that this node has not seen, so there is no local replica
 		s = &shard.Shard{ID: ShardID(id), Host: &n.Host}
 	}
 	if s.IsRetired() {
@@ -111,7 +111,7 @@ func (n *Node) answer(ctx context.Context, from transport.Peer, kind byte, body 
 	return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 }
 
-// Settle returns when every node of the cluster shows what is acknowledged now.
+// Settle waits until all writes acknowledged so far are visible on every live node.
 func (n *Node) Settle(ctx context.Context) error {
 	if err := n.Ready(ctx); err != nil {
 		return err
@@ -135,8 +135,8 @@ func (n *Node) visibleOf(id ShardID) uint64 {
 	return 0
 }
 
-// answerVisible tells what this node shows of the shards it leads, and notes how far
-// the asking node's replicas are.
+// answerVisible returns the visible index of each requested shard that this node leads, and records the progress of the
+// caller's replicas.
 func (n *Node) answerVisible(from string, body []byte) []byte {
 	count, size := binary.Uvarint(body)
 	if size <= 0 || count > maxShards+1 {

@@ -12,32 +12,30 @@ import (
 	"vertebra/storage/record"
 )
 
-// CheckReport sums up what a check compared.
+// CheckReport holds the totals of [Node.Check].
 type CheckReport struct {
 	storage.CheckReport
 	// Indexed counts the documents in bleve.
 	Indexed uint64
 }
 
-// CheckOptions say how to report what a check finds.
+// CheckOptions configures [Node.Check].
 type CheckOptions struct {
-	// Found is told of each finding, one line without anything about a person; may be nil.
+	// If set, Found is called with each finding, as one line without patient data.
 	Found func(string)
 	// MaxFindings bounds how many findings are reported; the report counts them all. 0
 	// means storage.DefaultFindings.
 	MaxFindings int
-	// Audits are of the services; may be nil.
+	// Audits holds optional service-specific checks.
 	Audits Audits
 }
 
-// Check compares all that the node holds: records, search records and postings
-// in the store, the logs, and bleve. Nothing may be decided meanwhile: it is for a
-// node that serves nobody.
+// Check verifies that the node's records, search records, postings, raft logs and bleve index agree. The node must not
+// accept writes during the check.
 //
-// The node has replayed its logs by then, so that what the check sees is what
-// clients would be served: comparing the files as a crash left them was tried, and
-// says of every crash that bleve and state are not at the same index, which is
-// neither wrong nor of use.
+// It runs on a started node, which has replayed its logs, so that it sees the data that clients would. In the files
+// left by a crash, bleve and the state are normally at different log indexes, and comparing them would report false
+// findings.
 func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if o.MaxFindings == 0 {
 		o.MaxFindings = storage.DefaultFindings
@@ -64,13 +62,11 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	return report, err
 }
 
-// Audits are what services know of their own records, by table: each says what is
-// wrong with one, a line each without anything about a person.
+// Audits maps tables to functions that validate one record. Each returns a line per problem, without patient data.
 type Audits map[record.Table]func(record.Record) []string
 
-// Audit has the services look at all of their records that this node has, each
-// replica's at its visible index; clients may go on meanwhile. It returns how many
-// records that were, and is told of each finding.
+// Audit validates the records of every local replica at its visible index, calls found for each problem, and returns
+// the number of records checked. It is safe to run while the node serves requests.
 func (n *Node) Audit(ctx context.Context, audits Audits, found func(string)) (records uint64, err error) {
 	for _, s := range n.Shards() {
 		r := s.Held.Load()
@@ -113,8 +109,8 @@ type indexedID struct {
 	id      string
 }
 
-// indexCheck compares bleve with the documents that state has. It holds a
-// fingerprint for each document: a hundred bytes a person.
+// indexCheck compares bleve with the search records in the store. It holds a digest of each document, about 100 bytes
+// per patient.
 type indexCheck struct {
 	options  CheckOptions
 	report   *CheckReport
@@ -136,7 +132,7 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 		at := indexedID{slot, profile, id}
 		want, found := c.expected[at]
 		switch delete(c.expected, at); {
-		case !found && !n.holds(record.Slot(slot)): // no search looks at it, and it goes before the slot comes back
+		case !found && !n.holds(record.Slot(slot)): // never searched, and erased before the node owns the slot again
 		case !found:
 			c.find(at, "bleve has a document that state does not have, or has it twice")
 		case want != digest:
@@ -158,7 +154,7 @@ func (n *Node) holds(slot record.Slot) bool {
 	})
 }
 
-// expect notes what bleve should have of the replica.
+// expect records the documents that bleve should have for the replica.
 func (c *indexCheck) expect(ctx context.Context, r *shard.Replica) error {
 	view, _, err := r.StateView(ctx)
 	if err != nil {
@@ -187,7 +183,7 @@ func (c *indexCheck) find(at indexedID, problem string) {
 	c.tell(fmt.Sprintf("slot %d %v: %s", at.slot, subject, problem))
 }
 
-// tell counts a finding, and reports it while there are not too many.
+// tell counts a finding and reports it, up to MaxFindings.
 func (c *indexCheck) tell(finding string) {
 	if c.report.Findings++; c.report.Findings <= uint64(c.options.MaxFindings) {
 		c.options.Found(finding)

@@ -9,12 +9,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// A replica has diverged when its group went on without what it has applied (consensus.DivergedError). That happens when
-// disks of other nodes have come back from an earlier time, and then acknowledged writes may be lost. The replica cannot
-// undo what it applied, nor can the group take it back, so it is replaced: it stops serving, what the node has on disk is
-// kept in a copy (package folder), and the replica begins anew and gets the group's state.
+// A replica has diverged if it has applied entries that its group no longer has (consensus.DivergedError). This happens
+// when other nodes' disks are rolled back, and acknowledged writes may then be lost. Applied entries cannot be undone,
+// so the replica is replaced: it stops serving, package folder saves a copy of the node's data, and an empty replica
+// receives the group's state.
 
-// notices say what is wrong with the node: with what it was given, and that there are copies of diverged replicas.
+// notices returns the problems from Config.Notices and those about saved copies of diverged replicas.
 func (h *holder) notices() (notices []placement.Problem) {
 	if h.given != nil {
 		notices = h.given()
@@ -22,7 +22,8 @@ func (h *holder) notices() (notices []placement.Problem) {
 	return append(notices, h.folder.Copies()...)
 }
 
-// failedGroup is told that a replica's group has ended for good.
+// failedGroup handles a fatal error of a replica's raft group. Divergence replaces the replica; any other error fails
+// the node.
 func (h *holder) failedGroup(r *shard.Replica, err error) {
 	var diverged *consensus.DivergedError
 	if !errors.As(err, &diverged) {
@@ -32,7 +33,8 @@ func (h *holder) failedGroup(r *shard.Replica, err error) {
 	h.Run(func() { h.replaceDiverged(r, diverged) })
 }
 
-// replaceDiverged has a replica begin anew. What fails is tried again, and until it is done the replica serves nothing.
+// replaceDiverged replaces a diverged replica with an empty one, retrying until it succeeds. The replica serves no
+// requests during that time.
 func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError) {
 	h.Log.Error("a replica has diverged from its shard, and acknowledged writes may be lost: have disks of other nodes gone back to an earlier state? It is replaced",
 		"shard", r.ID, "committed", why.Committed, "copy", h.folder.CopyPath())
@@ -55,7 +57,7 @@ func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError)
 	}
 }
 
-// takeOut closes a diverged replica, and keeps what it has.
+// takeOut closes a diverged replica and saves a copy of its data.
 func (h *holder) takeOut(r *shard.Replica) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +72,7 @@ func (h *holder) takeOut(r *shard.Replica) error {
 	return h.folder.KeepDiverged(r.ID, r.State.AppliedIndex())
 }
 
-// replace opens an empty replica in the place of one that was taken out.
+// replace opens an empty replica in place of one closed by takeOut.
 func (h *holder) replace(r *shard.Replica) error {
 	leader, err := r.Shard.LeaderEnd(h.Ctx)
 	if err != nil {
@@ -84,7 +86,7 @@ func (h *holder) replace(r *shard.Replica) error {
 	}
 	was, held := has[r.ID]
 	if !held || r.Shard.Held.Load() != nil {
-		return nil // it has left the node, or was opened anew for a move
+		return nil // the replica has left the node, or a move has reopened it
 	}
 	fresh, err := h.beginAnew(h.Ctx, r.Shard, holding{How: added, Move: was.Move, Leader: &leader})
 	if err != nil {
@@ -97,8 +99,8 @@ func (h *holder) replace(r *shard.Replica) error {
 	return nil
 }
 
-// followAnew has what this node keeps in memory of the control group made anew, once the new replica has caught up:
-// records that only the old one had would stay there.
+// followAnew rebuilds the in-memory view of the control group once the new replica has caught up. Otherwise, records
+// that only the diverged replica had would remain in it.
 func (h *holder) followAnew(r *shard.Replica) {
 	for !r.Current.Load() {
 		select {
@@ -107,7 +109,7 @@ func (h *holder) followAnew(r *shard.Replica) {
 			return
 		}
 	}
-	r.Recalls.Store(true) // with the next entry, which is this one if there is no other
+	r.Recalls.Store(true) // takes effect with the next entry; the marker below ensures that there is one
 	for r.Recalls.Load() && r.Ctx.Err() == nil {
 		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
 			h.Log.Info("the control group's records are not read anew yet", "error", err)

@@ -1,17 +1,16 @@
-// Package cluster makes nodes out of consensus, storage and index, and answers three
-// questions for the services above it: what is stored about this subject (View), change it
-// as this rule says (Decide), and who matches this query (Search).
+// Package cluster assembles a node from the consensus, storage and index packages. It gives the services three main
+// operations: View reads a subject's records, Decide runs a transaction on them, and Search finds matching subjects.
 //
-// The contract:
+// Guarantees:
 //
-//   - Everything that leaves this package is at or below the visible index V of its shard:
-//     acknowledgements, views, hits, repeated answers.
-//   - A View is one shard at one V. A Decide whose rule returned a mutation is answered
-//     when that mutation is visible. One whose rule returned an error is a linearizable
-//     read.
-//   - Decisions about one subject run one at a time on each node, in order of arrival.
-//     Those of several nodes queue at the leader from their second attempt on.
-//   - Every queue is bounded. Over the bound the answer is a RetryError.
+//   - Every result is at or below the visible index of its shard. That includes acknowledgements, views, search hits
+//     and replayed responses.
+//   - A View is a snapshot of one shard at one visible index.
+//   - If the transaction function returns a mutation, Decide returns once the mutation is visible. If it returns an
+//     error, Decide acts as a linearizable read.
+//   - On each node, transactions on one subject run one at a time, in arrival order. Conflicting transactions from
+//     different nodes queue at the leader from their second attempt.
+//   - Every queue is bounded, and a full queue returns a RetryError.
 //
-// It knows nothing of FHIR. Start wires a node, for every command and every test.
+// The package is independent of FHIR. All commands and tests create nodes with [Start]. See DESIGN.md for the design.
 package cluster

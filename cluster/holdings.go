@@ -21,33 +21,32 @@ import (
 	"vertebra/storage"
 )
 
-// holder has the replicas that are on this node: it opens, erases and replaces them, sends their states to other nodes,
-// and tells them what comes by the transport.
+// holder manages the node's replicas. It opens, erases and replaces them, serves their snapshots, and dispatches
+// transport events to them.
 type holder struct {
 	*control.Control
 	folder *folder.Folder
-	alone  bool                       // there are no other nodes
-	given  func() []placement.Problem // what is wrong with what the node was given; may be nil
-	// mu guards the opening and erasing of replicas, and the note of them. It is held while a replica closes.
+	alone  bool                       // the node is standalone
+	given  func() []placement.Problem // Config.Notices; may be nil
+	// mu serialises opening, closing and erasing replicas, and updates to the stored [holdings].
 	mu        condlock.Mutex
 	snapshots *transfer.Source
-	// copyBytesPerSecond bounds what is sent of states.
+	// copyBytesPerSecond is the initial rate limit for sending snapshots.
 	copyBytesPerSecond int64
-	opened             chan struct{} // closed when the replicas of the folder are here, or will not be
+	opened             chan struct{} // closed once the stored replicas are open, or startup has failed
 	opening            sync.Once
 }
 
-// holdings is the node's durable note of the replicas that it has. The placement says
-// what it ought to have, and can be behind what it was told to open.
+// holdings is the durable list of the node's replicas. It is separate from the placement, whose local copy may lag
+// behind a request to open a replica.
 type holdings map[ShardID]holding
 
-// holding is how a replica came to the node.
+// holding records the origin and state of one replica.
 type holding struct {
 	How how `json:"how"`
-	// Move is the id of the move that last had the replica opened here: what an earlier move
-	// still asks for comes too late.
+	// Move is the ID of the last move that opened the replica. Requests from earlier moves are rejected.
 	Move uint64 `json:"move,omitempty"`
-	// Leader is of a replica that is being erased to begin anew, since it has diverged from its group: see
+	// Leader is the end of the leader's log. It is set while a diverged replica is being erased for replacement; see
 	// consensus.LeaveDiverged.
 	Leader *consensus.LogEnd `json:"leader,omitempty"`
 }
@@ -55,11 +54,11 @@ type holding struct {
 type how string
 
 const (
-	// founded: with the cluster, so that the group's first configuration is known here.
+	// founded marks a replica created at bootstrap, which knows its group's initial configuration.
 	founded how = "founded"
-	// added: to a group that there was, whose leader says who is in it.
+	// added marks a replica that joined an existing group and learns the configuration from the leader.
 	added how = "added"
-	// erasing: the replica is being taken from the node, and may be half gone.
+	// erasing marks a replica that is being removed and may be partly erased.
 	erasing how = "erasing"
 )
 
@@ -101,8 +100,8 @@ func (h *holder) noteHoldings(has holdings) error {
 	return h.Store.Log(0).SetStables(notes)
 }
 
-// openReplicas opens what the folder holds: at the first start what the first placement
-// says. The control group comes first, since it says what may go again.
+// openReplicas opens the stored replicas or, on the first start, those in the initial placement. The control group
+// opens first, because it determines which others may be erased.
 func (h *holder) openReplicas() error {
 	defer h.openedOnce()
 	h.mu.Lock()
@@ -112,7 +111,7 @@ func (h *holder) openReplicas() error {
 	if err != nil {
 		return err
 	}
-	if has == nil { // and not one that is empty: a node may have given everything away
+	if has == nil { // an empty list is different: the node may have been drained
 		if has, err = h.holdFirst(); err != nil {
 			return err
 		}
@@ -177,7 +176,7 @@ func (h *holder) openReplicas() error {
 			first = h.FirstServers(r.ID)
 		}
 		if err := r.Join(first); err != nil {
-			if errors.Is(err, consensus.ErrLogLost) && !h.alone { // the database took a damaged record for one that was being written
+			if errors.Is(err, consensus.ErrLogLost) && !h.alone { // the store mistook a corrupt record for a torn write
 				h.folder.Noticed(storage.LogFolder, storage.LogFolder, "entries that were stored are missing")
 			}
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
@@ -186,9 +185,9 @@ func (h *holder) openReplicas() error {
 	return nil
 }
 
-// holdFirst notes what a node holds that has just come to its cluster: as a founder its
-// part, and else the control group, empty, which it follows from when it is added. One
-// write: half of it would leave shards without a voter that they count on.
+// holdFirst records a new node's replicas. A bootstrap node gets its share of the initial placement, and a joining node
+// gets only an empty replica of the control group. It uses a single write, because a partial list would leave shards
+// without an expected voter.
 func (h *holder) holdFirst() (holdings, error) {
 	has := holdings{0: {How: added}}
 	self, err := placement.ParseServer(h.Server)
@@ -201,7 +200,7 @@ func (h *holder) holdFirst() (holdings, error) {
 	return has, h.noteHoldings(has)
 }
 
-// openReplica opens what the node has of a shard.
+// openReplica opens the local replica of a shard.
 func (h *holder) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	if s.ID == 0 {
 		return s.OpenReplica(h.Begin, h.Control)
@@ -209,21 +208,19 @@ func (h *holder) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	return s.OpenReplica(h.Begin, nil)
 }
 
-// openedOnce says that the replicas are here, or will not be: nobody may wait for them
-// any longer.
+// openedOnce releases the goroutines that are waiting for the replicas to open.
 func (h *holder) openedOnce() { h.opening.Do(func() { close(h.opened) }) }
 
-// restoreAgain is how long a node waits before it tries again to get a state.
+// restoreAgain is the delay before a node retries fetching a snapshot.
 const restoreAgain = 5 * time.Second
 
-// rejoin is join for a replica whose state was on its way when the node ended. The rest may take
-// minutes, and cannot come while the disk is full or nobody has it: the node and its other
-// replicas do not wait for that.
+// rejoin joins the group of a replica whose snapshot transfer was interrupted by a restart. It runs in the background,
+// because the transfer may take minutes and cannot proceed while the disk is full or no peer has the state.
 func (h *holder) rejoin(r *shard.Replica) {
 	for {
 		err := r.Join(nil)
 		if r.Ctx.Err() != nil {
-			if g := r.Group(); g != nil { // the one that closed the replica may have seen no group
+			if g := r.Group(); g != nil { // Replica.Close may have run before the group existed
 				_ = g.Close(context.Background())
 			}
 			return
@@ -242,14 +239,11 @@ func (h *holder) rejoin(r *shard.Replica) {
 	}
 }
 
-// openEmpty makes room for a replica that a leader is about to add: what the node may
-// still have of an earlier stay is erased first. A replica that is here and empty stays.
-// The placement of that version says so; it must be known here, or tidy would take the
-// replica away again.
+// openEmpty opens an empty replica that a leader is about to add, erasing any old data for the shard. An existing empty
+// replica is kept. It first waits for placement version q.Version, or tidy would erase the replica again.
 //
-// Each move opens a replica once. Asked again for the same move it is open already: a
-// planner that was held up, or that has not heard of its first try, must not have a
-// replica erased that others count on by now.
+// The request is idempotent for each move, so that a delayed or retrying planner cannot erase a replica that the group
+// already depends on.
 func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	id := q.Shard
 	if id > 0 {
@@ -280,9 +274,9 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	return err
 }
 
-// beginAnew erases what the node has of a shard and opens an empty replica. The caller has h.mu.
+// beginAnew erases the node's data for a shard and opens an empty replica. h.mu must be held.
 func (h *holder) beginAnew(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
-	// A replica here that is behind a split still has the slots, and may yet make this shard of them.
+	// A local replica that has not applied a split yet still owns the slots, and may create this shard from them.
 	if claim := s.Claim(); s.IsRetired() || h.isAwaited(s.ID) || h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 		return nil, shard.Retry(ErrUnavailable, time.Second)
 	}
@@ -301,7 +295,7 @@ func (h *holder) beginAnew(ctx context.Context, s *shard.Shard, as holding) (*sh
 	return r, nil
 }
 
-// knowPlacement returns when a version of the placement is known here.
+// knowPlacement waits until the local placement is at least the given version.
 func (h *holder) knowPlacement(ctx context.Context, version uint64) error {
 	if e := h.Directory.Load(); e.Stored && e.Placement.Version >= version {
 		return nil
@@ -319,14 +313,13 @@ func (h *holder) knowPlacement(ctx context.Context, version uint64) error {
 	return nil
 }
 
-// erase takes a replica from the node, with its log and its part of the search index.
-// The note goes first and last, so that what a crash leaves is erased at the next start;
-// next is what it says then. The caller has h.mu.
+// erase removes a replica's state, log and search documents, and then records next in its place. It first marks the
+// replica as being erased, so that startup finishes the job after a crash. h.mu must be held.
 func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := h.noteHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
-	if s := h.Numbered(id); s != nil { // nil: it was absorbed before the node began
+	if s := h.Numbered(id); s != nil { // nil if it was merged away before the node started
 		if r := s.Held.Swap(nil); r != nil {
 			if err := r.Close(); err != nil {
 				return err
@@ -340,7 +333,7 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := consensus.LeaveDiverged(h.Store.Log(uint32(id)), leader); err != nil {
 		return err
 	}
-	if state := h.Store.Opened(storage.ShardID(id)); state != nil && id > 0 { // nil: its slots are another's
+	if state := h.Store.Opened(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots
 		if err := h.Indexer.Erase(ctx, state); err != nil {
 			return err
 		}
@@ -352,11 +345,10 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	return h.noteHolding(id, next)
 }
 
-// tidyEvery is how often a node looks, without being told, whether it holds what it
-// should not.
+// tidyEvery is the interval between checks for surplus replicas when the placement has not changed.
 const tidyEvery = 5 * time.Second
 
-// tidyLoop erases replicas that the placement does not name any more.
+// tidyLoop erases replicas that are no longer in the placement, until ctx is done.
 func (h *holder) tidyLoop(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
@@ -371,9 +363,8 @@ func (h *holder) tidyLoop(ctx context.Context, changed <-chan struct{}) {
 	}
 }
 
-// tidy erases what the placement does not give to this node. That must be the
-// placement of now: one from before a move would have the node throw away what it was
-// just given, and with it a vote.
+// tidy erases the replicas that the placement does not assign to this node. It first confirms that the placement is
+// current. A stale one could make the node erase a replica that it has just received, and with it a vote.
 func (h *holder) tidy(ctx context.Context) error {
 	if len(h.surplus()) == 0 {
 		return nil
@@ -385,7 +376,7 @@ func (h *holder) tidy(ctx context.Context) error {
 	proving, cancel := context.WithTimeout(ctx, shard.LeaderPatience)
 	defer cancel()
 	if err := control.Prove(proving); err != nil {
-		return nil // asked again in a moment
+		return nil // tidyLoop will retry
 	}
 	var errs []error
 	for _, id := range h.surplus() {
@@ -394,7 +385,7 @@ func (h *holder) tidy(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// eraseSurplus looks once more where no replica can be opened meanwhile.
+// eraseSurplus erases a replica if it is still surplus under h.mu, which prevents a concurrent open.
 func (h *holder) eraseSurplus(ctx context.Context, id ShardID) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -405,7 +396,7 @@ func (h *holder) eraseSurplus(ctx context.Context, id ShardID) error {
 	return h.erase(ctx, id, holding{})
 }
 
-// surplus lists the replicas here that the placement has no place for.
+// surplus returns the local replicas that the placement does not assign to this node.
 func (h *holder) surplus() (ids []ShardID) {
 	e := h.Directory.Load()
 	self, err := placement.ParseServer(h.Server)
@@ -419,15 +410,15 @@ func (h *holder) surplus() (ids []ShardID) {
 	for _, s := range h.Shards()[1:] {
 		of, known := e.Placement.Shard(placement.ShardID(s.ID))
 		if !known || of.Unobserved() {
-			continue // a split has just made it
+			continue // just created by a split
 		}
 		if r := s.Held.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>eraBits > of.Configured>>eraBits {
-			continue // it was restored here, and the placement is still that of the history before
+			continue // the replica was restored, and the placement predates the restore
 		}
 		if r := s.Held.Load(); h.isAwaited(s.ID) || r != nil && !h.Store.Has(r.State.ID()) {
-			continue // a merge ends it
+			continue // being merged away
 		}
-		half := has[s.ID].How == erasing // an erasure that did not come to its end
+		half := has[s.ID].How == erasing // an interrupted erase
 		if (s.Held.Load() != nil || half) && !wants(e.Placement, placement.ShardID(s.ID), self) {
 			ids = append(ids, s.ID)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// processorTime is what the process has used of its cores since it began.
+// processorTime returns the CPU time that the process has used.
 func processorTime() time.Duration {
 	var usage syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {

@@ -4,5 +4,5 @@ package cluster
 
 import "time"
 
-// processorTime is not known here: the node's share of its cores shows as none.
+// processorTime returns 0, because CPU time is not measured on this platform.
 func processorTime() time.Duration { return 0 }

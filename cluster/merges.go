@@ -10,11 +10,11 @@ import (
 	"vertebra/storage"
 )
 
-// A shard that was absorbed leaves a node in one of two ways. Nearly always the neighbour's replica here has applied the merge, and
-// has the records: then only the log is erased. Otherwise the
-// node has missed the freeze, or has no replica of the neighbour: then the whole replica is erased, which makes way for a copy.
+// A shard that a merge has absorbed leaves a node in one of two ways. Usually the local replica of the surviving shard
+// has applied the merge and owns the records, so only the log is erased. If the node missed the freeze or has no
+// replica of the surviving shard, the whole replica is erased to make way for a snapshot.
 
-// eraseAbsorbed erases the shards that have ended, as far as nothing here needs them.
+// eraseAbsorbed erases the absorbed shards that no local replica still needs.
 func (h *holder) eraseAbsorbed(ctx context.Context) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -23,7 +23,7 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 		return err
 	}
 	ids := slices.Collect(maps.Keys(has))
-	for _, id := range h.Store.OpenedIDs() { // a split may have made one here that had ended by then
+	for _, id := range h.Store.OpenedIDs() { // a late split may have created a shard that is already absorbed
 		ids = append(ids, ShardID(id))
 	}
 	slices.Sort(ids)
@@ -38,7 +38,7 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 	return nil
 }
 
-// hasEnded reports whether the routes show that a shard was absorbed which this node has, or has had.
+// hasEnded reports whether the routing table shows that a current or former local shard has been absorbed.
 func (h *holder) hasEnded(id ShardID) bool {
 	if state := h.Store.Opened(storage.ShardID(id)); state != nil {
 		return h.IsAbsorbed(shard.ClaimOf(id, state.Bounds()))
@@ -47,8 +47,8 @@ func (h *holder) hasEnded(id ShardID) bool {
 	return h.Claims() != nil && (s == nil || s.IsRetired())
 }
 
-// isAwaited reports whether a frozen state is still to be absorbed by the replica beside it. The merge may count on this node for
-// that, so nothing erases the state.
+// isAwaited reports whether a local replica has yet to absorb the shard's frozen state. The merge may depend on this
+// node, so such a state must not be erased.
 func (h *holder) isAwaited(id ShardID) bool {
 	state := h.Store.Opened(storage.ShardID(id))
 	if state == nil || state.Bounds().Into == 0 {
@@ -58,8 +58,8 @@ func (h *holder) isAwaited(id ShardID) bool {
 	return into != nil && shard.Merger{Replica: into}.Awaits(state)
 }
 
-// eraseEnded erases what is left of a shard that was absorbed. The merge is made durable first: after a crash the frozen state
-// would be back, and be erased with the records that the neighbour is yet to absorb. The caller has h.mu.
+// eraseEnded erases the remains of an absorbed shard. It flushes the merge first. Otherwise a crash would bring the
+// frozen state back, and it would be erased with records that the surviving shard has yet to absorb. h.mu must be held.
 func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 	if err := h.Store.Flush(); err != nil {
 		return err
@@ -68,9 +68,9 @@ func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 	return h.erase(ctx, id, holding{})
 }
 
-// settleMerges is for a node that starts. It erases the noted replicas that have no state, and whose slots another state here
-// has: they were absorbed after the note was written. It erases those that have ended too, but for frozen ones, which it leaves to
-// eraseAbsorbed. It returns the replicas that are to be opened. The caller has h.mu.
+// settleMerges cleans up after merges at startup and returns the replicas to open. It erases listed replicas that have
+// no state and whose slots another local shard owns; these were absorbed after the list was written. It also erases
+// shards known to be absorbed, except frozen ones, which eraseAbsorbed handles. h.mu must be held.
 func (h *holder) settleMerges(has holdings) (open []ShardID, err error) {
 	if _, err := h.Store.Stored(); err != nil {
 		return nil, err

@@ -12,11 +12,11 @@ import (
 	"vertebra/storage"
 )
 
-// A node comes to hold a shard that a split has made in one of two ways. Nearly always its replica of the old shard has applied
-// the split, and the new one's state is in the store. Otherwise that replica got a copy from behind the split, or left the node:
-// then the node opens an empty replica, which has voted for nobody, and the shard's leader fills it.
+// A node acquires a shard created by a split in one of two ways. Usually its replica of the parent applies the split,
+// which creates the new shard's state. If that replica instead received a snapshot from after the split, or left the
+// node, the node opens an empty replica that has never voted, and the leader fills it.
 
-// holdLoop opens the shards that splits give to this node and erases those that merges end, until the node closes.
+// holdLoop opens shards created by splits and erases shards absorbed by merges, until ctx is done.
 func (h *holder) holdLoop(ctx context.Context, split, placed <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
@@ -38,24 +38,24 @@ func (h *holder) holdLoop(ctx context.Context, split, placed <-chan struct{}) {
 	}
 }
 
-// holdNewShards opens what is to be opened.
+// holdNewShards opens this node's replicas of shards created by splits.
 func (h *holder) holdNewShards(ctx context.Context) error {
 	lacking, err := h.openNewShards(ctx, false)
 	if err != nil || !lacking {
 		return err
 	}
-	// As for erasing, only the placement of now will do: an older one may name a replica that the node has given up.
+	// Confirm that the placement is current. A stale one may list a replica that the node has since erased.
 	proving, cancel := context.WithTimeout(ctx, shard.LeaderPatience)
 	defer cancel()
 	if h.AwaitControl(proving) != nil {
-		return nil // asked again in a moment
+		return nil // holdLoop will retry
 	}
 	_, err = h.openNewShards(ctx, true)
 	return err
 }
 
-// openNewShards opens the shards that splits have made here. It reports whether the placement gives the node others, and opens
-// those empty if the placement is proved.
+// openNewShards opens the shards whose state a local split has created. If the placement assigns the node other new
+// shards, it opens them empty when proved is true, and sets lacking otherwise.
 func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -66,7 +66,7 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 	}
 	for _, s := range h.Shards()[1:] {
 		claim := s.Claim()
-		// While another replica has the slots, it may yet apply the split. So this is asked before the store is.
+		// A replica that still owns the slots may apply the split at any time, so check this before Store.Has.
 		if _, noted := has[s.ID]; noted || claim.Generation == 0 || h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 			continue
 		}
@@ -92,8 +92,8 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 	return lacking, nil
 }
 
-// inherit opens a shard whose state a split has made here. The note of it comes after state and log are on disk, and before the
-// replica can vote. The caller has h.mu.
+// inherit opens a shard whose state a local split has created. It records the replica after its state and log are
+// durable, and before it can vote. h.mu must be held.
 func (h *holder) inherit(s *shard.Shard) error {
 	var parent *shard.Replica
 	for _, other := range h.Shards() {

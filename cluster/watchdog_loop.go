@@ -8,11 +8,11 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// askLoopEvery is how often a leader's main loop is asked for a sign of life.
+// askLoopEvery is the interval between probes of a leader's raft loop.
 const askLoopEvery = 500 * time.Millisecond
 
-// silence asks the main loop of a replica that leads, now and then, and returns for how long it has owed an answer. That of
-// a follower may stand: it installs snapshots, and waits for room on the disk.
+// silence probes a leader's raft loop periodically and returns the age of the outstanding probe, if any. Followers are
+// not probed, because they block legitimately while installing a snapshot or waiting for disk space.
 func (w *watch) silence(r *shard.Replica, now time.Time) time.Duration {
 	group, loop := r.Group(), &r.Pace.Loop
 	if group == nil || !group.IsLeader() {
@@ -28,11 +28,11 @@ func (w *watch) silence(r *shard.Replica, now time.Time) time.Duration {
 	return 0
 }
 
-// errStandsStill: raft waits for something that is neither the disk nor the state. Only a defect does that.
+// errStandsStill means that a raft loop is blocked on neither the disk nor the state machine, which indicates a bug.
 var errStandsStill = errors.New("raft stands still on this node for no known reason, and others lead in its place: restart it")
 
-// StandsStill returns an error while the node should be restarted, because raft's main loop of a shard that it leads, or
-// led until others took over, has stood still for long and waits for no disk.
+// StandsStill returns an error if the raft loop of a shard that this node leads, or recently led, has been stalled for
+// a long time with no disk operation pending. The node should then be restarted.
 func (n *Node) StandsStill() error {
 	if shard := n.watch.still.Load(); shard != nil {
 		return fmt.Errorf("%w (shard %d)", errStandsStill, *shard)

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// collectWatch tells how this node and those that follow it are doing. A peer is named by
-// its node: under another incarnation it takes the same place.
+// collectWatch reports the health of this node and its followers. Peers are labelled by node name, so that a new
+// incarnation continues the same series.
 func (m *nodeMetrics) collectWatch(gauge func(d *prometheus.Desc, v float64, labels ...string)) {
 	w := &m.node.watch
 	gauge(m.readOnly, oneIf(w.readOnly.Load()))

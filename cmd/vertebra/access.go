@@ -17,7 +17,7 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// accessCommand says who may do what: the operator's calls of api.Edge.Operator.
+// accessCommand returns the commands that manage access control through the admin API (api.Edge.Operator).
 func accessCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
 	cmd := group("access", "Register applications and their keys, and say what they may do",
@@ -122,7 +122,7 @@ func (o *operator) accessDomainCommand() *cobra.Command {
 	return cmd
 }
 
-// accessIssuerCommand says which identity providers are believed about users.
+// accessIssuerCommand returns the commands that manage trusted identity providers.
 func (o *operator) accessIssuerCommand() *cobra.Command {
 	var issuer access.Issuer
 	var file string
@@ -149,7 +149,7 @@ func (o *operator) accessIssuerCommand() *cobra.Command {
 		o.removeCommand("remove ISSUER", "Believe it no more; tokens that were given out end in at most ten minutes", issuerNames))
 }
 
-// accessOrganisationCommand says which organisations there are, and whose systems.
+// accessOrganisationCommand returns the commands that manage organisations and their systems.
 func (o *operator) accessOrganisationCommand() *cobra.Command {
 	var organisation access.Organisation
 	add := command("add ODS", "Register one with all of its systems, or replace its registration", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
@@ -175,7 +175,7 @@ func (o *operator) removeCommand(use, short string, of nameKind) *cobra.Command 
 	})
 }
 
-// show makes a call and prints its answer.
+// show sends an admin request and prints the response as indented JSON.
 func (o *operator) show(ctx context.Context, method, path string, body, into any) error {
 	if err := o.call(ctx, method, path, body, into); err != nil {
 		return err
@@ -188,7 +188,7 @@ func (o *operator) show(ctx context.Context, method, path string, body, into any
 	return err
 }
 
-// accessSessionCommand ends what users have signed in for.
+// accessSessionCommand returns the command that ends a user's sessions.
 func (o *operator) accessSessionCommand() *cobra.Command {
 	end := command("end USER", "End all sessions of a user, on all nodes: their tokens are good for two seconds at most", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) (err error) {
@@ -261,7 +261,7 @@ func (o *operator) accessLimitsCommand() *cobra.Command {
 	})
 }
 
-// readKeys reads a JSON Web Key, or a set of them. It names what people have in place of that.
+// readKeys reads a JSON Web Key or key set. Its errors identify common mistakes, such as a PEM file.
 func readKeys(file string) ([]json.RawMessage, error) {
 	text, err := textfile.Read(file)
 	if err != nil {

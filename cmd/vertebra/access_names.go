@@ -20,10 +20,10 @@ import (
 	"vertebra/api/server/registry"
 )
 
-// nameKind is a kind of thing that operators register under a name.
+// nameKind describes a kind of registration that operators refer to by name.
 type nameKind struct {
 	noun string
-	// path is that of the operator's call about one, but for its name.
+	// path is the admin API path of one registration, to which the name is appended.
 	path  string
 	known func(registry.Registrations) []string
 }
@@ -52,16 +52,16 @@ var (
 	}}
 )
 
-// typedNames are the names of a command line; what it has not is empty.
+// typedNames holds the names given on a command line. Fields that do not apply are empty.
 type typedNames struct {
 	application, organisation string
-	// registers: the application is expected to be new.
+	// registers is true if the command may create the application.
 	registers bool
-	// keys are kids of the application.
+	// keys holds key IDs of the application.
 	keys, scopes, types, flags []string
 }
 
-// checkNames refuses the typing mistakes of a command line, which the node would store without a word.
+// checkNames rejects likely misspellings, which the node would otherwise store silently.
 func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
 	if force, _ := o.flagSet.GetBool("force"); force {
 		return nil
@@ -75,7 +75,7 @@ func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
 	if len(mistakes) > 0 {
 		return misuse(fmt.Errorf("%s\nNothing was changed. If the name is meant as it is: --force", strings.Join(mistakes, "\n")))
 	}
-	if err == nil { // a node of an older build lists nothing
+	if err == nil { // older versions cannot list registrations
 		for _, warning := range warnings {
 			fmt.Fprintln(o.stderr, "vertebra: warning:", warning)
 		}
@@ -83,9 +83,9 @@ func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
 	return nil
 }
 
-// judge finds the names that are unknown. Scopes, pointer types and flags are the program's own, so an unknown one is a mistake.
-// Applications, organisations and keys may be named before they are registered, or never be: an unknown one is a mistake if it is
-// spelt almost like a known one.
+// judge checks the names against the known ones. Scopes, pointer types and flags are fixed sets, so an unknown one is
+// always a mistake. Applications, organisations and keys may be used without being registered, so an unknown one is a
+// mistake only if it closely resembles a known one.
 func (t typedNames) judge(registered registry.Registrations) (mistakes, warnings []string) {
 	types, flags := api.PointerNames()
 	for _, closed := range []struct {
@@ -101,7 +101,7 @@ func (t typedNames) judge(registered registry.Registrations) (mistakes, warnings
 				continue
 			}
 			near := fhir.Nearest(name, closed.known)
-			if near == nil { // its beginning may be left out: a code without its system, an API without its kind of caller
+			if near == nil { // the prefix may be missing, such as the system of a code
 				near = slices.DeleteFunc(slices.Clone(closed.known), func(known string) bool { return name == "" || !strings.HasSuffix(known, name) })
 			}
 			mistake := unknownName(closed.noun, name, near)
@@ -120,7 +120,7 @@ func (t typedNames) judge(registered registry.Registrations) (mistakes, warnings
 		}
 		letters := func(s string) string { return strings.Join(strings.FieldsFunc(s, unicode.IsDigit), "") }
 		near := slices.DeleteFunc(fhir.Nearest(name, known), func(k string) bool {
-			return noun != organisationNames.noun && letters(k) == letters(name) // ward-1 and ward-2 are two
+			return noun != organisationNames.noun && letters(k) == letters(name) // ward-2 is not a misspelling of ward-1
 		})
 		if len(near) > 0 {
 			mistakes = append(mistakes, unknownName(noun, name, near))
@@ -129,7 +129,7 @@ func (t typedNames) judge(registered registry.Registrations) (mistakes, warnings
 		}
 	}
 	applications, organisations := applicationNames.known(registered), organisationNames.known(registered)
-	if t.registers { // a name that is only similar is likely that of a new one, such as trust-a beside trust-b
+	if t.registers { // a similar name is probably a new application, such as trust-b after trust-a
 		applications = slices.DeleteFunc(applications, func(known string) bool { return !strings.EqualFold(known, t.application) })
 	}
 	open(applicationNames.noun, t.application, applications, !t.registers && len(registered.Applications) > 0)
@@ -161,7 +161,7 @@ func unknownName(noun, name string, near []string) string {
 	return text
 }
 
-// orNearest returns the error of a call about a name. If the name is not registered, it says which ones are near.
+// orNearest replaces a 404 error with one that suggests similar registered names. It returns other errors unchanged.
 func (o *operator) orNearest(ctx context.Context, of nameKind, name string, err error) error {
 	var registered registry.Registrations
 	failed, answered := errors.AsType[*callError](err)

@@ -33,7 +33,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// newKeyBits is the size of a key that is to be good for years (NIST SP 800-57).
+// newKeyBits is the RSA key size that NIST SP 800-57 recommends for long-term use.
 const newKeyBits = 3072
 
 func (o *operator) accessNewKeyCommand() *cobra.Command {
@@ -60,7 +60,7 @@ func (o *operator) accessNewKeyCommand() *cobra.Command {
 			if err == nil {
 				err = o.call(ctx, http.MethodPost, "applications", access.ClientChange{APIKey: apiKey, AddKeys: []json.RawMessage{jwk}}, &access.Client{})
 			}
-			if err != nil { // a public key that was registered all the same signs nothing without this file
+			if err != nil { // even if the public key was registered, it is useless once the file is removed
 				return errors.Join(err, os.Remove(path))
 			}
 			_, err = fmt.Fprintf(o.stdout, "%s signs with the key in %s; its kid is %s\n", apiKey, path, kid)
@@ -92,14 +92,14 @@ func accessTokenCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// The flags of the commands that sign in.
+// Defaults and help texts shared by the commands that sign in.
 const (
 	defaultURL = "http://127.0.0.1:8080"
 	urlUsage   = "where to sign in: a node's own address for clients, or one of its --public-url"
 	kidUsage   = "id under which the key was added; empty is that of a key of access key new"
 )
 
-// errNoToken: the token endpoint has refused, and would refuse again.
+// errNoToken means that the token endpoint rejected the request and that retrying will not help.
 var errNoToken = errors.New("no token")
 
 // newSignIn checks the flags of a command that signs in, and returns a function that gets a new token at each call.
@@ -148,7 +148,7 @@ func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 		if answer.StatusCode >= http.StatusInternalServerError || answer.StatusCode == http.StatusTooManyRequests {
 			return "", fmt.Errorf("%s answers %s: %s", endpoint, answer.Status, refusal)
 		}
-		switch { // the endpoint speaks of claims: say what that means on the command line
+		switch { // translate an error about a JWT claim into advice about the flags
 		case refusal == "":
 			refusal = "--url names the port for clients of a node that checks tokens itself (--access strict)"
 		case strings.Contains(refusal, "'aud'"):
@@ -164,8 +164,9 @@ func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 	}, nil
 }
 
-// signedStreams signs in for each stream of a load, and ends the stream while its token is still good: the load then opens the
-// next one, and sends again what was not answered. A first sign-in that fails ends the load, since the flags are the likely cause.
+// signedStreams gets a new token for each load stream and cancels the stream before the token expires. The loader then
+// opens another stream and resends unacknowledged batches. A failure of the first sign-in is fatal, because wrong flags
+// are the likely cause.
 func signedStreams(signIn func(context.Context) (string, error), life time.Duration) grpc.DialOption {
 	var worked atomic.Bool
 	return grpc.WithStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
@@ -184,7 +185,7 @@ func signedStreams(signIn func(context.Context) (string, error), life time.Durat
 	})
 }
 
-// readPrivateKey reads an RSA key as `access key new` and OpenSSL write it.
+// readPrivateKey reads a PEM-encoded RSA key in PKCS #1 or PKCS #8 form.
 func readPrivateKey(path string) (*rsa.PrivateKey, error) {
 	if err := sealed.CheckPrivate(path); err != nil {
 		return nil, err

@@ -19,11 +19,10 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// accessFolder is where in a data folder a node writes accesses down.
+// accessFolder is the subdirectory of the data directory that holds the audit log.
 const accessFolder = "audit"
 
-// accesses is a node's audit log with what ships it; nil when accesses are not written
-// down.
+// accesses holds a node's audit log and its shipper. A nil pointer means that audit logging is disabled.
 type accesses struct {
 	written *audit.Log
 	shipper *archive.Shipper
@@ -31,7 +30,7 @@ type accesses struct {
 	work    sync.WaitGroup
 }
 
-// openAccesses opens the audit log of a node that serves, and begins to ship it.
+// openAccesses opens the audit log of a running node and starts shipping it to the cluster.
 func openAccesses(ctx context.Context, node *cluster.Node, s settings, with parts) (*accesses, error) {
 	if !s.Audit {
 		with.log.Warn("FOR MEASUREMENTS ONLY: nobody writes down who looks at whom")
@@ -59,18 +58,18 @@ func openAccesses(ctx context.Context, node *cluster.Node, s settings, with part
 	return a, nil
 }
 
-// log is where the edge writes accesses down; nil for nowhere.
+// log returns the audit log, or nil if audit logging is disabled.
 func (a *accesses) log() edge.AccessLog {
 	if a == nil {
-		return nil // and not an interface that holds a nil
+		return nil // avoid a non-nil interface that holds a nil pointer
 	}
 	return a.written
 }
 
-// errUnwritten is all that those who ask for health need to know.
+// errUnwritten is returned to health checks, which must not see the underlying error.
 var errUnwritten = errors.New("accesses cannot be written down")
 
-// able returns an error while no call is answered, since it could not be written down.
+// able returns an error while the audit log is unwritable, which makes the node reject every request.
 func (a *accesses) able() error {
 	if a != nil && a.written.Ready() != nil {
 		return errUnwritten
@@ -78,8 +77,8 @@ func (a *accesses) able() error {
 	return nil
 }
 
-// close ends shipping, while the node still runs, and closes the log. What was not shipped
-// is shipped when the node is started again.
+// close stops the shipper and closes the log. It must be called before the node stops. Unshipped entries are shipped
+// after the next start.
 func (a *accesses) close(context.Context) error {
 	if a == nil {
 		return nil
@@ -89,10 +88,10 @@ func (a *accesses) close(context.Context) error {
 	return a.written.Close()
 }
 
-// accessMetrics are what Prometheus sees of a log.
+// accessMetrics exports the audit log's counters to Prometheus.
 type accessMetrics struct{ log *audit.Log }
 
-// Describe implements prometheus.Collector: what is collected says it.
+// Describe implements prometheus.Collector. It sends no descriptors, which makes the collector unchecked.
 func (accessMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -111,10 +110,10 @@ func (m accessMetrics) Collect(out chan<- prometheus.Metric) {
 		prometheus.GaugeValue, float64(number-min(shipped, number)))
 }
 
-// logFiles adapts pebble's file system.
+// logFiles adapts pebble's file system to audit.FS.
 type logFiles struct{ fs storage.FS }
 
-// MakeDir implements audit.FS. Nobody but the node's user may look into it.
+// MakeDir implements audit.FS. Only the node's user can access the directory.
 func (f logFiles) MakeDir(path string) error { return f.fs.MkdirAll(path, 0o700) }
 
 // List implements audit.FS.
@@ -160,13 +159,13 @@ func (f logFiles) SyncDir(path string) error {
 	return err
 }
 
-// readFile is a file of the log that is read.
+// readFile is an audit log file that is open for reading.
 type readFile struct {
 	sizedFile
 	size func() (int64, error)
 }
 
-// sizedFile is a file of pebble's, as far as it is read.
+// sizedFile is the read-only subset of pebble's file interface.
 type sizedFile interface {
 	ReadAt(p []byte, off int64) (int, error)
 	Close() error

@@ -20,19 +20,18 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// adminServer is the operator's port: metrics, profiles, health. It starts before
-// the node and ends after it, so that a start that takes long can be watched.
+// adminServer serves metrics, profiles, health checks and the admin API. It starts before the node and stops after it,
+// so that operators can observe a slow start.
 type adminServer struct {
 	listener net.Listener
 	server   *http.Server
-	// mux may be given further handlers while it serves: a node adds its own calls.
+	// mux receives the node's own handlers while the server is already running.
 	mux *http.ServeMux
-	// cluster are the operator's calls, which answer 503 until a node is attached.
+	// cluster serves the cluster API. It returns 503 until a node is attached.
 	cluster *clusterCalls
 }
 
-// startAdmin listens and serves until shut down. The folder, which may be nil, says whether
-// over TLS.
+// startAdmin starts the admin server. It uses TLS if folder is non-nil and has an operator CA.
 func startAdmin(address string, folder *certs.Folder, registry *prometheus.Registry, ready func() error, log *slog.Logger) (*adminServer, error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
@@ -43,14 +42,14 @@ func startAdmin(address string, folder *certs.Folder, registry *prometheus.Regis
 	adminPages(mux, registry, ready)
 	calls := &clusterCalls{log: log, ready: ready}
 	mux.Handle("/cluster/v1/", calls.handler())
-	mux.HandleFunc("/admin/", func(w http.ResponseWriter, r *http.Request) { // until the node adds its own under /admin/v1/
+	mux.HandleFunc("/admin/", func(w http.ResponseWriter, r *http.Request) { // fallback until the node registers /admin/v1/
 		if err := ready(); err != nil {
 			writeCallError(w, &callError{http.StatusServiceUnavailable, codeUnavailable, err.Error()})
 			return
 		}
 		http.NotFound(w, r)
 	})
-	// Who reaches the port may use it, but for a web page that an operator's browser has open.
+	// Any client that can connect is authorised, so block requests made by web pages in an operator's browser.
 	handler := http.NewCrossOriginProtection().Handler(mux)
 	if !folder.AsksOperators() {
 		handler = askedByName(handler, nil)
@@ -59,7 +58,7 @@ func startAdmin(address string, folder *certs.Folder, registry *prometheus.Regis
 		Handler:           handler,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       30 * time.Second,
-		WriteTimeout:      5 * time.Minute, // a CPU profile or trace takes as long as was asked for
+		WriteTimeout:      5 * time.Minute, // a CPU profile or trace lasts as long as the client requests
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(edge.ServerLines{Handler: log.Handler()}, slog.LevelWarn),
 	}, mux, calls}
@@ -73,8 +72,8 @@ func startAdmin(address string, folder *certs.Folder, registry *prometheus.Regis
 
 func (a *adminServer) address() string { return a.listener.Addr().String() }
 
-// stop ends the server. Requests that are still running after ctx are cut off, which is
-// no failure: a profile may have been asked for that takes longer.
+// stop shuts the server down. Requests still running when ctx is done are aborted. That is not an error, because one of
+// them may be a long profile.
 func (a *adminServer) stop(ctx context.Context) error {
 	if a.server.Shutdown(ctx) == nil {
 		return nil
@@ -82,15 +81,14 @@ func (a *adminServer) stop(ctx context.Context) error {
 	return a.server.Close()
 }
 
-// routes takes the handlers of pages and calls: a mux, or a test that wants to know all there are.
+// routes is the registration interface of http.ServeMux. Tests implement it to list the routes.
 type routes interface {
 	Handle(pattern string, handler http.Handler)
 	HandleFunc(pattern string, handler func(http.ResponseWriter, *http.Request))
 }
 
-// adminPages are what the admin port has before there is a node. pprof's handlers are named one by one: the
-// package's own way, importing it for effect, puts them on the default mux, where
-// any other package's server could expose them.
+// adminPages registers the routes that are available before the node starts. The pprof handlers are registered
+// explicitly, because the admin port does not serve the default mux.
 func adminPages(mux routes, registry *prometheus.Registry, ready func() error) {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second}))
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
@@ -111,10 +109,10 @@ func answerHealth(w http.ResponseWriter, err error) {
 	fmt.Fprintln(w, "ok")
 }
 
-// maxAuditFindings bounds the findings of one audit: the first ones.
+// maxAuditFindings limits the number of findings in an audit response.
 const maxAuditFindings = 100
 
-// auditing adds the operator's call that audits what the node has, while it serves.
+// auditing wraps others with an endpoint that checks the consistency of a running node's data:
 //
 //	POST /admin/v1/audit   {"records": n, "findings": ["..."]}
 func auditing(node *cluster.Node, others http.Handler) http.Handler {
@@ -136,7 +134,7 @@ func auditing(node *cluster.Node, others http.Handler) http.Handler {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(answer) // an operator who has gone needs no answer
+		_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 	})
 	return mux
 }

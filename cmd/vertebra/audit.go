@@ -32,7 +32,7 @@ func auditCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// auditQuestion is a question about accesses, as its flags say.
+// auditQuestion holds the flags of an audit log query.
 type auditQuestion struct {
 	from, to, token, application, reason string
 }
@@ -81,7 +81,7 @@ func (o *operator) auditExportCommand() *cobra.Command {
 	return cmd
 }
 
-// printAccesses asks, and copies the answer as it comes.
+// printAccesses runs an audit log query and streams the result to standard output.
 func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request map[string]any) error {
 	for name, value := range map[string]string{"from": q.from, "to": q.to} {
 		if value == "" {
@@ -113,7 +113,7 @@ func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request m
 		headers.Set("Vertebra-Reason", q.reason)
 	}
 	return o.stream(ctx, "accesses", headers, request, func(answer *http.Response) error {
-		if kind := answer.Header.Get("Content-Type"); kind != archive.ContentType { // a refusal of a node of another build
+		if kind := answer.Header.Get("Content-Type"); kind != archive.ContentType { // other versions may send an error with a success status
 			text, _ := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
 			return fmt.Errorf("audit: %s has not answered the question: %s", answer.Request.URL.Host, cmp.Or(outcomeText(text), "its answer is "+kind))
 		}
@@ -184,7 +184,7 @@ func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from
 		}
 	}
 	if keys != nil {
-		fs = sealed.New(fs, keys, sealed.Options{Adopt: true}) // some of it may be in the clear still
+		fs = sealed.New(fs, keys, sealed.Options{Adopt: true}) // some files may not be encrypted yet
 	}
 	verify := func(key ed25519.PublicKey, anchor audit.Anchor) (audit.Report, error) {
 		if from == "" {
@@ -198,7 +198,7 @@ func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from
 		return audit.VerifyExport(file, key)
 	}
 	report, err := verify(public, audit.Anchor{})
-	if err != nil || !ask || report.Log == "" && len(report.Findings) > 0 { // too little is left to say whose log it was
+	if err != nil || !ask || report.Log == "" && len(report.Findings) > 0 { // too little remains to identify the log
 		return report, err
 	}
 	var known archive.Anchor
@@ -215,8 +215,8 @@ func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from
 	return verify(public, anchor)
 }
 
-// isOpen returns, as wrong use, that the keys are not those of an encrypted folder: what cannot be read for that reason was
-// not changed.
+// isOpen returns a usage error if the directory is encrypted and keys cannot decrypt it, so that a wrong key is not
+// reported as tampering.
 func isOpen(fs storage.FS, keys *sealed.Keyring, folder string) error {
 	_, err := sealed.Check(fs, keys, true, folder)
 	switch {
@@ -225,5 +225,5 @@ func isOpen(fs storage.FS, keys *sealed.Keyring, folder string) error {
 	case errors.Is(err, sealed.ErrWrongKey), errors.Is(err, sealed.ErrVersionMissing):
 		return misuse(fmt.Errorf("audit verify: %w", err))
 	}
-	return nil // all else is for the check of the log to find
+	return nil // verification reports any other problem
 }

@@ -12,7 +12,7 @@ import (
 	"vertebra/bench"
 )
 
-// benchSettings are those of the bench command.
+// benchSettings holds the settings of the bench command.
 type benchSettings struct {
 	HTTP     string   `koanf:"http"`
 	GRPC     string   `koanf:"grpc"`
@@ -59,7 +59,7 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 	return cmd
 }
 
-// addTargetFlags adds those that bench records has too, which measures for longer.
+// addTargetFlags adds the flags shared by bench and bench records.
 func addTargetFlags(flags *pflag.FlagSet, seconds, warmUp int) {
 	flags.String("http", "127.0.0.1:8080", "FHIR address of the node")
 	flags.String("grpc", "127.0.0.1:9090", "gRPC address of the node")
@@ -72,10 +72,10 @@ func addTargetFlags(flags *pflag.FlagSet, seconds, warmUp int) {
 	flags.String("json", "", "file for the report")
 }
 
-// noWorkload is the value of --workload for none.
+// noWorkload is the --workload value that selects no workload.
 const noWorkload = "none"
 
-// validate returns the workloads that were asked for, or all that is wrong.
+// validate returns the selected workloads, or an error that lists every invalid setting.
 func (s *benchSettings) validate() ([]bench.Workload, error) {
 	var f faults
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"grpc", s.GRPC}, {"admin", s.Admin}} {
@@ -96,14 +96,14 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 	return workloads, errors.Join(f...)
 }
 
-// checkLoopback is for the address of a node that is measured.
+// checkLoopback requires a valid loopback address, because the benchmarks do not use TLS.
 func (f *faults) checkLoopback(a namedAddress) {
 	err := checkAddress(a.value)
 	f.check(err == nil, a.name, "%v", err)
 	f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command has no TLS, and people do not travel without", a.value)
 }
 
-// runBench measures a node that holds the people it is asked for.
+// runBench checks that the node holds the expected patients and then measures it.
 func (p *program) runBench(ctx context.Context, s benchSettings, workloads []bench.Workload) error {
 	err := bench.Check(ctx, s.target(), s.measuring(time.Now()))
 	if errors.Is(err, bench.ErrOtherPeople) {
@@ -126,8 +126,8 @@ func (s benchSettings) measuring(started time.Time) bench.Settings {
 	}
 }
 
-// measure runs the workloads one after the other, prints each row as it comes, and keeps
-// the report where the settings say. Wrong answers are an error.
+// measure runs the workloads in sequence, prints each result, and writes the JSON report if one was requested. It
+// returns an error if any response was incorrect.
 func (p *program) measure(ctx context.Context, workloads []bench.Workload, s benchSettings) error {
 	started := time.Now()
 	report := bench.Report{Environment: runEnvironment(), Settings: s.measuring(started)}
@@ -167,7 +167,7 @@ func (p *program) measureAll(ctx context.Context, target bench.Target, workloads
 		return fmt.Errorf("fresh: %w", err)
 	}
 	report.Fresh = results
-	// The rows and, for each way, how many people were found.
+	// Print the results, then the number of patients that each kind of trace found.
 	for _, r := range results {
 		if err := bench.WriteRow(p.stdout, r); err != nil {
 			return err

@@ -19,21 +19,21 @@ import (
 	faultlab "vertebra/bench/faults"
 )
 
-// scenario is a command of bench that starts a cluster of its own and does something to it. The table is scenarios.
+// scenario describes a bench subcommand that starts its own cluster. See [program.scenarios] for the list.
 type scenario struct {
 	name, short string
-	// long follows the short text in the help; whole stands instead of both.
+	// long is appended to short in the help text. If set, whole replaces both.
 	long, whole string
-	// nodes and voters are the fewest that it can be done with.
+	// nodes and voters are the minimum values of --nodes and --replicas.
 	nodes, voters int
-	// defaults are those of the cluster's flags that are other than elsewhere.
+	// defaults overrides the defaults of the common cluster flags.
 	defaults map[string]string
-	// numbers are flags with their bounds, flags adds the others, and check holds them to theirs.
+	// numbers declares integer flags with their bounds. flags adds any other flags, and check validates them.
 	numbers []numberFlag
 	flags   func(f *pflag.FlagSet)
 	check   func(s *scenarioSettings, f *faults)
 	run     func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error)
-	// file names what is kept in --out, without its ending; the command's name if it is nil.
+	// If set, file returns the base name of the report in --out. The default is the command's name.
 	file func(s scenarioSettings) string
 }
 
@@ -43,7 +43,7 @@ type numberFlag struct {
 	usage            string
 }
 
-// labSettings are those of a cluster of processes.
+// labSettings configures a cluster of local processes.
 type labSettings struct {
 	Nodes  int    `koanf:"nodes"`
 	Shards int    `koanf:"shards"`
@@ -53,7 +53,7 @@ type labSettings struct {
 	Out    string `koanf:"out"`
 }
 
-// scenarioSettings are those of all scenarios. Each has a part of them as flags.
+// scenarioSettings is the union of all scenarios' settings. Each scenario defines flags for a subset.
 type scenarioSettings struct {
 	labSettings   `koanf:",squash"`
 	OldBinary     string        `koanf:"old-binary"`
@@ -89,7 +89,7 @@ type scenarioSettings struct {
 	Cut           time.Duration `koanf:"cut"`
 }
 
-// scenarioCommand makes a command of a line of the table.
+// scenarioCommand returns the command that runs a scenario.
 func (p *program) scenarioCommand(one scenario) *cobra.Command {
 	cmd := &cobra.Command{Use: one.name, Short: one.short, Long: cmp.Or(one.whole, one.short+".\n\n"+one.long), Args: cobra.NoArgs}
 	flags := cmd.Flags()
@@ -129,14 +129,14 @@ func (p *program) scenarioCommand(one scenario) *cobra.Command {
 		if errors.Is(err, faultlab.ErrMix) || errors.Is(err, faultlab.ErrUnable) {
 			return &statusError{exitUsage, &settingError{"mix", err.Error()}}
 		}
-		if seen == nil || reflect.ValueOf(seen).IsZero() { // it did not come so far
+		if seen == nil || reflect.ValueOf(seen).IsZero() { // the run failed before it had any results
 			return err
 		}
 		file := one.name
 		if one.file != nil {
 			file = one.file(s)
 		}
-		// What was seen before an error is told, too.
+		// Report partial results even if the run failed.
 		if err := errors.Join(err, seen.WriteText(p.stdout), p.keepMeasured(s.Out, file, seen)); err != nil {
 			return err
 		}
@@ -148,10 +148,10 @@ func (p *program) scenarioCommand(one scenario) *cobra.Command {
 	return cmd
 }
 
-// maxMeasuredShards is more than a cluster of few nodes is given.
+// maxMeasuredShards is the upper limit of --shards in benchmarks.
 const maxMeasuredShards = 256
 
-// labConfig is a run of a binary, by default this one.
+// labConfig returns the default configuration for running binary, or the current executable if binary is empty.
 func labConfig(binary string) (faultlab.Config, error) {
 	if binary == "" {
 		own, err := os.Executable()
@@ -164,7 +164,7 @@ func labConfig(binary string) (faultlab.Config, error) {
 	return faultlab.Default(path), err
 }
 
-// keepMeasured writes what was seen into the folder.
+// keepMeasured writes a report to name.json in the directory out. It does nothing if out is empty.
 func (p *program) keepMeasured(out, name string, seen any) error {
 	if out == "" {
 		return nil
@@ -175,7 +175,7 @@ func (p *program) keepMeasured(out, name string, seen any) error {
 	return p.writeTo(filepath.Join(out, name+".json"), asJSON(seen))
 }
 
-// asJSON writes what was seen for programs.
+// asJSON returns a function that writes a value as indented JSON.
 func asJSON(seen any) func(io.Writer) error {
 	return func(w io.Writer) error {
 		encoder := json.NewEncoder(w)
@@ -184,11 +184,11 @@ func asJSON(seen any) func(io.Writer) error {
 	}
 }
 
-// replaceDefaults gives flags that are shared with other commands defaults of its own.
+// replaceDefaults overrides the defaults of shared flags for one command.
 func replaceDefaults(cmd *cobra.Command, defaults map[string]string) {
 	for name, value := range defaults {
 		flag := cmd.Flags().Lookup(name)
 		flag.DefValue = value
-		_ = flag.Value.Set(value) // a default that does not parse shows in every test of the command
+		_ = flag.Value.Set(value) // an invalid default fails every test of the command
 	}
 }

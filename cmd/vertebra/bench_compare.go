@@ -48,7 +48,7 @@ func readRuns(files []string) (runs []outcome.Run, err error) {
 	return runs, nil
 }
 
-// compareSettings are those of bench compare beyond bench run's.
+// compareSettings holds the settings of bench compare.
 type compareSettings struct {
 	runSettings `koanf:",squash"`
 	Old         string  `koanf:"old"`
@@ -121,7 +121,7 @@ func (s compareSettings) rule(pairs bool) verdict.Rule {
 	return rule
 }
 
-// compareBinaries runs both in turns.
+// compareBinaries measures the two binaries alternately and prints the verdict.
 func (p *program) compareBinaries(ctx context.Context, s compareSettings) error {
 	if s.Old == "" || s.New == "" || s.Stages < 1 || s.Pairs < 1 || s.Stages*s.Pairs < 8 || s.Stages*s.Pairs > 60 {
 		return &statusError{exitUsage, errors.New("either two files, or --old and --new and between 8 and 60 pairs in all --stages")}
@@ -159,7 +159,7 @@ func (p *program) keepCompared(out string, a, b outcome.Run) error {
 		p.writeTo(filepath.Join(out, "page.html"), func(w io.Writer) error { return page.Write(w, []outcome.Run{a, b}) }))
 }
 
-// writeVerdict prints the comparison; a build that is slower is an error.
+// writeVerdict prints the comparison and returns an error if b is slower than a.
 func (p *program) writeVerdict(a, b outcome.Run, rule verdict.Rule) error {
 	c := verdict.Compare(a, b, rule)
 	if err := c.WriteText(p.stdout); err != nil {

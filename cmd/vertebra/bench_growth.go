@@ -13,7 +13,7 @@ import (
 	"vertebra/bench/harness"
 )
 
-// growthSettings are those of bench growth.
+// growthSettings holds the settings of bench growth.
 type growthSettings struct {
 	People   []int         `koanf:"people"`
 	Asked    int           `koanf:"asked"`
@@ -70,7 +70,7 @@ func (p *program) runGrowth(ctx context.Context, s growthSettings, growth harnes
 	return errors.Join(err, p.writeTo(s.JSON, asJSON(all)))
 }
 
-// growth is what the settings describe.
+// growth validates the settings and converts them to a benchmark plan.
 func (s *growthSettings) growth() (g harness.Growth, err error) {
 	var f faults
 	f.check(len(s.People) > 0 && slices.IsSorted(s.People) && s.People[0] >= 16 && s.People[len(s.People)-1] <= maxPatients, "people",

@@ -13,7 +13,7 @@ import (
 	"vertebra/bench/people"
 )
 
-// matchingSettings are those of bench matching.
+// matchingSettings holds the settings of bench matching.
 type matchingSettings struct {
 	HTTP          string `koanf:"http"`
 	GRPC          string `koanf:"grpc"`
@@ -27,7 +27,7 @@ type matchingSettings struct {
 
 const defaultMatchingHTTP = "127.0.0.1:8080"
 
-// maxTracedRows is the most that a file of the batch trace may have.
+// maxTracedRows is the maximum number of rows in a batch trace file.
 const maxTracedRows = 500_000
 
 func (p *program) benchMatchingCommand() *cobra.Command {
@@ -64,7 +64,7 @@ func (s *matchingSettings) validate() (matches.Node, error) {
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"admin", s.Admin}} {
 		f.checkLoopback(a)
 	}
-	if s.GRPC == "" && s.HTTP == defaultMatchingHTTP { // beside another --http, this port may be another node's
+	if s.GRPC == "" && s.HTTP == defaultMatchingHTTP { // with a different --http, this port may belong to another node
 		s.GRPC = "127.0.0.1:9090"
 	}
 	if s.GRPC != "" {

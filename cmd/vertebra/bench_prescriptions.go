@@ -12,7 +12,7 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// prescriptionSettings are those of bench prescriptions.
+// prescriptionSettings holds the settings of bench prescriptions.
 type prescriptionSettings struct {
 	HTTP       string `koanf:"http"`
 	Seed       uint64 `koanf:"seed"`
@@ -60,7 +60,7 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 	return cmd
 }
 
-// measuring is what the settings describe.
+// measuring validates the settings and converts them to a benchmark configuration.
 func (s *prescriptionSettings) measuring() (bench.Prescribing, error) {
 	var f faults
 	f.check(s.Held >= 1 && s.Held <= 100_000_000, "held", "%d is not between 1 and 100000000", s.Held)

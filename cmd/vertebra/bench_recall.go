@@ -13,7 +13,7 @@ import (
 	"vertebra/bench/recalls"
 )
 
-// recallSettings are those of bench recall.
+// recallSettings holds the settings of bench recall.
 type recallSettings struct {
 	HTTP         string `koanf:"http"`
 	Patients     int    `koanf:"patients"`

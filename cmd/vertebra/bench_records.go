@@ -14,7 +14,7 @@ import (
 	"vertebra/bench/call"
 )
 
-// recordSettings are those of bench records.
+// recordSettings holds the settings of bench records.
 type recordSettings struct {
 	benchSettings
 	Load bool
@@ -37,7 +37,7 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 	flags := cmd.Flags()
 	addTargetFlags(flags, 10, 2)
 	flags.Bool("load", false, "load pointers and summaries first")
-	flags.Lookup("load").Annotations = map[string][]string{typedOnly: nil} // VERTEBRA_LOAD is a file: the sandbox's own setting
+	flags.Lookup("load").Annotations = map[string][]string{typedOnly: nil} // VERTEBRA_LOAD is a file name for dev
 	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) error {
 		var s recordSettings
 		if _, err := mergeSettings(flags, p.environ, &s.benchSettings); err != nil {
@@ -62,11 +62,11 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 	return cmd
 }
 
-// recordPermission lets the sandbox's own application see all that is loaded.
+// recordPermission lets the sandbox application read every pointer type that the benchmark loads.
 const recordPermission = `{"seed":{"nrlPermissions":[{"appId":"sandbox","odsCode":"A83008","pointerTypes":` +
 	`["http://snomed.info/sct|736253002","http://snomed.info/sct|1382601000000107","http://snomed.info/sct|736373009"]}]}}`
 
-// prepareSandbox grants the permission and returns a token of a healthcare worker.
+// prepareSandbox grants recordPermission and returns a healthcare worker's token.
 func prepareSandbox(ctx context.Context, address string) (token string, err error) {
 	c := call.NewClient(http.Header{"Content-Type": {"application/json"}}, 0)
 	defer c.Close()
@@ -87,7 +87,7 @@ func prepareSandbox(ctx context.Context, address string) (token string, err erro
 	return given.AccessToken, err
 }
 
-// loadRecords loads all pointers, then the summaries, and says how fast.
+// loadRecords loads the pointers and then the summaries, and prints the rate of each load.
 func (p *program) loadRecords(ctx context.Context, s recordSettings) error {
 	records := bench.NewRecords(s.Seed)
 	for _, kind := range []struct {
@@ -106,7 +106,7 @@ func (p *program) loadRecords(ctx context.Context, s recordSettings) error {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			_ = out.CloseWithError(writeRecords(ctx, out, s.Patients, kind.append)) // heard by the loader
+			_ = out.CloseWithError(writeRecords(ctx, out, s.Patients, kind.append)) // the loader reports the error
 		}()
 		summary, err := p.loadPeople(ctx, source{Reader: input, name: kind.name, size: -1}, loadSettings{GRPC: s.GRPC, Batch: 256, InFlight: 8})
 		_ = input.Close()

@@ -22,7 +22,7 @@ import (
 	"vertebra/bench/page"
 )
 
-// runSettings are those of bench run, and of what bench compare runs.
+// runSettings holds the settings of bench run. bench compare embeds them.
 type runSettings struct {
 	Workload string        `koanf:"workload"`
 	Client   string        `koanf:"client"`
@@ -55,7 +55,7 @@ type runSettings struct {
 	Token    string        `koanf:"token"`
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
-	// markdown is of bench report.
+	// markdown is set only by bench report.
 	markdown bool
 }
 
@@ -108,7 +108,7 @@ held what was asked for.`,
 	return cmd
 }
 
-// addRunFlags adds the flags that bench compare has too.
+// addRunFlags adds the flags shared by bench run and bench compare.
 func addRunFlags(flags *pflag.FlagSet) {
 	flags.String("workload", "reads", "what is asked")
 	flags.String("client", "http", "http, grpc, unary or stream; what a protocol does not have goes over HTTP")
@@ -129,7 +129,7 @@ func addRunFlags(flags *pflag.FlagSet) {
 	flags.Int("replicas", 3, "voters of each shard, as many as nodes at most")
 }
 
-// plan is the run that the settings describe.
+// plan validates the settings and converts them to a benchmark plan.
 func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 	var f faults
 	f.check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
@@ -189,10 +189,10 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 	return plan, errors.Join(f...)
 }
 
-// Running reports whether the nodes are there already.
+// Running reports whether the benchmark targets existing nodes.
 func (s *runSettings) Running() bool { return len(s.HTTP) > 0 }
 
-// centres is how many data centres a started cluster has.
+// centres returns the number of data centres in the cluster that the benchmark starts.
 func (s *runSettings) centres() int {
 	if s.Centres == 0 {
 		return s.Nodes
@@ -208,7 +208,7 @@ func runEnvironment() outcome.Environment {
 	}
 }
 
-// runWorkload plays what the settings say, and keeps what was seen up to an error too.
+// runWorkload runs the benchmark. It reports the completed phases even if a later one fails.
 func (p *program) runWorkload(ctx context.Context, s runSettings, plan harness.Plan) error {
 	stage, err := harness.Prepare(ctx, plan)
 	if err != nil {
@@ -225,7 +225,7 @@ func (p *program) runWorkload(ctx context.Context, s runSettings, plan harness.P
 	return failedIn(seen, s.Search || len(s.Steps) > 0)
 }
 
-// play plays the phases.
+// play runs a rate search, a series of rates or a single rate, depending on the settings.
 func (p *program) play(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
 	switch {
 	case s.Search:
@@ -271,7 +271,7 @@ func (p *program) play(ctx context.Context, s runSettings, stage *harness.Stage,
 	return stage.PlayTurns(ctx, turns)
 }
 
-// maxRate is more than clients of one machine can ask.
+// maxRate is the upper limit of --rate. One machine cannot generate more.
 const maxRate = 1_000_000
 
 func parseRate(text string) (rate float64, err error) {
@@ -281,7 +281,7 @@ func parseRate(text string) (rate float64, err error) {
 	return rate, nil
 }
 
-// keepRuns prints a run and writes the files that were asked for.
+// keepRuns prints the runs and writes the requested report files.
 func (p *program) keepRuns(s runSettings, runs []outcome.Run) error {
 	var failed []error
 	if s.markdown {
@@ -300,8 +300,8 @@ func (p *program) keepRuns(s runSettings, runs []outcome.Run) error {
 	return errors.Join(failed...)
 }
 
-// failedIn is an error when operations failed, whatever made them fail. Several rates are played to see which are too
-// high: there it is no failure that one was not held.
+// failedIn returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
+// highest sustainable rate, so unsent operations are expected.
 func failedIn(r outcome.Run, rates bool) error {
 	wrong, unsent := int64(0), int64(0)
 	for _, phase := range r.Phases {

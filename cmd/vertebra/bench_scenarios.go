@@ -13,7 +13,7 @@ import (
 	faultlab "vertebra/bench/faults"
 )
 
-// scenarios is the table of the commands of bench that start a cluster of their own.
+// scenarios returns the bench subcommands that start their own cluster.
 func (p *program) scenarios() []scenario {
 	atLeastASecond := func(s *scenarioSettings, f *faults) {
 		f.check(s.For >= time.Second && s.For <= time.Hour, "for", "%v is not between 1s and 1h", s.For)
@@ -358,12 +358,12 @@ Exit status: 0 all found, 1 stopped, 2 wrong use, 3 one was not found.`,
 	}
 }
 
-// runFaults carries out several runs, and prints and keeps each as it ends.
+// runFaults performs the fault runs, printing and saving each result as it completes.
 func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases.chosen()
 	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
-		// A long history takes long to judge.
+		// Spread the writes over more patients, because a long history is slow to check.
 		c.Subjects, c.Life = max(2*faultlab.SteadySubjects, c.Writes), 2*time.Minute
 	}
 	if err := faultlab.WriteHead(p.stdout); err != nil {

@@ -17,24 +17,24 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// certificates are those that a node shows and the authorities that it trusts, as operators have to see them: when each
-// ends, and which changed files the node does not take. It is a prometheus.Collector.
+// certificates monitors the node's certificates, CAs and CRLs. It reports their expiry times and any changed file that
+// fails to load. It implements prometheus.Collector.
 type certificates struct {
-	folder      *certs.Folder  // nil: the node has none
-	prescribers *certs.Signers // nil: any prescriber's signature counts
+	folder      *certs.Folder  // nil without --certs
+	prescribers *certs.Signers // nil if prescriber certificates are not checked against a CA
 	now         func() time.Time
 }
 
 func (s *settings) certificates() certificates { return certificates{s.certs, s.prescribers, time.Now} }
 
-// terms are those of all that is in use, the first to end first.
+// terms returns the validity periods of all certificates and CRLs in use, earliest expiry first, and any reload errors.
 func (c certificates) terms() ([]certs.Term, []error) {
 	terms, refused := c.folder.Terms()
 	more, errs := c.prescribers.Terms()
 	terms = append(terms, more...)
 	byName := func(a, b certs.Term) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Number-b.Number) }
 	slices.SortFunc(terms, byName)
-	// Clients and prescribers may have one authority, and a metric that is there twice would cost all of them.
+	// Clients and prescribers may share a CA file, and a duplicate metric would fail the whole scrape.
 	terms = slices.CompactFunc(terms, func(a, b certs.Term) bool { return byName(a, b) == 0 })
 	slices.SortStableFunc(terms, func(a, b certs.Term) int { return a.Ends.Compare(b.Ends) })
 	return terms, append(refused, errs...)
@@ -54,10 +54,10 @@ func (c certificates) Collect(into chan<- prometheus.Metric) {
 	}
 }
 
-// weekend is how long an end may go unseen. Before that it can wait until morning.
+// weekend is how long a notice may go unread. An expiry within this time is a risk; a later one is only a note.
 const weekend = 3 * 24 * time.Hour
 
-// notices are the lines of the status. What ends soon is one of them, whatever the number of files.
+// notices returns the certificate problems for the cluster status. All upcoming expiries share one entry.
 func (c certificates) notices() (found []placement.Problem) {
 	terms, refused := c.terms()
 	for _, err := range refused {
@@ -79,7 +79,7 @@ func (c certificates) notices() (found []placement.Problem) {
 	return append(found, first)
 }
 
-// ending says when something ends, or did.
+// ending describes when a certificate or CRL expires or expired.
 func ending(t certs.Term, now time.Time) string {
 	name := fmt.Sprintf("%s (certificate %d)", filepath.Base(t.File), t.Number)
 	if t.List {
@@ -91,12 +91,12 @@ func ending(t certs.Term, now time.Time) string {
 	return fmt.Sprintf("%s ended on %s", name, t.Ends.UTC().Format(time.DateOnly))
 }
 
-// watch has changed files looked at every second, and warns daily of what ends soon, until ctx ends.
+// watch reloads changed files every second and logs a daily warning for each upcoming expiry, until ctx is done.
 func (c certificates) watch(ctx context.Context, log *slog.Logger) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
 	for warned := map[certs.Term]time.Time{}; ; {
-		terms, _ := c.terms() // which logs what is taken and what is not
+		terms, _ := c.terms() // reloads the files and logs the outcome
 		now := c.now()
 		for _, t := range terms {
 			if t.Near(now) && now.Sub(warned[t]) >= 24*time.Hour {
@@ -113,12 +113,11 @@ func (c certificates) watch(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// watchEvery is how often the folder of certificates is looked at.
+// watchEvery is the interval between checks of the certificate directory.
 const watchEvery = time.Second
 
-// watchCerts cuts clients whose certificates count no longer, and has gossip's keys read
-// again when their file is no more the one that was seen, until ctx ends. What nodes show to
-// each other is looked at by their connections.
+// watchCerts disconnects clients whose certificates are no longer trusted, and reloads the gossip keys when their
+// file's stamp differs from seen. It runs until ctx is done. Peer connections check node certificates themselves.
 func watchCerts(ctx context.Context, folder *certs.Folder, seen string, reload func() error, log *slog.Logger) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()

@@ -16,7 +16,7 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// maxCertified bounds the nodes and hosts of one folder.
+// maxCertified limits the number of nodes and of hosts in one certificate directory.
 const maxCertified = 100
 
 func certsCommand(p *program) *cobra.Command {
@@ -34,7 +34,7 @@ func certsDevCommand(p *program) *cobra.Command {
 		for i, node := range o.Nodes {
 			f.check(validName(node), "nodes", "%q is not a name: lower-case letters, digits and dashes, 63 at most", node)
 			f.check(!slices.Contains(o.Nodes[:i], node), "nodes", "%q is there twice", node)
-			// These would be written over by another's files.
+			// These names would collide with other generated files.
 			f.check(!strings.HasSuffix(node, "-server") && !strings.HasSuffix(node, "-ca") && node != certs.Gateway && node != certs.Operator, "nodes", "%q is the name of other files", node)
 		}
 		f.check(len(o.Hosts) <= maxCertified, "host", "%d hosts are over %d", len(o.Hosts), maxCertified)
@@ -104,7 +104,7 @@ such a certificate, and cuts the connections that were opened with one.`
 
 func certsKeyCommand(p *program) *cobra.Command {
 	var dir, from string
-	// change is a command that does something with the keys, and shows those that there are then.
+	// change returns a command that runs do and prints the fingerprints of the resulting keys.
 	change := func(use, short string, args cobra.PositionalArgs, do func(args []string) ([][]byte, error)) *cobra.Command {
 		return command(use, short, args, func(_ context.Context, args []string) error {
 			keys, err := do(args)
@@ -142,7 +142,7 @@ are named by the start of their hash.`
 	return cmd
 }
 
-// newKey is a key for gossip: drawn, or of a file.
+// newKey reads a gossip key from the named file, or generates one if the name is empty.
 func newKey(from string) ([]byte, error) {
 	if from != "" {
 		return certs.ReadKey(from)

@@ -16,15 +16,14 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// checker compares what the data directory of a node that is not running holds:
-// records, postings and the search index. It changes nothing.
-// Keys are nil for a directory in the clear.
+// checker verifies that the records, postings and search index in a stopped node's data directory agree. It modifies
+// nothing. keys is nil for an unencrypted directory.
 type checker func(ctx context.Context, data string, keys *sealed.Keyring) (checkReport, error)
 
-// checkReport is what a check saw.
+// checkReport is the result of an offline check.
 type checkReport struct {
 	Shards, Records, Postings, Documents int64
-	// Findings are disagreements, one line each, without anything about a person.
+	// Findings describes each inconsistency in one line, without patient data.
 	Findings []string
 }
 
@@ -52,7 +51,7 @@ func checkCommand(p *program) *cobra.Command {
 		}
 		fmt.Fprintf(p.stdout, "checked %d shards, %d records, %d postings, %d indexed documents: %d findings\n",
 			report.Shards, report.Records, report.Postings, report.Documents, len(report.Findings))
-		if len(report.Findings) > 0 { // with a status of their own, so that a script tells them from a check that failed
+		if len(report.Findings) > 0 { // a separate exit status distinguishes findings from a failure to check
 			return &statusError{exitFindings, fmt.Errorf("check: %d findings", len(report.Findings))}
 		}
 		return nil
@@ -60,13 +59,14 @@ func checkCommand(p *program) *cobra.Command {
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")
 	cmd.Flags().BoolVar(&restrictions, "ended-restrictions", false, "instead list by NHS number who was restricted once and is not now")
 	source.flags(cmd.Flags())
-	// An error only when the flag does not exist, which the line above rules out.
+	// This fails only for an undefined flag.
 	_ = cmd.MarkFlagRequired("data")
 	return cmd
 }
 
-// listEndedRestrictions prints a line for each person who was restricted once and is not now: the NHS number, since when, and
-// whether a load said so. Only the operator can tell whether it was meant. The numbers go to out alone.
+// listEndedRestrictions prints a line for each patient whose restriction has ended: the NHS number, the date, and
+// whether a load lifted it explicitly. Only the operator can decide whether that was intended. NHS numbers are written
+// only to out.
 func listEndedRestrictions(ctx context.Context, out io.Writer, data string, keys *sealed.Keyring) error {
 	listed := 0
 	err := cluster.ReadReplicas(data, keys, func(view *storage.View, shard *storage.Shard) error {

@@ -41,7 +41,7 @@ admin addresses of several: the first that answers is taken.`
 	return cmd
 }
 
-// calling makes a command of a function that makes calls.
+// calling adapts run to cobra. It connects to the admin API first and prefixes errors with the command's name.
 func (c *clusterCommand) calling(run func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return failing(func(cmd *cobra.Command, args []string) error {
 		var err error
@@ -60,7 +60,7 @@ func (c *clusterCommand) calling(run func(ctx context.Context, args []string) er
 	})
 }
 
-// print prints a value as JSON, or its text for people.
+// print prints value if --json is set, and text otherwise.
 func (c *clusterCommand) print(value any, text string) error {
 	if !c.json {
 		_, err := fmt.Fprintln(c.stdout, strings.TrimSuffix(text, "\n"))
@@ -172,7 +172,7 @@ until others of its voters come back, and what only the lost ones had is gone.`,
 		Args: cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		if body.Lost {
-			// What the end of the node costs may be too much to go on without force.
+			// Show the consequences first, and require --force if a shard would lose its quorum.
 			s, err := c.client.status(ctx)
 			if err != nil {
 				return nil, err
@@ -236,13 +236,12 @@ func (c *clusterCommand) transferCommand() *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVar(&body.To, "to", "", "node that shall lead")
-	// An error only when the flag does not exist, which the line above rules out.
+	// This fails only for an undefined flag.
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
 }
 
-// shardArg reads an argument. What is wrong with it is not repeated: it may be an NHS
-// number at the wrong place.
+// shardArg parses a shard ID. The error omits the argument, which may be a misplaced NHS number.
 func shardArg(text string) (placement.ShardID, error) {
 	id, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
@@ -258,7 +257,7 @@ func (c *clusterCommand) postNode(ctx context.Context, id, verb string, body any
 	return c.post(ctx, "nodes/"+id+"/"+verb, body)
 }
 
-// post makes a call that changes something and prints what was done.
+// post sends a POST request and prints the confirmation.
 func (c *clusterCommand) post(ctx context.Context, path string, body any) error {
 	var answer callDone
 	if err := c.client.call(ctx, http.MethodPost, path, body, &answer); err != nil {
@@ -277,7 +276,7 @@ The NHS number is read from standard input, where no process list or shell histo
 shows it. The answer does not repeat it.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return errors.New("the NHS number comes on standard input") // and is not repeated
+				return errors.New("the NHS number comes on standard input") // do not echo the argument
 			}
 			return nil
 		},
@@ -311,10 +310,10 @@ shard that could not be compared, because a replica is away say, ends it with st
 	}
 }
 
-// comparisonReport collects what a comparison tells and prints it as it comes.
+// comparisonReport accumulates the results of a replica comparison and prints them as they arrive.
 type comparisonReport struct {
 	command *clusterCommand
-	// shards has the last line of each shard; seen, the findings that were printed.
+	// shards holds the latest result for each shard, and seen holds the findings already printed.
 	shards  map[placement.ShardID]comparisonLine
 	seen    map[string]bool
 	printed time.Time
@@ -323,7 +322,7 @@ type comparisonReport struct {
 func (r *comparisonReport) add(line comparisonLine) {
 	r.shards[line.Shard] = line
 	if r.command.json {
-		_ = json.NewEncoder(r.command.stdout).Encode(line) // nobody to tell
+		_ = json.NewEncoder(r.command.stdout).Encode(line) // best effort
 	}
 	for _, finding := range line.Differ {
 		finding = fmt.Sprintf("shard %d at %d: %s", line.Shard, line.At, finding)
@@ -346,8 +345,8 @@ func (r *comparisonReport) add(line comparisonLine) {
 	}
 }
 
-// result prints the totals and says how the command ends. Findings weigh more than
-// shards that were not compared, or than a comparison that broke off.
+// result prints the totals and returns the command's error. Findings take precedence over skipped shards and over an
+// interrupted comparison.
 func (r *comparisonReport) result(broke error) error {
 	replicas, slots, failed := 0, 0, 0
 	for _, line := range r.shards {

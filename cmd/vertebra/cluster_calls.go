@@ -23,15 +23,15 @@ import (
 )
 
 const (
-	// maxClusterBytes bounds the body of an operator's call.
+	// maxClusterBytes limits the size of an admin request body.
 	maxClusterBytes = 4 << 10
-	// clusterCallTimeout bounds every call but the comparison, which takes what it takes.
+	// clusterCallTimeout applies to every request except the replica comparison, which has no time limit.
 	clusterCallTimeout = 30 * time.Second
-	// maxDiffer bounds the disagreements that one line of a comparison carries.
+	// maxDiffer limits the number of differences in one comparison result.
 	maxDiffer = 100
 )
 
-// clusterCalls serves the operator's calls on the cluster, JSON over HTTP:
+// clusterCalls serves the cluster admin API as JSON over HTTP:
 //
 //	GET  /cluster/v1/status
 //	POST /cluster/v1/explain              {"subject": "..."}
@@ -40,29 +40,29 @@ const (
 //	POST /cluster/v1/nodes/{id}/remove    {"lost": true, "force": true}
 //	POST /cluster/v1/shards/{id}/move     {"from": "n1", "to": "n4"}
 //	POST /cluster/v1/shards/{id}/transfer {"to": "n2"}
-//	POST /cluster/v1/reload               {}   of this node alone
+//	POST /cluster/v1/reload               {}   affects only this node
 //	POST /cluster/v1/shards/{id}/split    {}
 //	POST /cluster/v1/shards/{id}/merge    {"with": 4}
 //	POST /cluster/v1/auto-split           {"on": true}
 //	POST /cluster/v1/replicas             {"replicas": 5, "force": false}
-//	POST /cluster/v1/check                {}   a line of JSON for each comparison
+//	POST /cluster/v1/check                {}   streams one JSON line per comparison
 //
-// An error is {"error", "code"} with 400, 404, 409 or 503. The subject is in the body,
-// because paths are logged by whatever is between. Nobody is asked who they are:
-// reaching the admin port, with a certificate where it asks for one, is the right to use it.
+// Errors have the form {"error", "code"} and status 400, 404, 409 or 503. The subject is sent in the body because
+// proxies log paths. The handlers do not authenticate: any client that can connect to the admin port, with a
+// certificate if one is required, is authorised.
 type clusterCalls struct {
 	log *slog.Logger
-	// ready says why the node cannot be asked yet.
+	// ready returns the reason why the node is not ready.
 	ready func() error
-	// operator is nil until the node can be asked.
+	// operator is nil until a node is attached.
 	operator atomic.Pointer[clusterOperator]
 	// reloader is nil until the node has started.
 	reloader atomic.Pointer[reloader]
-	// comparing keeps comparisons from running beside each other: each reads all there is.
+	// comparing prevents concurrent comparisons, each of which reads all data.
 	comparing atomic.Bool
 }
 
-// attach makes the calls reach a node.
+// attach starts routing requests to node.
 func (c *clusterCalls) attach(node clusterOperator) { c.operator.Store(&node) }
 
 func (c *clusterCalls) handler() http.Handler {
@@ -87,7 +87,7 @@ func (c *clusterCalls) route(mux routes) {
 	mux.HandleFunc("POST /cluster/v1/check", c.check)
 }
 
-// callDone is the answer to a call that has nothing to tell but that it was done.
+// callDone is the response to a request that returns only a confirmation.
 type callDone struct {
 	Done string `json:"done"`
 }
@@ -99,8 +99,8 @@ func explainCall(ctx context.Context, o clusterOperator, r *http.Request) (any, 
 	if err := readCall(r, &body); err != nil {
 		return nil, err
 	}
-	// A subject of the control group, or an NHS number as people write it. A number with a wrong digit is refused: it has a
-	// slot like any other text, and its route would be another command's. The error does not repeat it.
+	// Accept a control group subject or an NHS number in any common format. Reject a wrong check digit, because a
+	// mistyped number would still map to a slot and give a misleading route. The error omits the number.
 	if strings.HasPrefix(body.Subject, record.ControlPrefix) && len(body.Subject) <= record.MaxSubjectBytes {
 		return o.Explain(ctx, record.Subject(body.Subject))
 	}
@@ -111,7 +111,7 @@ func explainCall(ctx context.Context, o clusterOperator, r *http.Request) (any, 
 	return o.Explain(ctx, record.Subject(number))
 }
 
-// nodeCall is a call that does one thing to a node.
+// nodeCall returns a handler that applies do to the node named in the path.
 func nodeCall(done string, do func(o clusterOperator, ctx context.Context, id string) error) func(context.Context, clusterOperator, *http.Request) (any, error) {
 	return func(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
 		id, err := nodeOfCall(r, &struct{}{})
@@ -122,9 +122,8 @@ func nodeCall(done string, do func(o clusterOperator, ctx context.Context, id st
 	}
 }
 
-// removeCall does not let a node go whose end would stop a shard, unless told so in as
-// many words. Whoever asks sees the losses first; between seeing and asking another
-// node may have died.
+// removeCall removes a node, unless that would cost a shard its quorum and force is not set. The command makes the same
+// check, but another node may have failed since then.
 func removeCall(ctx context.Context, o clusterOperator, r *http.Request) (any, error) {
 	var body struct {
 		Lost  bool `json:"lost"`
@@ -146,7 +145,7 @@ func removeCall(ctx context.Context, o clusterOperator, r *http.Request) (any, e
 	return callDone{id + " is removed"}, o.RemoveNode(ctx, id, body.Lost)
 }
 
-// stops says which shards the end of a node would stop, or "".
+// stops describes the shards that would lose their quorum without node, or returns "" if there are none.
 func stops(status placement.Status, node string) string {
 	var lines []string
 	for _, loss := range status.Losses(node) {
@@ -201,8 +200,8 @@ func shardOfCall(r *http.Request, body any) (placement.ShardID, error) {
 	return placement.ShardID(id), readCall(r, body)
 }
 
-// readCall reads the one JSON object of a call; no body at all is an empty one. A
-// member that is not known is an error: what a typing error meant may be "lost".
+// readCall decodes the request body, treating an empty body as an empty object. It rejects unknown fields, so that a
+// misspelt "lost" is not ignored.
 func readCall(r *http.Request, into any) error {
 	decoder := json.NewDecoder(r.Body)
 	decoder.DisallowUnknownFields()
@@ -210,14 +209,14 @@ func readCall(r *http.Request, into any) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
-	// The decoder's own words are not passed on: they quote what was sent.
+	// The decoder's error is dropped because it quotes the request.
 	if err != nil || decoder.More() {
 		return badCall("the body is not the JSON object of this call")
 	}
 	return nil
 }
 
-// call makes a handler of a call that answers with one value.
+// call adapts a function that returns one value to an HTTP handler.
 func (c *clusterCalls) call(do func(context.Context, clusterOperator, *http.Request) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), clusterCallTimeout)
@@ -237,7 +236,7 @@ func (c *clusterCalls) call(do func(context.Context, clusterOperator, *http.Requ
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		_ = json.NewEncoder(w).Encode(answer) // an operator who has gone needs no answer
+		_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 	})
 }
 
@@ -249,8 +248,8 @@ func (c *clusterCalls) reached() (clusterOperator, error) {
 	return *operator, nil
 }
 
-// check streams a comparison. Each line has its own deadline: the port's is for answers
-// that are over in minutes.
+// check streams a replica comparison. It renews the write deadline for each line, because a comparison can outlast the
+// server's write timeout.
 func (c *clusterCalls) check(w http.ResponseWriter, r *http.Request) {
 	operator, err := c.reached()
 	if err == nil && !c.comparing.CompareAndSwap(false, true) {
@@ -266,11 +265,11 @@ func (c *clusterCalls) check(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("Cache-Control", "no-store")
 	stream := http.NewResponseController(w)
-	_ = stream.Flush() // the operator sees that it has begun
+	_ = stream.Flush() // send the headers now, so that the client knows the check has started
 	write := func(line comparisonLine) {
 		err := errors.Join(stream.SetWriteDeadline(time.Now().Add(clusterCallTimeout)), json.NewEncoder(w).Encode(line), stream.Flush())
 		if err != nil {
-			cancel(err) // nobody listens any more
+			cancel(err) // the client has disconnected
 		}
 	}
 	err = c.compare(ctx, operator, write)
@@ -281,8 +280,8 @@ func (c *clusterCalls) check(w http.ResponseWriter, r *http.Request) {
 	write(last)
 }
 
-// compare lets the next comparison begin before the last line of this one is written:
-// whoever reads that line may ask for another at once.
+// compare runs the comparison. It clears c.comparing before the caller writes the final line, because the client may
+// start another comparison as soon as it reads that line.
 func (c *clusterCalls) compare(ctx context.Context, operator clusterOperator, write func(comparisonLine)) error {
 	defer c.comparing.Store(false)
 	return operator.CompareReplicas(ctx, func(now cluster.Comparison) {
@@ -294,7 +293,7 @@ func (c *clusterCalls) compare(ctx context.Context, operator clusterOperator, wr
 	})
 }
 
-// The codes of errors, for scripts.
+// Machine-readable error codes.
 const (
 	codeBad         = "bad-request"
 	codeNoNode      = "no-such-node"
@@ -305,7 +304,7 @@ const (
 	codeUnknown     = "outcome-unknown"
 )
 
-// callError is an error as it is answered.
+// callError is an error response of the admin API.
 type callError struct {
 	Status int    `json:"-"`
 	Code   string `json:"code"`
@@ -317,8 +316,7 @@ func (e *callError) Error() string { return e.Text }
 
 func badCall(text string) error { return &callError{http.StatusBadRequest, codeBad, text} }
 
-// answered is the one table from errors to answers. What is in no row is the cluster
-// that cannot, and not the operator who may not: an operator tries again.
+// answered converts an error to its response. Unrecognised errors become 503, so that the operator retries.
 func answered(err error) *callError {
 	var known *callError
 	switch {
@@ -348,48 +346,44 @@ func writeCallError(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(answer.Status)
-	_ = json.NewEncoder(w).Encode(answer) // an operator who has gone needs no answer
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 }
 
-// clusterOperator is the cluster as its operators have it: a node that is up.
-// Every method may be called from any goroutine and on any node, ends with its
-// context, and fails with a cluster.RefusedError or one of the errors below where the
-// operator is wrong, and with one of the cluster's where the cluster cannot now.
+// clusterOperator is the part of a running node that the admin API uses. Its methods work on any node, are safe for
+// concurrent use, and return when their context is done. An invalid request fails with cluster.RefusedError,
+// cluster.ErrNoSuchNode or cluster.ErrNoSuchShard; other errors are temporary.
 type clusterOperator interface {
-	// Status says how everything stands, as far as this node knows it. It needs no majority:
-	// it is asked most when there is none.
+	// Status returns this node's view of the cluster. It works without a quorum, which is when it is needed most.
 	Status(ctx context.Context) (placement.Status, error)
-	// Explain says where a subject is held and how calls at this node get there.
+	// Explain returns a subject's shard and the route that requests take to it from this node.
 	Explain(ctx context.Context, subject record.Subject) (placement.Route, error)
 	// AddNode makes a joining or draining node active.
 	AddNode(ctx context.Context, id string) error
-	// DrainNode has others take what a node holds.
+	// DrainNode starts moving all replicas off a node.
 	DrainNode(ctx context.Context, id string) error
-	// RemoveNode ends a node: one that is drained and holds nothing, or, with lost, one that
-	// does not answer.
+	// RemoveNode removes a fully drained node or, if lost is true, an unreachable one.
 	RemoveNode(ctx context.Context, id string, lost bool) error
-	// MoveReplica begins a move. An empty to only takes the replica away, an empty from only
-	// adds one.
+	// MoveReplica starts a move. If to is empty it only removes a replica; if from is empty it only adds one.
 	MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (placement.Move, error)
-	// TransferLeader has a voter lead the shard.
+	// TransferLeader transfers the shard's leadership to another voter.
 	TransferLeader(ctx context.Context, shard placement.ShardID, to string) error
-	// Preview says what a change would lead to, or why it would be refused. It changes nothing.
+	// Preview returns the expected result of a change, or the reason for rejecting it, without making the change.
 	Preview(intent placement.Intent) (placement.Outlook, error)
-	// SplitShard begins to split a shard.
+	// SplitShard starts splitting a shard.
 	SplitShard(ctx context.Context, shard placement.ShardID) (placement.Split, error)
-	// MergeShards begins to merge two neighbours.
+	// MergeShards starts merging two adjacent shards.
 	MergeShards(ctx context.Context, a, b placement.ShardID) (placement.Merge, error)
-	// SetAutoSplit says whether shards are split as soon as that is due.
+	// SetAutoSplit enables or disables automatic splits.
 	SetAutoSplit(ctx context.Context, on bool) error
-	// SetReplicas says how many voters each shard shall have; one takes force.
+	// SetReplicas sets the number of voters per shard. A single voter requires force.
 	SetReplicas(ctx context.Context, voters int, force bool) error
-	// CompareReplicas compares the replicas of every shard at one log index each. It reports
-	// each shard as it goes on, one call of report at a time.
+	// CompareReplicas compares each shard's replicas at a common log index. It passes progress to report, which is
+	// never called concurrently.
 	CompareReplicas(ctx context.Context, report func(cluster.Comparison)) error
 }
 
-// comparisonLine is a comparison as it travels, one line of JSON each. The last line is
-// of no shard: End, with the Error that it ended early with, if any.
+// comparisonLine is one JSON line in the response to a comparison. The final line has only End set, plus Error if the
+// comparison stopped early.
 type comparisonLine struct {
 	Shard    placement.ShardID  `json:"shard"`
 	At       uint64             `json:"at,omitempty"`

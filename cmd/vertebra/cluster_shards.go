@@ -12,20 +12,20 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// The commands and calls that change how many shards and replicas there are.
+// This file has the commands and handlers that change the number of shards and replicas.
 
-// replicasRequest is the body of the call that sets the number of replicas.
+// replicasRequest is the body of POST /cluster/v1/replicas.
 type replicasRequest struct {
 	Replicas int  `json:"replicas"`
 	Force    bool `json:"force"`
 }
 
-// autoSplitRequest is the body of the call that turns automatic splits on or off.
+// autoSplitRequest is the body of POST /cluster/v1/auto-split.
 type autoSplitRequest struct {
 	On bool `json:"on"`
 }
 
-// mergeRequest is the body of the call that merges a shard with a neighbour.
+// mergeRequest is the body of POST /cluster/v1/shards/{id}/merge.
 type mergeRequest struct {
 	With *placement.ShardID `json:"with"`
 }
@@ -141,7 +141,7 @@ A merge is not cancelled, but split undoes it. It goes on through restarts and c
 		return func(s placement.Status) outlook {
 			for _, merge := range merges {
 				_, ends := s.Shard(merge.Shard)
-				if _, into := s.Shard(merge.Into); !ends || !into { // a recovery may have turned it round
+				if _, into := s.Shard(merge.Into); !ends || !into { // a recovery may have reversed the direction
 					continue
 				}
 				now := outlook{text: fmt.Sprintf("shard %d is being merged", merge.Shard)}
@@ -157,7 +157,7 @@ A merge is not cancelled, but split undoes it. It goes on through restarts and c
 	})
 }
 
-// shardArgs reads the numbers of shards, all before anything is begun.
+// shardArgs parses all shard IDs up front, so that an invalid one is reported before any change starts.
 func shardArgs(args []string) (shards []placement.ShardID, err error) {
 	shards = make([]placement.ShardID, len(args))
 	for i, arg := range args {
@@ -168,7 +168,7 @@ func shardArgs(args []string) (shards []placement.ShardID, err error) {
 	return shards, nil
 }
 
-// shardsNow says how many data shards a cluster has.
+// shardsNow describes the number of data shards.
 func shardsNow(s placement.Status) string {
 	if len(s.Shards) == 2 {
 		return "the cluster has 1 shard beside the control group"

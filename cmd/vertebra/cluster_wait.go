@@ -16,25 +16,23 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// stuckLooks is how many looks in a row must find no way on before a wait gives up. One
-// is not enough: a node that is asked may not have heard yet what was begun at another,
-// and between two steps of a plan nothing may be under way.
+// stuckLooks is the number of consecutive polls that must find an operation blocked before --wait fails. One is not
+// enough: the polled node may not know of the operation yet, and nothing may be in progress between two of its steps.
 const stuckLooks = 10
 
-// outlook is what a wait sees of its goal in a status.
+// outlook is the progress of an operation, as derived from the cluster status.
 type outlook struct {
-	// text is how far it is, one line; "" while the node that is asked has not heard of it.
+	// text describes the progress in one line. It is empty if the polled node does not know of the operation yet.
 	text string
 	done bool
-	// stuck is why it does not get any further as things stand, or "".
+	// If set, stuck is the reason why the operation is blocked.
 	stuck string
 }
 
-// goal says how far what was asked for is.
+// goal derives the progress of an operation from the cluster status.
 type goal func(placement.Status) outlook
 
-// waiting adds --wait to a command that begins something: begin begins it, and the goal
-// is when it is done.
+// waiting adds --wait to a command. begin starts the operation and returns the goal to wait for.
 func (c *clusterCommand) waiting(cmd *cobra.Command, begin func(ctx context.Context, args []string) (goal, error)) *cobra.Command {
 	wait := false
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it is done; fail when it cannot be")
@@ -50,8 +48,8 @@ func (c *clusterCommand) waiting(cmd *cobra.Command, begin func(ctx context.Cont
 	return cmd
 }
 
-// waitFor looks until the goal is reached, with a line on standard error whenever
-// something changed. Giving up changes nothing: what was begun goes on.
+// waitFor polls until the goal is reached, printing each change in progress to standard error. The operation continues
+// even if waitFor returns an error.
 func (c *clusterCommand) waitFor(ctx context.Context, reached goal) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -64,7 +62,7 @@ func (c *clusterCommand) waitFor(ctx context.Context, reached goal) error {
 		case err != nil:
 			now = outlook{text: "no answer: " + err.Error()} // the node may be restarting
 		case len(s.Shards) == 0:
-			now = outlook{text: s.From + " has restarted, and knows nothing yet"} // and not: no shard names who is removed
+			now = outlook{text: s.From + " has restarted, and knows nothing yet"} // an empty status must not count as success
 		default:
 			now = reached(s)
 		}
@@ -98,7 +96,7 @@ func (c *clusterCommand) gaveUp(ctx context.Context, last outlook) error {
 	return fmt.Errorf("%s; it goes on without this command. Last seen: %s", reason, cmp.Or(last.text, last.stuck))
 }
 
-// sleep returns false when the context ends first.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -110,7 +108,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// drained: the node leads and holds nothing that others need, and is rid of what it had.
+// drained returns a goal that is reached when the node has no replicas, leaderships or moves left.
 func drained(id string) goal {
 	return func(s placement.Status) outlook {
 		n, known := s.Node(id)
@@ -125,7 +123,7 @@ func drained(id string) goal {
 	}
 }
 
-// removed: no shard names the node any more.
+// removed returns a goal that is reached when the node is no longer a member of any shard.
 func removed(id string) goal {
 	return func(s placement.Status) outlook {
 		n, known := s.Node(id)
@@ -144,7 +142,7 @@ func removed(id string) goal {
 	}
 }
 
-// added: the node is active, and nothing more comes its way or anybody's.
+// added returns a goal that is reached when the node is active and rebalancing has finished.
 func added(id string) goal {
 	return func(s placement.Status) outlook {
 		n, known := s.Node(id)
@@ -159,9 +157,9 @@ func added(id string) goal {
 	}
 }
 
-// moved: the move is over, and raft has the replicas as it was to make them.
+// moved returns a goal that is reached when the move has ended and the raft configuration reflects it.
 func moved(m placement.Move) goal {
-	var first *placement.ShardStatus // at the first look
+	var first *placement.ShardStatus // the shard at the first poll
 	return func(s placement.Status) outlook {
 		shard, _ := s.Shard(m.Shard)
 		if first == nil {
@@ -180,7 +178,8 @@ func moved(m placement.Move) goal {
 		if roleOf(shard, m.Add.Node) == m.As && (roleOf(shard, m.Remove.Node) == "" || m.Demote && roleOf(shard, m.Remove.Node) == placement.Learner) {
 			return outlook{text: fmt.Sprintf("move %d of shard %d is done", m.ID, m.Shard), done: true}
 		}
-		// Placement gives the shard another one, and maybe there. The node that is asked may not have heard of the move.
+		// The planner replaces a removed replica, possibly on the same node. A newer configuration distinguishes that
+		// from a polled node that does not know of the move yet.
 		if m.Add == (placement.Server{}) && shard.Configured > first.Configured {
 			return outlook{text: fmt.Sprintf("move %d of shard %d is over, and %s has a replica again", m.ID, m.Shard, m.Remove.Node), done: true}
 		}
@@ -217,8 +216,8 @@ func movesOf(s placement.Status, id string) (moves []placement.MoveStatus) {
 	return moves
 }
 
-// relieving says how a node is relieved of what it has, and why it is not: nothing of it is on its way, and the plan says
-// that nothing can be. As long as that may change without an operator it is only waited for.
+// relieving returns the progress of moving replicas off a node. That is blocked if no move is in progress and the
+// status reports a problem that will not clear without an operator.
 func relieving(s placement.Status, id string, moves []placement.MoveStatus, text string) outlook {
 	if len(moves) > 0 {
 		return outlook{text: text}
@@ -257,9 +256,8 @@ func moving(moves []placement.MoveStatus) string {
 	return "; " + strings.Join(words, ", ")
 }
 
-// watchStatus shows the status until all is well, or the operator has seen enough,
-// which is no failure. A node that does not answer is asked again: it may be what the
-// operator is waiting for.
+// watchStatus prints the status repeatedly until the cluster is healthy and settled. An interrupt is not an error. It
+// keeps polling an unreachable node, because the operator may be waiting for that node.
 func (c *clusterCommand) watchStatus(ctx context.Context) error {
 	file, _ := c.stdout.(*os.File)
 	redraws := file != nil && term.IsTerminal(int(file.Fd()))
@@ -280,7 +278,7 @@ func (c *clusterCommand) watchStatus(ctx context.Context) error {
 		case c.json:
 			fmt.Fprint(c.stderr, text)
 		case redraws:
-			fmt.Fprint(c.stdout, "\x1b[H\x1b[2J"+text) // to the top, and clear
+			fmt.Fprint(c.stdout, "\x1b[H\x1b[2J"+text) // move the cursor home and clear the screen
 		case text != shown:
 			fmt.Fprintln(c.stdout, text)
 		}

@@ -18,21 +18,20 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// environPrefix begins every variable that is a setting.
+// environPrefix is the prefix of environment variables that hold settings.
 const environPrefix = "VERTEBRA_"
 
-// configFlag names the flag of the file; it is no setting itself.
+// configFlag is the flag that names the configuration file. It can be set only on the command line.
 const configFlag = "config"
 
-// mergeSettings merges defaults, the file, the variables and the flags, each over the
-// one before, into a struct whose koanf tags are the flags' names. unknown names the
-// VERTEBRA_* variables that are no setting of this command.
+// mergeSettings merges the defaults, the configuration file, the environment and the command line, in increasing order
+// of precedence, into a struct whose koanf tags are flag names. It returns the VERTEBRA_* variables that this command
+// does not recognise.
 //
-// The flags parse the texts of all three, so a setting means the same wherever it stands.
+// Every value is parsed by its flag, so the syntax is the same in all sources.
 //
-// An unknown key in the file is an error and an unknown variable is not: the file is
-// ours, but the environment is shared. Kubernetes sets VERTEBRA_PORT and more for a
-// service called vertebra, and other commands have settings of their own.
+// An unknown key in the file is an error. An unknown variable is not, because the environment is shared: Kubernetes
+// sets VERTEBRA_PORT for a service named vertebra, and other commands have their own settings.
 func mergeSettings(flags *pflag.FlagSet, environ []string, into any) (unknown []string, err error) {
 	given, err := readSettings(flags)
 	if err != nil {
@@ -64,15 +63,15 @@ func mergeSettings(flags *pflag.FlagSet, environ []string, into any) (unknown []
 	return unknown, nil
 }
 
-// given is a setting as a file or a variable has it: a text, or the members of a list.
+// given is an unparsed value, or list of values, from the configuration file or the environment.
 type given struct {
 	texts []string
 	list  bool
 	from  string
 }
 
-// set gives a flag its value. An empty number, duration or boolean is left at its default: it is a variable that a
-// script has not filled in.
+// set parses the value into flag. An empty number, duration or boolean keeps its default, because it usually comes from
+// an unset variable in a script.
 func (g given) set(flag *pflag.Flag) error {
 	slice, isList := flag.Value.(pflag.SliceValue)
 	refuse := func(format string, args ...any) error {
@@ -103,8 +102,8 @@ func (g given) set(flag *pflag.Flag) error {
 	return nil
 }
 
-// configured makes a command of what its settings describe and of what is done with that. Settings that
-// cannot be read, or describe nothing that can be run, are wrong use.
+// configured returns a cobra run function that loads the settings, validates and converts them with describe, and calls
+// run. Invalid settings are usage errors.
 func configured[S, C any](p *program, describe func(*S) (C, error), run func(context.Context, S, C) error) func(*cobra.Command, []string) error {
 	return failing(func(cmd *cobra.Command, _ []string) error {
 		var s S
@@ -119,7 +118,7 @@ func configured[S, C any](p *program, describe func(*S) (C, error), run func(con
 	})
 }
 
-// readSettings reads the YAML file of --config, when there is one. Values are texts: YAML would take 010 for eight.
+// readSettings reads the --config file, if any. It keeps values as text, because YAML would parse 010 as octal.
 func readSettings(flags *pflag.FlagSet) (map[string]given, error) {
 	all := map[string]given{}
 	flag := flags.Lookup(configFlag)
@@ -138,7 +137,7 @@ func readSettings(flags *pflag.FlagSet) (map[string]given, error) {
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		node := nodes[name]
 		if node.Kind == yaml.MappingNode && len(node.Content) > 0 {
-			name += "." + node.Content[0].Value // there are no settings within others
+			name += "." + node.Content[0].Value // settings are never nested, so this is reported as unknown
 		}
 		if !isSetting(flags, name) {
 			return nil, fmt.Errorf("--%s %s: unknown setting %q", configFlag, path, name)
@@ -152,7 +151,7 @@ func readSettings(flags *pflag.FlagSet) (map[string]given, error) {
 	return all, nil
 }
 
-// givenBy returns a value of the file; false for one that no setting can have.
+// givenBy converts a YAML node. It returns false unless the node is a scalar or a list of scalars.
 func givenBy(node *yaml.Node, path string) (given, bool) {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
@@ -178,7 +177,8 @@ func givenBy(node *yaml.Node, path string) (given, bool) {
 	return value, true
 }
 
-// readEnviron puts the VERTEBRA_* variables over what the file says: VERTEBRA_NODE_ID is node-id.
+// readEnviron adds the VERTEBRA_* variables to over, replacing values from the file. For example, VERTEBRA_NODE_ID sets
+// node-id.
 func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]given) (unknown []string) {
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
@@ -206,7 +206,7 @@ func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]given) 
 	return unknown
 }
 
-// typedOnly annotates a flag that is no setting: its variable is another command's.
+// typedOnly annotates a flag that is read only from the command line, because another command owns its variable.
 const typedOnly = "typed-only"
 
 func isSetting(flags *pflag.FlagSet, name string) bool {
@@ -218,7 +218,7 @@ func isSetting(flags *pflag.FlagSet, name string) bool {
 	return !typed
 }
 
-// decimal is the text of a whole number as people mean it: pflag takes 010 for eight.
+// decimal strips leading zeros from an integer, because pflag would parse 010 as octal.
 func decimal(kind, text string) string {
 	switch kind {
 	case "int", "int64", "uint64":
@@ -229,13 +229,13 @@ func decimal(kind, text string) string {
 	return text
 }
 
-// decimalValue is the value of a flag whose text goes through decimal.
+// decimalValue is a flag value that ignores leading zeros.
 type decimalValue struct{ pflag.Value }
 
 // Set implements pflag.Value.
 func (v decimalValue) Set(text string) error { return v.Value.Set(decimal(v.Type(), text)) }
 
-// inDecimal has the flags of a command, and of those below it, take whole numbers as decimal does.
+// inDecimal makes the integer flags of cmd and its subcommands ignore leading zeros.
 func inDecimal(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {

@@ -56,7 +56,7 @@ type doubtedDeath struct {
 	} `json:"doubts"`
 }
 
-// run requests one page after another and prints each as it arrives. If it stops early, it says how to continue.
+// run requests one page after another and prints each as it arrives. If it stops early, it prints how to continue.
 func (r *deathReview) run(ctx context.Context, _ []string) error {
 	if r.limit < 0 {
 		return misuse(&settingError{"limit", "must not be negative"})

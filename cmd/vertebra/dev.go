@@ -20,12 +20,11 @@ import (
 	"vertebra/cmd/vertebra/peoplefile"
 )
 
-// devShards is small because every active group makes raft rounds smaller (FACTS.md:
-// one or two for a couple of cores).
+// devShards is small because more raft groups mean smaller batches. One or two shards suit a couple of cores.
 const devShards = 2
 
-// devVoters is how many copies of a shard the sandbox keeps, as a real cluster does: with
-// more nodes than that some have to ask others.
+// devVoters is the sandbox's replication factor, the same as in production. With more nodes than this, some requests
+// are forwarded.
 const devVoters = 3
 
 func devCommand(p *program) *cobra.Command {
@@ -67,8 +66,8 @@ func devCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// nodeOf is the settings of the k-th node of the sandbox, counted from 0: it listens
-// at the given ports plus k. A sandbox of one node has the data directory to itself.
+// nodeOf returns the settings of sandbox node k, counting from 0, which listens on the configured ports plus k. If
+// there are several nodes, each uses a subdirectory of the data directory.
 func (s settings) nodeOf(k int) (settings, error) {
 	s.NodeID, s.DataCentre = fmt.Sprintf("n%d", k+1), fmt.Sprintf("dc%d", k+1)
 	s.Peer, s.Gossip = "127.0.0.1:0", "127.0.0.1:0"
@@ -87,16 +86,14 @@ func (s settings) nodeOf(k int) (settings, error) {
 	return s, nil
 }
 
-// fillDev puts the sandbox's people in through the same door as everybody's: the
-// locator's stream, at the node's own port.
+// fill loads the sandbox's patients through the node's gRPC port, as any other client would.
 func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 	if s.Patients == 0 && s.Load == "" {
 		return nil
 	}
 	into := loadSettings{GRPC: node.grpcAddress, Batch: 256, InFlight: 8}
 	if s.Access == accessStrict {
-		// A sandbox that wants tokens is filled with one that no client learns. It does not expire: the clock of a
-		// sandbox may be anywhere.
+		// In strict mode the load uses a private token. It has no expiry, because a sandbox's clock can be moved.
 		token, err := access.NewToken(rand.Reader)
 		if err != nil {
 			return err
@@ -147,11 +144,11 @@ func seedFixtures(ctx context.Context, address string) error {
 	return err
 }
 
-// madeUpFile is where a sandbox that keeps its data has how many made-up people it was given, and of
-// which seed. When it is started again they are not loaded over what has been changed since.
+// madeUpFile records the count and seed of the synthetic patients in a persistent sandbox, so that a restart does not
+// overwrite later changes to them.
 const madeUpFile = "made-up"
 
-// fillWithMadeUp loads the seed's first people as they are made, but for those who were loaded before.
+// fillWithMadeUp generates and loads the synthetic patients that have not been loaded before.
 func (p *program) fillWithMadeUp(ctx context.Context, s settings, into loadSettings) error {
 	var had int
 	var of uint64

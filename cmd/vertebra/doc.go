@@ -1,19 +1,16 @@
-// Command vertebra is the one binary: a node (serve), a sandbox (dev), and the tools around
-// them.
+// Command vertebra runs a cluster node (serve), a sandbox (dev), and the tools for operating them.
 //
-// The contract of this package:
+// All subcommands follow these conventions:
 //
-//   - Settings come from flags, then VERTEBRA_* variables, then the file of --config, then
-//     defaults. The first that has one wins. All mistakes are reported at once, each by the
-//     name of its setting.
-//   - SIGTERM and SIGINT end a node in order, with status 0, in under five seconds. A
-//     second one ends it at once.
-//   - Exit status: 0 done, 1 failed, 2 wrong use, 3 done but with lines left out (load) or
-//     findings (check, bench).
-//   - Standard output has what was asked for; logs and progress go to standard error.
-//     Neither ever has an NHS number, except where the sandbox prints made-up people to
-//     try.
+//   - Flags take precedence over VERTEBRA_* variables, then the --config file, then defaults. All invalid settings are
+//     reported together, by name.
+//   - SIGTERM or SIGINT shuts a node down gracefully with status 0, within five seconds on a healthy disk. A second
+//     signal kills it.
+//   - The exit status is 0 for success, 1 for failure, 2 for a usage error, and 3 if the command completed with skipped
+//     lines (load) or findings (check, bench).
+//   - Results go to standard output; logs and progress go to standard error. NHS numbers appear only in results that
+//     are about patients, never in logs.
 //
-// Commands are thin: loading is in bench/load, made-up people in bench/people. startNode
-// wires a node, for dev, serve and every test.
+// The commands are thin: bench/load implements loading, and bench/people generates synthetic patients. startNode
+// assembles a node for dev, serve and the tests.
 package main

@@ -34,7 +34,7 @@ func eventsCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// eventsCall is a command that makes one call.
+// eventsCall returns a command that sends one request to the events admin API. print may be nil.
 func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path string, request func(args []string) (api.EventsRequest, error), print func(api.EventsAnswer) error) *cobra.Command {
 	return command(use, short, args, func(ctx context.Context, args []string) error {
 		r, err := request(args)

@@ -17,46 +17,45 @@ import (
 	"vertebra/lab/wan"
 )
 
-// fleet is the nodes of a sandbox, with what can go wrong with them.
+// fleet runs the nodes of a sandbox and injects faults into them.
 type fleet struct {
 	program *program
 	log     *slog.Logger
-	// group runs the nodes: one that fails, and was not stopped, ends all.
+	// group runs the nodes. If one fails unexpectedly, all of them stop.
 	group *errgroup.Group
 	ctx   context.Context
-	// found is closed when the first node gossips.
+	// found is closed when the first node's gossip address is known.
 	found chan struct{}
 	nodes []*fleetNode
 
 	mu sync.Mutex
-	// file is what is between the nodes when none is isolated.
+	// file holds the network conditions that apply when no node is isolated.
 	file    wan.File
-	network *wan.Network // nil in a sandbox of one
+	network *wan.Network // nil in a single-node sandbox
 }
 
-// fleetNode is one node: running, or stopped for a while.
+// fleetNode is a sandbox node, which may be running or stopped.
 type fleetNode struct {
-	// disk outlives the process that a node is, as a disk does.
+	// disk keeps its injected faults across restarts of the node.
 	disk *labdisk.Disk
 
-	// The fleet's lock is held for what follows.
+	// The fields below are guarded by fleet.mu.
 	settings settings
-	gossip   string // where it gossips; empty until it does
+	gossip   string // gossip address; empty until known
 	isolated bool
-	cancel   context.CancelFunc // nil: stopped
-	done     chan struct{}      // closed when a run has ended
+	cancel   context.CancelFunc // nil while stopped
+	done     chan struct{}      // closed when the current run ends
 }
 
-// run runs the sandbox's nodes, each in a data centre of its own, until the
-// context ends or one of them fails, which ends all. The first fills the sandbox and
-// says what to try, once the others are ready too.
+// run runs the nodes, each in its own data centre, until ctx is done or one of them fails. Once all are ready, it loads
+// the patients through the first node and prints example requests.
 func (f *fleet) run(ctx context.Context, s settings) error {
 	f.group, f.ctx = errgroup.WithContext(ctx)
-	f.group.Go(func() error { <-f.ctx.Done(); return nil }) // all may be stopped and none have ended
+	f.group.Go(func() error { <-f.ctx.Done(); return nil }) // keep running even if every node is stopped
 	f.group.Go(func() error { return f.follow(f.ctx, s) })
 	var others sync.WaitGroup
 	others.Add(len(f.nodes) - 1)
-	also := make([]string, len(f.nodes)-1) // where the others answer
+	also := make([]string, len(f.nodes)-1) // URLs of the other nodes
 	f.start(f.nodes[0], func(ctx context.Context, running *running, admin *adminServer) error {
 		all := make(chan struct{})
 		go func() { others.Wait(); close(all) }()
@@ -75,7 +74,7 @@ func (f *fleet) run(ctx context.Context, s settings) error {
 			ready()
 			return nil
 		})
-		f.group.Go(func() error { // a node that is stopped at once keeps nobody waiting
+		f.group.Go(func() error { // do not wait for a node that stops before it is ready
 			<-ended
 			ready()
 			return nil
@@ -84,7 +83,7 @@ func (f *fleet) run(ctx context.Context, s settings) error {
 	return f.group.Wait()
 }
 
-// newFleet makes the nodes and what is between them; none runs yet.
+// newFleet configures the nodes and their simulated network without starting them.
 func newFleet(p *program, s settings, log *slog.Logger) (f *fleet, err error) {
 	f = &fleet{program: p, log: log, found: make(chan struct{})}
 	if s.Nodes > 1 {
@@ -103,7 +102,7 @@ func newFleet(p *program, s settings, log *slog.Logger) (f *fleet, err error) {
 		if s.Nodes > 1 {
 			n.settings.lab = lab{network: f.network, disk: n.disk}
 			n.settings.onPeers = func(peer, gossip string) {
-				// Noted so that the node can be started at the same addresses again.
+				// Remember the addresses for a restart.
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				n.settings.Peer, n.settings.Gossip = peer, gossip
@@ -118,8 +117,7 @@ func newFleet(p *program, s settings, log *slog.Logger) (f *fleet, err error) {
 	return f, nil
 }
 
-// follow takes over what a file of --wan says whenever it changes. One that is bad is
-// reported, and what it said before stands.
+// follow applies the --wan file whenever it changes. An invalid file is logged and ignored.
 func (f *fleet) follow(ctx context.Context, s settings) error {
 	if s.WAN == "" || isPreset(s.WAN) {
 		return nil
@@ -140,7 +138,7 @@ func (f *fleet) follow(ctx context.Context, s settings) error {
 
 func isPreset(name string) bool { return name == "uk" || name == "wide" }
 
-// fleetFile is what --wan says about the nodes of a sandbox.
+// fleetFile returns the network conditions that --wan selects for the sandbox's nodes.
 func fleetFile(s settings) (f wan.File, err error) {
 	nodes := map[string]wan.Place{}
 	var centres []string
@@ -159,14 +157,13 @@ func fleetFile(s settings) (f wan.File, err error) {
 	default:
 		f, err = readWAN(s.WAN)
 	}
-	// The nodes are this sandbox's own, whatever the file calls them; Check finds lines
-	// about others.
+	// Replace the file's nodes with the sandbox's. Check rejects entries that refer to any others.
 	f.Nodes = nodes
 	return f, errors.Join(err, f.Check())
 }
 
-// start runs a node until it is stopped; prepare is called when it is up. The channel
-// is closed when the run has ended.
+// start runs a node in the background and calls prepare once it is up. The returned channel is closed when the node has
+// stopped.
 func (f *fleet) start(n *fleetNode, prepare func(context.Context, *running, *adminServer) error) <-chan struct{} {
 	ctx, cancel := context.WithCancel(f.ctx)
 	f.mu.Lock()
@@ -181,25 +178,25 @@ func (f *fleet) start(n *fleetNode, prepare func(context.Context, *running, *adm
 			return notInterrupted(ctx, err)
 		}
 		log := f.log
-		if n != f.nodes[0] { // which has most to say
+		if n != f.nodes[0] { // the first node logs the most, so its lines stay unlabelled
 			log = log.With("node", n.settings.NodeID)
 		}
 		err = f.program.runNode(ctx, s, log, func(ctx context.Context, up *running, admin *adminServer) error {
-			f.mu.Lock() // the ports that it was given stay, for when it is started again
+			f.mu.Lock() // keep the assigned ports for a restart
 			n.settings.HTTP, n.settings.GRPC, n.settings.Admin = up.httpAddress, up.grpcAddress, admin.address()
 			f.mu.Unlock()
 			return prepare(ctx, up, admin)
 		})
 		if ctx.Err() != nil && f.ctx.Err() == nil {
-			return nil // it was stopped, perhaps before it was up
+			return nil // stopped deliberately, perhaps during startup
 		}
 		return err
 	})
 	return done
 }
 
-// settingsOf is how a node is to run now: it joins those that gossip. All but the
-// first wait until that one does.
+// settingsOf returns a node's settings, with the running nodes as its join list. Every node but the first waits for the
+// first node's gossip address.
 func (f *fleet) settingsOf(ctx context.Context, n *fleetNode) (settings, error) {
 	if n != f.nodes[0] {
 		select {
@@ -220,7 +217,7 @@ func (f *fleet) settingsOf(ctx context.Context, n *fleetNode) (settings, error) 
 	return s, nil
 }
 
-// fault makes something go wrong; by is the node that was asked to.
+// fault injects or clears a fault. by is the node that received the request.
 func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) error {
 	if len(f.nodes) == 1 {
 		return fmt.Errorf("%w: this sandbox is one node: start it with --nodes 3", sandbox.ErrFault)
@@ -238,7 +235,7 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 	case "isolate":
 		f.isolate(n, true)
 		select {
-		case <-time.After(cluster.LeaseGiven): // until then the node may still answer linearizable reads
+		case <-time.After(cluster.LeaseGiven): // until its leases expire, the node may still serve linearizable reads
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -259,7 +256,7 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 	return fmt.Errorf("%w: kind: unknown", sandbox.ErrFault)
 }
 
-// stop ends a node. One that is asked to stop itself answers first.
+// stop stops a node and waits for it. A node that is stopping itself cannot wait, because it must respond first.
 func (f *fleet) stop(ctx context.Context, n *fleetNode, itself bool) error {
 	f.mu.Lock()
 	cancel, done := n.cancel, n.done
@@ -284,7 +281,7 @@ func awaitEnd(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// startAgain starts a node that was stopped, and returns when it serves.
+// startAgain restarts a stopped node and waits until it is ready.
 func (f *fleet) startAgain(ctx context.Context, n *fleetNode) error {
 	f.mu.Lock()
 	runs, last := n.cancel != nil, n.done
@@ -303,7 +300,7 @@ func (f *fleet) startAgain(ctx context.Context, n *fleetNode) error {
 	return awaitEnd(ctx, up)
 }
 
-// isolate cuts a node off from all others, both ways, or heals that.
+// isolate partitions a node from all others in both directions, or heals the partition.
 func (f *fleet) isolate(n *fleetNode, cut bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -311,8 +308,7 @@ func (f *fleet) isolate(n *fleetNode, cut bool) {
 	f.change()
 }
 
-// change sets what is between the nodes: what the file says, and who is isolated. The
-// lock is held.
+// change applies f.file and the current partitions to the network. f.mu must be held.
 func (f *fleet) change() {
 	now := f.file
 	now.Cuts = slices.Clone(f.file.Cuts)

@@ -14,17 +14,16 @@ import (
 	"vertebra/bench/people"
 )
 
-// personMaker appends to line the i-th person of a seed, counted from 0, in the form
-// that load takes, without the newline.
+// personMaker appends the JSON of synthetic patient i, counting from 0, to line. It adds no newline.
 type personMaker func(i int, line []byte) []byte
 
-// maxPatients is how many people have a number of their own.
+// maxPatients is the number of distinct NHS numbers that the generator can assign.
 const maxPatients = people.MaxPeople
 
-// maxVaccinations bounds those of a made-up person.
+// maxVaccinations limits the vaccinations per synthetic patient.
 const maxVaccinations = 100
 
-// madeUpPeople returns what makes up the people of a seed.
+// madeUpPeople returns the generator of synthetic patients for a seed.
 func madeUpPeople(seed uint64) personMaker {
 	generator := people.New(seed)
 	return func(i int, line []byte) []byte { return generator.Person(i).AppendLine(line) }
@@ -70,7 +69,7 @@ func (p *program) writeTo(path string, write func(io.Writer) error) error {
 	return errors.Join(write(file), file.Close())
 }
 
-// writePeople writes the first count people, one a line.
+// writePeople writes the first count patients as NDJSON.
 func writePeople(ctx context.Context, w io.Writer, person personMaker, count int) error {
 	buffered := bufio.NewWriterSize(w, 1<<18)
 	var line []byte

@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// handshakes is a port for gRPC that can cut the connections which are not through their handshake. A gRPC server that
-// stops waits for those first, however long they may take, and only then has its other clients leave: a single
-// connection on which a client has said nothing yet would hold up the end of the node.
+// handshakes is a gRPC listener that can close connections whose handshake is incomplete. A stopping gRPC server waits
+// for all handshakes before it drains other clients, so one silent connection would delay the node's shutdown.
 type handshakes struct {
 	net.Listener
 
@@ -27,14 +26,14 @@ func (h *handshakes) Accept() (net.Conn, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.over {
-		_ = conn.Close() // gRPC finds that out
+		_ = conn.Close() // gRPC sees the failure on first use
 		return g, nil
 	}
 	h.under[g] = struct{}{}
 	return g, nil
 }
 
-// cut ends the handshakes that are under way, and all further ones.
+// cut aborts all current and future handshakes.
 func (h *handshakes) cut() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -51,14 +50,14 @@ func (h *handshakes) through(g *greeted) {
 	delete(h.under, g)
 }
 
-// greeted is a connection that gRPC has been given.
+// greeted is a connection that notifies its listener when the gRPC handshake ends.
 type greeted struct {
 	net.Conn
 	by *handshakes
 }
 
-// SetDeadline implements net.Conn. gRPC sets a deadline for the handshake and lifts it when that is over, whatever came of
-// it (grpc.Server.handleRawConn).
+// SetDeadline implements net.Conn. gRPC sets a deadline for the handshake and clears it afterwards, whether or not the
+// handshake succeeded (see grpc.Server.handleRawConn).
 func (g *greeted) SetDeadline(t time.Time) error {
 	if t.IsZero() {
 		g.by.through(g)

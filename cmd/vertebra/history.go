@@ -44,8 +44,8 @@ shows it. The answer is unfiltered: it is for operators, over the admin port.`
 	return cmd
 }
 
-// indentBundle prints a Bundle as json.Indent would, one entry in memory at a time. It returns an
-// error for one that is cut off.
+// indentBundle formats a Bundle like json.Indent, holding only one entry in memory at a time. It returns an error if
+// the Bundle is truncated.
 func indentBundle(out io.Writer, in io.Reader) error {
 	d := json.NewDecoder(in)
 	if err := expect(d, json.Delim('{')); err != nil {
@@ -57,7 +57,7 @@ func indentBundle(out io.Writer, in io.Reader) error {
 			return notBundle(err)
 		}
 		pretty := bytes.NewBufferString(before)
-		_ = json.Indent(pretty, value, indent, "  ") // it was decoded
+		_ = json.Indent(pretty, value, indent, "  ") // the decoder has validated it
 		_, err := out.Write(pretty.Bytes())
 		return err
 	}

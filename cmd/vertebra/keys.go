@@ -9,8 +9,8 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Where the keys of what is on disk come from. A key itself is no setting: flags are seen
-// by everybody on the machine.
+// Flags that name the source of the encryption keys. No flag holds a key itself, because every user of the machine can
+// read a command line.
 const (
 	keyFileFlag     = "encryption-key-file"
 	keyFileUsage    = "file of the keys that encrypt what is on disk (default not encrypted)"
@@ -18,20 +18,20 @@ const (
 	keyCommandUsage = "command that prints those keys, such as a client of a key management service"
 )
 
-// keySource is where the keys come from; the zero value is nowhere.
+// keySource is a file or command that provides encryption keys. The zero value means no encryption.
 type keySource struct{ file, command string }
 
 func (s *settings) keySource() keySource {
 	return keySource{s.EncryptionKeyFile, s.EncryptionKeyCommand}
 }
 
-// flags has a command's flags say where the keys come from.
+// flags adds the flags that set k.
 func (k *keySource) flags(flags *pflag.FlagSet) {
 	flags.StringVar(&k.file, keyFileFlag, "", keyFileUsage)
 	flags.StringVar(&k.command, keyCommandFlag, "", keyCommandUsage)
 }
 
-// open reads the keys; nil when there is no source.
+// open reads the keys. It returns nil if no source is set.
 func (k keySource) open(ctx context.Context) (*sealed.Keyring, error) {
 	switch {
 	case k.file != "" && k.command != "":

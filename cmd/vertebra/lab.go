@@ -14,15 +14,15 @@ import (
 	"vertebra/storage"
 )
 
-// lab is what a node is made to suffer, for tests; the zero value is nothing.
+// lab holds a node's fault injectors for testing. The zero value injects no faults.
 type lab struct {
-	// network is between this node and the others; nil is the machine's.
+	// If set, network simulates the links to other nodes.
 	network *wan.Network
-	// disk is what the data is on; nil is the machine's.
+	// If set, disk injects faults into the data directory's file system.
 	disk *labdisk.Disk
 }
 
-// fs is the file system of the data; nil is the machine's.
+// fs returns the fault-injecting file system, or nil to use the real one.
 func (l lab) fs() storage.FS {
 	if l.disk == nil {
 		return nil
@@ -30,12 +30,11 @@ func (l lab) fs() storage.FS {
 	return l.disk.FS
 }
 
-// newLabNetwork makes links as a file says.
+// newLabNetwork returns a simulated network with the conditions in f.
 func newLabNetwork(f wan.File) *wan.Network { return wan.NewNetwork(f.Conditions, rand.Float64) }
 
-// startLab sets up what --wan and --lab-disk ask for, and follows their files until the
-// context ends. A file that is bad at the start is an error; later it is reported,
-// and what was said before stands.
+// startLab applies the --wan and --lab-disk files and watches them until ctx is done. An invalid file is an error at
+// startup; later it is logged and ignored.
 func startLab(ctx context.Context, s settings, log *slog.Logger) (l lab, err error) {
 	if s.WAN != "" {
 		log.Warn("LAB ONLY: connections and gossip are delayed and cut as a file says", "file", s.WAN)
@@ -73,7 +72,7 @@ func startLabNetwork(ctx context.Context, s settings, log *slog.Logger) (*wan.Ne
 	return network, follow(ctx, s.WAN, read, log)
 }
 
-// readWAN reads the file of --wan.
+// readWAN reads the --wan file.
 func readWAN(path string) (wan.File, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -106,7 +105,7 @@ func startLabDisk(ctx context.Context, path string, log *slog.Logger) (*labdisk.
 	return disk, follow(ctx, path, read, log)
 }
 
-// follow reads a file now, and whenever it changes.
+// follow calls read now and, in the background, whenever the file changes.
 func follow(ctx context.Context, path string, read func() error, log *slog.Logger) error {
 	before, err := os.Stat(path)
 	if err == nil {
@@ -123,13 +122,11 @@ func follow(ctx context.Context, path string, read func() error, log *slog.Logge
 	return nil
 }
 
-// followEvery is how often a file is looked at. Looking beats the kernel's notices:
-// those come by folder and mount, and do not cross all of them.
+// followEvery is the polling interval for watched files. Kernel notifications do not work across all mounts.
 const followEvery = 100 * time.Millisecond
 
-// followFile calls changed each time that the file is another than the last time, until
-// the context ends. last is what it was before it was read, so that no change falls
-// between. A program that writes such a file replaces it as a whole, by renaming another.
+// followFile calls changed whenever the file changes, until ctx is done. The caller must stat last before reading the
+// file, so that no change is missed. Writers should replace the file by renaming.
 func followFile(ctx context.Context, path string, last os.FileInfo, changed func()) {
 	tick := time.NewTicker(followEvery)
 	defer tick.Stop()
@@ -139,7 +136,7 @@ func followFile(ctx context.Context, path string, last os.FileInfo, changed func
 		case <-ctx.Done():
 			return
 		}
-		// A file that is gone is not followed: what it said stands until there is another.
+		// If the file is missing, its last content stays in effect.
 		if now, err := os.Stat(path); err == nil && !sameFile(last, now) {
 			last = now
 			changed()

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// leaseMode is the value of --read-leases: all that a boolean flag takes, or auto.
+// leaseMode is the value of --read-leases: a boolean or "auto".
 type leaseMode string
 
 const (
@@ -22,7 +22,7 @@ func addLeaseFlag(flags *pflag.FlagSet, usage string) {
 	flags.VarPF(&mode, "read-leases", "", usage).NoOptDefVal = string(leasesAlways)
 }
 
-// chosen is "true" or "false", and empty where the node decides.
+// chosen returns "true" or "false", or "" for auto.
 func (m leaseMode) chosen() string {
 	if m == leasesAuto {
 		return ""
@@ -47,10 +47,10 @@ func (m *leaseMode) Set(text string) error {
 // String implements pflag.Value.
 func (m *leaseMode) String() string { return string(*m) }
 
-// Type implements pflag.Value. Help shows a switch, as which the flag was released.
+// Type implements pflag.Value. It returns "bool" because the flag was released as a boolean.
 func (*leaseMode) Type() string { return "bool" }
 
-// kindOf is the type of a flag's value.
+// kindOf returns the type of a flag's value, or "mode" for a leaseMode.
 func kindOf(flag *pflag.Flag) string {
 	if _, is := flag.Value.(*leaseMode); is {
 		return "mode"

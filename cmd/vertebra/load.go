@@ -27,27 +27,27 @@ import (
 	"vertebra/cmd/vertebra/peoplefile"
 )
 
-// loadSettings are those of the load command.
+// loadSettings holds the settings of the load command.
 type loadSettings struct {
 	GRPC     string `koanf:"grpc"`
 	Resume   string `koanf:"resume"`
 	Token    string `koanf:"token"`
 	Batch    int    `koanf:"batch"`
 	InFlight int    `koanf:"in-flight"`
-	// Certs is a folder to speak TLS with; empty is none.
+	// If set, Certs is the certificate directory for connecting over TLS.
 	Certs string `koanf:"certs"`
-	// Application is said to be calling, with the right to load, as a gateway says it; a
-	// node of --access gateway believes it. Empty says nothing.
+	// Application identifies the caller. Without Key, it is sent with the load scope in gateway headers, which only a
+	// node with --access gateway trusts.
 	Application string `koanf:"application"`
-	// Key, where it is not empty, is the file of the key with which Application signs in at URL, and KeyID its kid.
+	// If set, Key is the private key file with which Application signs in at URL. KeyID is its kid.
 	Key   string `koanf:"key"`
 	KeyID string `koanf:"kid"`
 	URL   string `koanf:"url"`
-	// Dates, Encoding and Columns say what a file leaves open.
+	// Dates, Encoding and Columns resolve ambiguities in the file; see peoplefile.Options.
 	Dates    string   `koanf:"dates"`
 	Encoding string   `koanf:"encoding"`
 	Columns  []string `koanf:"column"`
-	// TestNumbers gives one to people without an NHS number.
+	// TestNumbers assigns a test NHS number to each patient without one.
 	TestNumbers bool `koanf:"test-numbers"`
 	// DryRun reads the file without loading it.
 	DryRun bool `koanf:"dry-run"`
@@ -114,7 +114,7 @@ Exit status: 0 all loaded, 1 stopped, 2 wrong use, 3 loaded but for lines left o
 // dateOrders are the values of --dates.
 var dateOrders = []string{string(peoplefile.DayFirst), string(peoplefile.MonthFirst), string(peoplefile.YearFirst)}
 
-// offer has the shell complete a flag with values.
+// offer registers shell completions for a flag.
 func offer(cmd *cobra.Command, flag string, values ...string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic(err) // there is no such flag
@@ -155,7 +155,7 @@ func (p *program) runLoad(ctx context.Context, path string, s loadSettings) erro
 	return nil
 }
 
-// loadPeople runs a load against a node and shows on standard error how it goes.
+// loadPeople loads patients into a node and shows the progress on standard error.
 func (p *program) loadPeople(ctx context.Context, from source, s loadSettings) (load.Summary, error) {
 	var options []grpc.DialOption
 	if s.Key != "" {
@@ -183,14 +183,14 @@ func (p *program) loadPeople(ctx context.Context, from source, s loadSettings) (
 		OnProgress: shown.advance,
 		Hopeless:   met.hopeless,
 		OnBroken: func(err error) {
-			if status.Code(err) != codes.DeadlineExceeded { // which is how signedStreams ends one
+			if status.Code(err) != codes.DeadlineExceeded { // expected when signedStreams renews its token
 				shown.broken(err)
 			}
 		},
 	})
 }
 
-// caller is who loads, in the headers that the node reads it from.
+// caller returns the gRPC metadata that identifies the loader.
 func (s *loadSettings) caller() metadata.MD {
 	switch {
 	case s.Token != "":
@@ -201,27 +201,27 @@ func (s *loadSettings) caller() metadata.MD {
 	return nil
 }
 
-// source is where the people of a load come from.
+// source is the input of a load.
 type source struct {
 	io.Reader
 	name string
-	// size is that of the file, -1 when it is unknown.
+	// size is the file's size in bytes, or -1 if unknown.
 	size  int64
 	split load.Splitter
 	// prepare is load.Options.Prepare.
 	prepare func([]byte) ([]byte, error)
-	// read says how much of the file was read, where its text has another length; nil: the load knows.
+	// If set, read returns the offset in the underlying file. It is needed for compressed or transcoded input.
 	read func() int64
 }
 
-// openFile is a file of people, open.
+// openFile is an open patient file.
 type openFile struct {
 	*peoplefile.File
 	source
 	close func() error
 }
 
-// openPeople opens a file in any form that load takes, or standard input for "-".
+// openPeople opens a patient file in any supported format, or standard input for "-".
 func (p *program) openPeople(path string, o peoplefile.Options) (*openFile, error) {
 	f := &openFile{source: source{name: "standard input", size: -1}, close: func() error { return nil }}
 	raw, whole := &countingReader{from: p.stdin}, io.ReaderAt(nil)
@@ -252,22 +252,22 @@ func (p *program) openPeople(path string, o peoplefile.Options) (*openFile, erro
 	return f, nil
 }
 
-// note says what the file had beside people.
+// note prints warnings about the file, such as skipped content.
 func (f *openFile) note(out io.Writer) {
 	for _, note := range f.Notes() {
 		fmt.Fprintf(out, "%s: %s\n", f.name, note)
 	}
 }
 
-// refused says that the file is not taken as it is.
+// refused returns the usage error for a file that cannot be loaded.
 func (f *openFile) refused(err error) error {
 	if kind, ok := errors.AsType[*peoplefile.KindError](err); ok {
-		err = kind // where it was met is of no interest
+		err = kind // the position is irrelevant to an error about the whole file
 	}
 	return misuse(fmt.Errorf("%s: %w", f.name, err))
 }
 
-// countingReader counts what is read.
+// countingReader counts the bytes read.
 type countingReader struct {
 	from  io.Reader
 	count atomic.Int64
@@ -280,7 +280,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// dryRun says what a file is taken as, and which people would be left out. It asks no node.
+// dryRun prints how the file would be interpreted and which patients would be skipped, without contacting a node.
 func (p *program) dryRun(ctx context.Context, file *openFile, s loadSettings) error {
 	fmt.Fprintf(p.stdout, "%s: %s\n", file.name, file.Form)
 	columns := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
@@ -311,7 +311,8 @@ func (p *program) dryRun(ctx context.Context, file *openFile, s loadSettings) er
 	return nil
 }
 
-// checkingLocator checks people as a node does, and keeps none. What else a load takes is left for the node to check.
+// checkingLocator is a LocatorClient that validates patients as a node would, and discards them. It accepts other
+// resource types unchecked.
 type checkingLocator struct{ vertebrav1.LocatorClient }
 
 // Stream implements vertebrav1.LocatorClient.
@@ -325,7 +326,7 @@ type checkingStream struct {
 	asked chan *vertebrav1.StreamRequest
 }
 
-// Send implements the stream.
+// Send implements vertebrav1.Locator_StreamClient.
 func (s *checkingStream) Send(request *vertebrav1.StreamRequest) error {
 	select {
 	case s.asked <- request:
@@ -335,7 +336,7 @@ func (s *checkingStream) Send(request *vertebrav1.StreamRequest) error {
 	}
 }
 
-// Recv implements the stream.
+// Recv implements vertebrav1.Locator_StreamClient.
 func (s *checkingStream) Recv() (*vertebrav1.StreamResponse, error) {
 	select {
 	case <-s.ctx.Done():

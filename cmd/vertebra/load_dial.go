@@ -19,8 +19,9 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// greeter meets the node of a load. gRPC takes whatever goes wrong with a connection for something that passes, and hands
-// on a text; the greeter sees the errors themselves, and what the node sends first, and knows which of them do not pass.
+// greeter wraps transport credentials to detect permanent connection failures, such as a wrong port or certificate.
+// gRPC treats every connection error as transient and reduces it to a string, so the wrapper inspects the original
+// errors and the first bytes from the node.
 type greeter struct {
 	credentials.TransportCredentials
 	secure bool
@@ -29,7 +30,7 @@ type greeter struct {
 	lasts error
 }
 
-// dial connects at the first call, over TLS where there are certificates.
+// dial returns a client that connects on first use, over TLS if s.Certs is set.
 func (s *loadSettings) dial(options ...grpc.DialOption) (*grpc.ClientConn, *greeter, error) {
 	g := &greeter{TransportCredentials: insecure.NewCredentials(), secure: s.Certs != ""}
 	if g.secure {
@@ -46,7 +47,7 @@ func (s *loadSettings) dial(options ...grpc.DialOption) (*grpc.ClientConn, *gree
 	return conn, g, nil
 }
 
-// hopeless says why no connection will ever do; nil: it may.
+// hopeless returns the permanent connection error, or nil if retrying may succeed.
 func (g *greeter) hopeless() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -73,18 +74,18 @@ func (g *greeter) ClientHandshake(ctx context.Context, authority string, raw net
 	return &refusals{conn, g}, info, nil
 }
 
-// Clone implements credentials.TransportCredentials. The greeter is shared: it is asked about all connections.
+// Clone implements credentials.TransportCredentials. It returns g itself, which must observe every connection.
 func (g *greeter) Clone() credentials.TransportCredentials { return g }
 
-// firstWords looks at what a node sends first.
+// firstWords is a connection that detects a protocol mismatch from the first bytes that it receives.
 type firstWords struct {
 	net.Conn
 	greeter *greeter
 	heard   []byte
-	asked   bool // by tryTLS, which is not to begin another
+	asked   bool // set on tryTLS's own connection, to prevent recursion
 }
 
-// firstBytes tell protocols apart.
+// firstBytes is the number of bytes needed to identify the protocol.
 const firstBytes = 5
 
 // Read implements net.Conn.
@@ -93,7 +94,7 @@ func (f *firstWords) Read(p []byte) (int, error) {
 	if len(f.heard) < firstBytes {
 		f.heard = append(f.heard, p[:min(n, firstBytes-len(f.heard))]...)
 		if len(f.heard) == firstBytes {
-			speaksTLS := f.heard[0] >= 20 && f.heard[0] <= 23 && f.heard[1] == 3 // a record of RFC 8446, 5.1
+			speaksTLS := f.heard[0] >= 20 && f.heard[0] <= 23 && f.heard[1] == 3 // a TLS record; see RFC 8446, section 5.1
 			switch {
 			case bytes.HasPrefix(f.heard, []byte("HTTP/")):
 				f.greeter.give(errors.New("that is a port for HTTP: --grpc names the node's gRPC port"))
@@ -110,20 +111,20 @@ func (f *firstWords) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// tryTLS finds out whether a node that says nothing at all speaks TLS: it hangs up on a client that does not, as one does
-// that is about to end. What it sends to a greeting is heard before its certificate, which here is nobody's, is refused.
+// tryTLS probes whether a node that closed the connection silently expects TLS; a node that is shutting down looks the
+// same. The probe trusts no certificate, so its handshake fails, but only after firstWords has seen the reply.
 func (g *greeter) tryTLS(at net.Addr) {
 	conn, err := net.DialTimeout(at.Network(), at.String(), dialTimeout)
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(dialTimeout)) // fails with the connection, as the handshake then does
+	_ = conn.SetDeadline(time.Now().Add(dialTimeout)) // if this fails, so does the handshake
 	greeting := tls.Client(&firstWords{Conn: conn, greeter: g, asked: true}, &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool(), ServerName: "node"})
 	_ = greeting.Handshake()
 }
 
-// refusals looks at how a connection ends: over TLS 1.3 a client hears that its certificate is refused when it reads.
+// refusals is a connection that detects a rejected client certificate, which TLS 1.3 reports only on a later read.
 type refusals struct {
 	net.Conn
 	greeter *greeter
@@ -132,7 +133,7 @@ type refusals struct {
 // Read implements net.Conn.
 func (r *refusals) Read(p []byte) (int, error) {
 	n, err := r.Conn.Read(p)
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // as crypto/tls names an alert of the other side
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // an alert from the peer
 		r.greeter.give(fmt.Errorf("the node refuses the certificate of --certs: %w", op.Err))
 	}
 	return n, err

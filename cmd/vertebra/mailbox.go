@@ -53,7 +53,7 @@ input: no process list, shell history or log shows them. Blanks around them do n
 	flags.BoolVar(&m.Strict, "strict", false, "send and receive only the workflows listed")
 	flags.BoolVar(&m.Service, "service", false, "a service of the cluster reads it")
 	flags.StringVar(&secrets, "secrets", "", "file of the password and the shared key, a line each; empty is standard input")
-	_ = cmd.MarkFlagRequired("ods") // there is such a flag
+	_ = cmd.MarkFlagRequired("ods") // fails only for an undefined flag
 	return cmd
 }
 

@@ -18,13 +18,12 @@ import (
 func main() {
 	runsNodes := len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "dev")
 	if runsNodes {
-		machine.RestartTuned() // the others are clients, and measure time
+		machine.RestartTuned() // client commands measure latency and need precise timers
 		machine.HugeHeap()
 	}
 	machine.LimitGarbage()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
-	// Once the first signal has begun the end, the default handling is back, so that a
-	// second one kills a process that does not want to.
+	// Restore the default handlers after the first signal, so that a second one kills a process that hangs.
 	context.AfterFunc(ctx, stop)
 	p := &program{
 		stdout:    os.Stdout,
@@ -36,10 +35,10 @@ func main() {
 		check:     checkData,
 	}
 	if !runsNodes {
-		os.Exit(p.run(ctx, os.Args[1:])) // and sooner when its reader has gone, as in generate | head
+		os.Exit(p.run(ctx, os.Args[1:])) // SIGPIPE may end it sooner, as in "generate | head"
 	}
-	// A node goes on when the reader of its standard output or error stands still or goes away. Without this the next
-	// write after a reader is gone ends the process. An ignored signal would stay ignored in commands that a node starts.
+	// A node must survive a stalled or closed reader of its output. Catch SIGPIPE instead of ignoring it, because child
+	// processes would inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	out := logs.NewQueue(machine.Unblocked(os.Stdout))
 	p.log = logs.NewQueue(machine.Unblocked(os.Stderr))
@@ -50,21 +49,20 @@ func main() {
 	os.Exit(status)
 }
 
-// program is the command line with all that it reaches the world by, so that a
-// test can run any command in its own process.
+// program holds the external dependencies of the commands, so that tests can run any command in-process.
 type program struct {
 	stdout, stderr io.Writer
 	stdin          io.Reader
 	environ        []string
-	// log is what stderr leads to in a process that runs nodes; nil in others, and in tests.
+	// log is the queue behind stderr for serve and dev. It is nil for other commands and in tests.
 	log *logs.Queue
-	// complain says why the command failed, in place of a line of text on stderr. May be nil.
+	// If set, complain reports the command's error instead of printing it to stderr.
 	complain func(error)
-	// startNode wires and starts a node; see node.go.
+	// startNode assembles and starts a node; see node.go.
 	startNode func(ctx context.Context, s settings, parts parts) (*running, error)
-	// people returns what makes up the people of a seed; see generate.go.
+	// people returns the generator of synthetic patients for a seed; see generate.go.
 	people func(seed uint64) personMaker
-	// check compares what a stopped node's data directory holds; see node.go.
+	// check verifies a stopped node's data directory; see node.go.
 	check checker
 }
 
@@ -78,8 +76,7 @@ func (p *program) run(ctx context.Context, args []string) int {
 	}
 	var status *statusError
 	if !errors.As(err, &status) {
-		// cobra's own errors, of flags and arguments, are not typed: all that our commands
-		// return is a statusError, so the rest is wrong use.
+		// Commands always return a statusError, so any other error is a usage error from cobra.
 		if !command.HasSubCommands() {
 			err = fmt.Errorf("%w\nUsage: %s", err, command.UseLine())
 		}
@@ -104,20 +101,19 @@ func (p *program) rootCommand() *cobra.Command {
 	return root
 }
 
-// group is a command that only has others.
+// group returns a command that only contains subcommands.
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(commands...)
 	return cmd
 }
 
-// command is one that does something.
+// command returns a command that calls run.
 func command(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, args []string) error) *cobra.Command {
 	return &cobra.Command{Use: use, Short: short, Args: args, RunE: failing(func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args) })}
 }
 
-// failing makes a command of a function: its errors end the program with status 1
-// unless they carry a status of their own.
+// failing wraps run so that an error without an exit status gets status 1.
 func failing(run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		err := run(cmd, args)
@@ -128,14 +124,14 @@ func failing(run func(cmd *cobra.Command, args []string) error) func(*cobra.Comm
 	}
 }
 
-// The exit statuses, beside 0 for success.
+// Non-zero exit statuses.
 const (
 	exitFailed   = 1
 	exitUsage    = 2
 	exitFindings = 3
 )
 
-// statusError is an error with the exit status that it ends the program with.
+// statusError is an error with an exit status.
 type statusError struct {
 	status int
 	err    error
@@ -144,8 +140,8 @@ type statusError struct {
 // Error implements error.
 func (e *statusError) Error() string { return e.err.Error() }
 
-// Unwrap returns the error itself.
+// Unwrap returns the underlying error.
 func (e *statusError) Unwrap() error { return e.err }
 
-// misuse is an error that another command line, or another setting, would mend.
+// misuse marks err as a usage error, which only a different command line or setting can fix.
 func misuse(err error) error { return &statusError{exitUsage, err} }

@@ -23,14 +23,14 @@ func manualCommand() *cobra.Command {
 	return cmd
 }
 
-// writeManual writes the help texts of a command, and of those below it, as man(7) has them.
+// writeManual writes man(7) pages for cmd and its subcommands.
 func writeManual(cmd *cobra.Command, dir string) error {
 	name := func(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 	var page strings.Builder
 	fmt.Fprintf(&page, ".TH %s 1 \"\" Vertebra\n.nh\n.ad l\n.SH NAME\n%s \\- %s\n", roff(strings.ToUpper(name(cmd))), roff(name(cmd)), roff(cmd.Short))
 	fmt.Fprintf(&page, ".SH SYNOPSIS\n%s\n.SH DESCRIPTION\n", roff(cmd.UseLine()))
 	for paragraph := range strings.SplitSeq(cmp.Or(cmd.Long, cmd.Short+"."), "\n\n") {
-		if strings.Contains("\n"+paragraph, "\n  ") { // a table or a command line, which keeps its lines
+		if strings.Contains("\n"+paragraph, "\n  ") { // keep the line breaks of a table or example
 			fmt.Fprintf(&page, ".PP\n.nf\n%s\n.fi\n", roff(paragraph))
 		} else {
 			fmt.Fprintf(&page, ".PP\n%s\n", roff(paragraph))
@@ -70,7 +70,7 @@ func writeManual(cmd *cobra.Command, dir string) error {
 	return os.WriteFile(filepath.Join(dir, name(cmd)+".1"), []byte(page.String()), 0o644)
 }
 
-// roff is text that is printed as it stands: no line of it is a request, and dashes and quotes can be pasted into a shell.
+// roff escapes text so that no line is parsed as a roff request, and dashes and quotes can be pasted into a shell.
 func roff(text string) string {
 	escaped := strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "\n.", "\n\\&.").Replace("\n" + text)
 	return escaped[1:]

@@ -15,13 +15,13 @@ import (
 	"vertebra/lab/gossipwan"
 )
 
-// clusterName is the same for all clusters. They are kept apart by the id that each gets when it is formed.
+// clusterName is the same for all clusters. They are distinguished by the ID generated at bootstrap.
 const clusterName = "vertebra"
 
-// networkOf is how the node reaches the others; nil for one that forms a cluster by
-// itself. Without certificates every address is loopback: validate sees to that.
+// networkOf opens the peer listener and returns the network configuration, or nil for a standalone node. validate has
+// ensured that all addresses are loopback unless there are certificates.
 func networkOf(ctx context.Context, s settings) (*cluster.Network, error) {
-	if s.BootstrapExpect == 1 && len(s.Join) == 0 && s.certs == nil { // nobody joins it
+	if s.BootstrapExpect == 1 && len(s.Join) == 0 && s.certs == nil { // standalone
 		return nil, nil
 	}
 	peer, err := net.Listen("tcp", s.Peer)
@@ -44,14 +44,13 @@ func networkOf(ctx context.Context, s settings) (*cluster.Network, error) {
 		err = s.addDistance(n)
 	}
 	if err != nil {
-		_ = peer.Close() // nobody was let in
+		_ = peer.Close() // no connection has been accepted
 		return nil, err
 	}
 	return n, nil
 }
 
-// addGossip says where the node gossips. Gossip is told addresses and no names, so
-// that what a name means cannot change between two packets.
+// addGossip sets the gossip addresses. It resolves host names once, so that an address cannot change between packets.
 func (s settings) addGossip(ctx context.Context, n *cluster.Network) (err error) {
 	if n.Gossip, err = resolve(ctx, s.Gossip); err != nil {
 		return &settingError{"gossip", err.Error()}
@@ -65,7 +64,7 @@ func (s settings) addGossip(ctx context.Context, n *cluster.Network) (err error)
 	return nil
 }
 
-// reloadKeys has the node gossip with the keys that are in the folder now.
+// reloadKeys reloads the gossip keys from the certificate directory.
 func (s settings) reloadKeys(node *cluster.Node) error {
 	if s.certs == nil {
 		return nil
@@ -77,7 +76,7 @@ func (s settings) reloadKeys(node *cluster.Node) error {
 	return node.RotateGossipKeys(keys)
 }
 
-// addDistance puts the lab's links between the node and the others.
+// addDistance routes peer connections and gossip through the simulated network.
 func (s settings) addDistance(n *cluster.Network) error {
 	var dialer net.Dialer
 	n.Dial = s.lab.network.Dial(s.NodeID, func(ctx context.Context, address string) (net.Conn, error) {
@@ -88,13 +87,13 @@ func (s settings) addDistance(n *cluster.Network) error {
 		return &settingError{"gossip", err.Error()}
 	}
 	n.GossipTransport = gossip
-	host, _, _ := net.SplitHostPort(n.Gossip) // Listen has taken it apart already
+	host, _, _ := net.SplitHostPort(n.Gossip) // Listen has validated it
 	s.lab.network.Locate(n.PeerAddress, s.NodeID)
 	s.lab.network.Locate(cmp.Or(n.GossipAdvertise, gossip.Address(host)), s.NodeID)
 	return nil
 }
 
-// resolve turns host:port into ip:port; no host means every one.
+// resolve converts host:port to ip:port. An empty host means all interfaces.
 func resolve(ctx context.Context, address string) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -110,7 +109,7 @@ func resolve(ctx context.Context, address string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, ip := range found { // the first of the older kind: who listens at 0.0.0.0 hears no other
+	for _, ip := range found { // prefer IPv4, which is all that a listener on 0.0.0.0 receives
 		if net.ParseIP(ip).To4() != nil {
 			return net.JoinHostPort(ip, port), nil
 		}
@@ -121,8 +120,8 @@ func resolve(ctx context.Context, address string) (string, error) {
 	return net.JoinHostPort(found[0], port), nil
 }
 
-// links is what links to the services of a node begin with that listens at an address. They are never another
-// operator's: a client that follows one sends its token and an NHS number there.
+// links returns the base URL for links in responses, given the node's listening address. It must point to this
+// deployment, because a client that follows a link sends its token and an NHS number.
 func (s *settings) links(at net.Addr) string {
 	if s.LinkURL != "" {
 		return strings.TrimRight(s.LinkURL, "/")
@@ -147,16 +146,14 @@ func (s *settings) links(at net.Addr) string {
 	return scheme + net.JoinHostPort(host, port)
 }
 
-// audiences are the URLs of the token endpoint: what a signed assertion may be for. The
-// nodes of a sandbox share theirs, since clients reach any of them. It is safe for
-// concurrent use.
+// audiences is the set of token endpoint URLs that a client assertion may name in its aud claim. The nodes of a sandbox
+// share one set, because a client may use any of them. It is safe for concurrent use.
 type audiences struct {
 	mu   sync.RWMutex
 	urls map[string]bool
 }
 
-// add adds the endpoint of a node that listens at an address: on loopback under each of its
-// names.
+// add adds the token endpoint for a listening address. A loopback or wildcard address adds every loopback name.
 func (a *audiences) add(at net.Addr, tls bool) {
 	host, port, err := net.SplitHostPort(at.String())
 	if err != nil {
@@ -175,7 +172,7 @@ func (a *audiences) add(at net.Addr, tls bool) {
 	}
 }
 
-// addURL adds the endpoint of a node that clients reach under a URL.
+// addURL adds the token endpoint under a base URL.
 func (a *audiences) addURL(url string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -185,15 +182,15 @@ func (a *audiences) addURL(url string) {
 	a.urls[strings.TrimRight(url, "/")+"/oauth2/token"] = true
 }
 
-// has reports whether a URL is one of them, to the letter.
+// has reports whether the set contains exactly url.
 func (a *audiences) has(url string) bool {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	return a.urls[url]
 }
 
-// authenticator is how the node identifies callers, and what assertions may be for where
-// it gives out tokens.
+// authenticator returns the authenticator for the access mode and, if the node issues tokens, the function that
+// validates an assertion's audience.
 func (s *settings) authenticator(tokens access.Tokens) (access.Authenticator, func(string) bool) {
 	if s.Access == accessGateway {
 		return access.Gateway{}, nil

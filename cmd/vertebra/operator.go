@@ -26,44 +26,42 @@ import (
 )
 
 const (
-	// maxAnswerBytes bounds what is read of an answer: a status of a thousand shards takes about
-	// 1 MB, all that a person's record ever was may take more.
+	// maxAnswerBytes limits the size of a response. The status of a thousand shards is about 1 MB, and a patient's
+	// history can be larger.
 	maxAnswerBytes = 256 << 20
 	// maxComparisonBytes bounds one line of a comparison.
 	maxComparisonBytes = 1 << 20
 	// dialTimeout is how long a node may take to accept a connection before the next
 	// address is tried.
 	dialTimeout = 3 * time.Second
-	// answerPatience is how long a node may take to say how it is before it counts as silent. From then on it is also
-	// said of which node a command awaits the answer. After a fifth of it the next node is asked too.
+	// answerPatience is the timeout of a health probe, and the delay before a command reports a slow request. The next
+	// node is probed after a fifth of it.
 	answerPatience = 5 * time.Second
 )
 
-// underCluster and underServices are where the admin port has the operator's calls about
-// the cluster, and those about what its services keep.
+// Path prefixes of the cluster API and the service API on the admin port.
 const (
 	underCluster  = "/cluster/v1/"
 	underServices = "/admin/v1/"
 )
 
-// operatorClient makes the operator's calls under one path, each at one node and once: what was sent to a node that then
-// stands still may have been done. Before each call it therefore asks the nodes how they are, and takes the first that
-// is well.
+// operatorClient is a client of the admin API under one path prefix. It sends each request once, to one node, because a
+// request without a response may still have taken effect. Before each request it therefore probes the nodes and picks
+// the first healthy one.
 type operatorClient struct {
 	addresses    []string
 	scheme, base string
 	http         *http.Client
-	// headers are sent with each call.
+	// headers are sent with every request.
 	headers http.Header
-	// patience is answerPatience, but in tests.
+	// patience is answerPatience, except in tests.
 	patience time.Duration
-	// awaits is called when an answer takes long; may be nil.
+	// If set, awaits is called when a response is slow.
 	awaits func(address string)
 }
 
-// newOperatorClient goes by no proxy, whatever the environment says: subjects and
-// secrets are for the node alone. over is how it meets nodes whose admin port speaks TLS;
-// nil for plain HTTP.
+// newOperatorClient returns a client that uses the TLS configuration over, or plain HTTP if that is nil. It ignores
+// proxy variables, because requests carry NHS numbers and secrets.
 func newOperatorClient(addresses []string, base string, over *tls.Config) *operatorClient {
 	scheme := "http"
 	if over != nil {
@@ -79,18 +77,18 @@ func newOperatorClient(addresses []string, base string, over *tls.Config) *opera
 
 func (c *operatorClient) close() { c.http.CloseIdleConnections() }
 
-// status is how the cluster stands, as the first node says that can.
+// status returns the cluster status from the first node that can provide it.
 func (c *operatorClient) status(ctx context.Context) (s placement.Status, err error) {
 	found, err := c.find(ctx)
 	if err == nil && !found.well {
-		err = c.call(ctx, http.MethodGet, "status", nil, &s) // which says why not
+		err = c.call(ctx, http.MethodGet, "status", nil, &s) // to obtain the node's error
 	} else if err == nil {
 		err = json.Unmarshal(found.said, &s)
 	}
 	return s, err
 }
 
-// call makes a call and decodes its answer. An answer that is an error is a callError.
+// call sends a request and decodes the response. An error response is returned as a *callError.
 func (c *operatorClient) call(ctx context.Context, method, path string, body, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, clusterCallTimeout+dialTimeout)
 	defer cancel()
@@ -105,7 +103,7 @@ func (c *operatorClient) call(ctx context.Context, method, path string, body, in
 	return nil
 }
 
-// send returns an answer that is no error. Its body must be closed.
+// send sends a request and returns the response if its status is 200. The caller must close the body.
 func (c *operatorClient) send(ctx context.Context, method, path string, body any) (*http.Response, error) {
 	encoded, err := json.Marshal(body)
 	if err != nil {
@@ -123,7 +121,7 @@ func (c *operatorClient) send(ctx context.Context, method, path string, body any
 		request.Header.Set(name, c.headers.Get(name))
 	}
 	if method != http.MethodGet {
-		// Set by hand, so that net/http cannot send the body again on another connection.
+		// Leave GetBody unset, so that net/http cannot retry the request on another connection.
 		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(encoded)), int64(len(encoded))
 		request.Header.Set("Content-Type", "application/json")
 	}
@@ -154,16 +152,16 @@ func (c *operatorClient) send(ctx context.Context, method, path string, body any
 	return nil, failed
 }
 
-// health is what a node answered when it was asked how it is.
+// health is the result of probing one node.
 type health struct {
-	at   int // of the addresses
+	at   int // index into the addresses
 	well bool
 	said []byte
-	err  error // it gave no answer
+	err  error // set if there was no response
 }
 
-// find puts the address of a node that is well first, or else of one that answers at all: its own words say best what is wrong.
-// A node that is silent is not waited for while there are others.
+// find probes the nodes and moves a healthy one to the front of c.addresses. Failing that, it picks the first that
+// responds, whose error will best explain the problem. An unresponsive node does not stop others from being probed.
 func (c *operatorClient) find(ctx context.Context) (found health, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -195,8 +193,8 @@ func (c *operatorClient) find(ctx context.Context) (found health, err error) {
 	return found, nil
 }
 
-// ask asks a node how it is: whether it can say how the cluster stands, or, for what the services keep, whether it
-// takes requests. It may still wait for a silent one when the order of the addresses changes.
+// ask probes one node: its status for the cluster API, or /readyz for the service API. It must not read c.addresses,
+// because it may still be running when find reorders them.
 func (c *operatorClient) ask(ctx context.Context, at int, address string) health {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.patience, errSilent)
 	defer cancel()
@@ -223,10 +221,10 @@ func (c *operatorClient) ask(ctx context.Context, at int, address string) health
 	return health{at: at, well: answer.StatusCode == http.StatusOK, said: said}
 }
 
-// errSilent: something listens at the address, and does not answer.
+// errSilent means that a health probe timed out.
 var errSilent = errors.New("it is silent")
 
-// noAnswer says what to look at when an address gave none: most often it is the wrong one.
+// noAnswer adds advice to a transport error. The most common cause is a wrong address.
 func noAnswer(address string, err error) error {
 	var of *url.Error
 	if errors.As(err, &of) {
@@ -234,26 +232,25 @@ func noAnswer(address string, err error) error {
 	}
 	var op *net.OpError
 	switch {
-	case errors.As(err, &op) && op.Op == "dial": // nothing listens there, so nothing was sent
+	case errors.As(err, &op) && op.Op == "dial": // the request was never sent
 		return fmt.Errorf("%s cannot be reached (%w): is the node up, and is this its admin port? --admin or VERTEBRA_OPERATOR_ADMIN names it", address, err)
-	case errors.Is(err, context.DeadlineExceeded): // it was well a moment ago
+	case errors.Is(err, context.DeadlineExceeded): // the node has just passed its probe
 		return fmt.Errorf("%s has the call and gave no answer: look at the status before you try again (%w)", address, err)
 	case errors.Is(err, errSilent), errors.Is(err, context.Canceled), errors.As(err, new(*tls.CertificateVerificationError)):
 		return fmt.Errorf("%s: %w", address, err)
-	case strings.Contains(err.Error(), "malformed HTTP"): // net/http has no type for it, and quotes what came
+	case strings.Contains(err.Error(), "malformed HTTP"): // this error is untyped and quotes the response
 		err = errors.New("no HTTP")
 	}
 	return fmt.Errorf("%s did not answer as a node's admin port does (%w): if it is one, look at the status before you try again", address, err)
 }
 
-// outcomeText is what an OperationOutcome says.
+// outcomeText returns the message of an OperationOutcome's first issue.
 func outcomeText(body []byte) string {
 	issue := gjson.GetBytes(body, "issue.0")
 	return cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.text").Str, issue.Get("details.coding.0.display").Str)
 }
 
-// compare has the node compare replicas and hands each line on. It fails unless the
-// node says that it came to the end.
+// compare runs a replica comparison and calls each for every result. It fails unless it receives the final line.
 func (c *operatorClient) compare(ctx context.Context, each func(comparisonLine)) error {
 	answer, err := c.send(ctx, http.MethodPost, "check", struct{}{})
 	if err != nil {
@@ -279,13 +276,13 @@ func (c *operatorClient) compare(ctx context.Context, each func(comparisonLine))
 	return cmp.Or(lines.Err(), errors.New("the node broke off"))
 }
 
-// The variables, behind their prefix, that only the commands of operators read.
+// Environment variables, without their prefix, that only admin commands read.
 const (
 	operatorAdmin = "OPERATOR_ADMIN"
 	operatorCerts = "OPERATOR_CERTS"
 )
 
-// operator makes the calls of a command at the admin port of a node, and knows from its flags how to reach one.
+// operator is the base of the admin commands. It holds the flags for connecting to a node's admin port.
 type operator struct {
 	*program
 	admin   []string
@@ -300,16 +297,16 @@ func (o *operator) flags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.certs, "certs", "", "directory with clients-ca.pem, operator.pem and operator.key, for an admin port that speaks TLS; also VERTEBRA_OPERATOR_CERTS")
 }
 
-// dial returns the client of the nodes that the flags name, else the variables, else the
-// default. Other variables do not count here: one that said force would be forgotten. The client
-// says on standard error which node takes long to answer.
+// dial returns a client for the nodes given by the flags, the environment or the default, in that order. The client
+// reports slow responses on standard error. Other flags are deliberately not read from the environment, where a --force
+// could be forgotten.
 func (o *operator) dial(base string) (*operatorClient, error) {
 	addresses := o.admin
-	// VERTEBRA_ADMIN is also the one address of a node that serve starts, so there is a name that means nothing else.
+	// VERTEBRA_ADMIN also sets the listening address of serve, so the unambiguous variable takes precedence.
 	if named := cmp.Or(variable(o.environ, operatorAdmin), variable(o.environ, "ADMIN")); named != "" && !o.flagSet.Changed("admin") {
 		addresses = strings.Split(named, ",")
 	}
-	if len(addresses) == 0 { // --admin "", as of a script's variable that is not set
+	if len(addresses) == 0 { // --admin "", typically from an unset shell variable
 		return nil, misuse(&settingError{"admin", "names no address"})
 	}
 	for _, address := range addresses {
@@ -341,8 +338,7 @@ func variable(environ []string, name string) string {
 	return ""
 }
 
-// call makes a call about the services and decodes its answer. What the node finds wrong with the call
-// itself is wrong use.
+// call sends a request to the service API and decodes the response. Status 400 is a usage error.
 func (o *operator) call(ctx context.Context, method, path string, body, into any) error {
 	client, err := o.dial(underServices)
 	if err != nil {
@@ -352,7 +348,7 @@ func (o *operator) call(ctx context.Context, method, path string, body, into any
 	return usage(client.call(ctx, method, path, body, into))
 }
 
-// stream is call for an answer that may be longer than memory, and has it read as it comes.
+// stream is like call, but passes the response to read, because it may not fit in memory.
 func (o *operator) stream(ctx context.Context, path string, headers http.Header, body any, read func(*http.Response) error) error {
 	client, err := o.dial(underServices)
 	if err != nil {
@@ -368,7 +364,7 @@ func (o *operator) stream(ctx context.Context, path string, headers http.Header,
 	return read(answer)
 }
 
-// usage makes what the node finds wrong with the call itself wrong use.
+// usage converts a 400 response to a usage error.
 func usage(err error) error {
 	if failed, ok := errors.AsType[*callError](err); ok && failed.Status == http.StatusBadRequest {
 		return misuse(err)
@@ -376,7 +372,8 @@ func usage(err error) error {
 	return err
 }
 
-// readLine reads a line of standard input, where no process list or shell history shows it. Blanks around it do not count.
+// readLine reads a line from standard input and trims its white space. Sensitive arguments are passed this way to keep
+// them out of process lists and shell history.
 func (o *operator) readLine(most int64) (string, error) {
 	line, err := bufio.NewReader(io.LimitReader(o.stdin, most)).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -16,19 +16,20 @@ import (
 // recordView puts the start page and the record view in front of a node's HTTP API.
 func (s settings) recordView(api, operator http.Handler, with parts, now func() time.Time) http.Handler {
 	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.ready, Now: now}
-	if s.Sandbox { // other nodes do not tell their clients where the admin port is
+	if s.Sandbox { // a production node does not reveal its admin address to clients
 		c.Console = "http://" + with.admin
 		if _, port, _ := net.SplitHostPort(with.admin); placement.IsEveryHost(with.admin) {
 			c.Console = "http://localhost:" + port
 		}
 	}
-	if s.Sandbox && s.Access == accessSandbox { // a user's token gives no right to operators' calls
+	if s.Sandbox && s.Access == accessSandbox { // a user's token does not authorise admin requests
 		c.Operator = operator
 	}
 	return recordview.Handler(c)
 }
 
-// mountConsole adds the start page and the console to the admin port. They answer before there is a node, and say what it waits for.
+// mountConsole adds the start page and the console to the admin port. During startup, they show why the node is not
+// ready.
 func (s settings) mountConsole(admin *adminServer, metrics prometheus.Gatherer) *console.Console {
 	c := console.New(console.Config{
 		Admin: admin.mux, Metrics: metrics, Ready: admin.cluster.ready,

@@ -16,16 +16,16 @@ import (
 // maxBadShown bounds how many bad lines are listed; all are counted.
 const maxBadShown = 1000
 
-// progressEvery is how often a line is printed where there is no terminal.
+// progressEvery is the interval between progress lines when the output is not a terminal.
 const progressEvery = 10 * time.Second
 
-// progress shows how a load goes: a bar on a terminal, a line now and then elsewhere.
-// It is used by one goroutine.
+// progress displays the progress of a load, as a bar on a terminal and as periodic lines otherwise. It is not safe for
+// concurrent use.
 type progress struct {
 	out  io.Writer
 	name string
-	// bar is nil where out is no terminal. It counts bytes from where the load began, so
-	// that a resumed one does not take what was done before for speed.
+	// bar is nil if out is not a terminal. It counts from the resume offset, so that earlier runs do not inflate the
+	// rate.
 	bar      *progressbar.ProgressBar
 	size     int64
 	read     func() int64
@@ -33,11 +33,11 @@ type progress struct {
 	begun    bool
 	badShown int
 	printed  time.Time
-	// broke is what was last said of a broken connection.
+	// broke is the connection error that was printed last.
 	broke string
 }
 
-// newProgress shows progress through a source.
+// newProgress returns a progress display for a source.
 func newProgress(out io.Writer, from source) *progress {
 	s := &progress{out: out, name: from.name, size: from.size, read: from.read, printed: time.Now()}
 	if file, ok := out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
@@ -53,14 +53,14 @@ func newProgress(out io.Writer, from source) *progress {
 	return s
 }
 
-// bad reports a line that was left out.
+// bad reports a skipped line.
 func (s *progress) bad(b load.BadLine) {
 	s.badShown++
 	if s.badShown > maxBadShown {
 		return
 	}
 	if s.bar != nil {
-		_ = s.bar.Clear() // or the bar and the line share a row; only looks are at stake
+		_ = s.bar.Clear() // keep the message off the bar's row
 	}
 	entry := ""
 	if b.Entry > 0 {
@@ -72,8 +72,8 @@ func (s *progress) bad(b load.BadLine) {
 	}
 }
 
-// broken says why there is no connection: the load tries again for minutes, and what is wrong may be
-// the address. It says the same once in a row.
+// broken prints a connection error unless it repeats the previous one. The load retries for minutes, so the user must
+// see early if the address is wrong.
 func (s *progress) broken(err error) {
 	why := status.Convert(err).Message()
 	if why == s.broke {
@@ -86,13 +86,13 @@ func (s *progress) broken(err error) {
 	fmt.Fprintf(s.out, "%s: no connection, trying again: %s\n", s.name, why)
 }
 
-// advance shows how far the load is.
+// advance updates the display.
 func (s *progress) advance(now load.Summary) {
 	s.broke = ""
-	if s.read != nil { // the text has another length than the file
+	if s.read != nil { // use the offset in the file, not in the decoded text
 		now.Offset, now.ResumedOffset = s.read(), 0
 	}
-	if !s.begun { // at the front, or as many bytes in as the lines of the checkpoint that it resumes had
+	if !s.begun { // start from the checkpoint, if the load was resumed
 		s.begun = true
 		s.start = now.ResumedOffset
 		if s.bar != nil && s.size > 0 && s.start > 0 {
@@ -117,8 +117,7 @@ func (s *progress) end() {
 	}
 }
 
-// progressLine says how far a load is and, when the size is known, how long it will
-// take at the speed it has had.
+// progressLine formats the progress of a load, with the estimated remaining time if the size is known.
 func progressLine(name string, start, size int64, now load.Summary) string {
 	text := fmt.Sprintf("%s: %d people, %.0f/s", name, now.Loaded, now.PerSecond())
 	if done := now.Offset - start; size > 0 && done > 0 {
@@ -128,7 +127,7 @@ func progressLine(name string, start, size int64, now load.Summary) string {
 	return text
 }
 
-// summaryLine is the last word of a load.
+// summaryLine formats the final totals of a load.
 func summaryLine(s load.Summary) string {
 	text := fmt.Sprintf("loaded %d people in %v (%.0f records/s), %d lines left out",
 		s.LoadedNow, s.Elapsed.Round(time.Millisecond), s.PerSecond(), s.Bad)

@@ -19,34 +19,35 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// isLive reports whether a running node takes a setting over. Rate limits and quotas are the cluster's, and change by
-// `vertebra access limit`; certificates are read whenever their files change.
+// isLive reports whether a setting can change without a restart. Rate limits and certificates are not listed: the
+// former are set with `vertebra access limit`, and the latter reload when their files change.
 func isLive(setting string) bool {
 	return slices.Contains([]string{"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share"}, setting)
 }
 
-// reloaded is what came of reading a node's settings and keys again.
+// reloaded is the result of reloading a node's settings and keys.
 type reloaded struct {
 	Node string `json:"node"`
-	// Changed are the settings that the node took over, each as "name: before -> now".
+	// Changed lists the applied changes, each as "name: old -> new".
 	Changed []string `json:"changed,omitempty"`
-	// Restart names those that differ from what it runs with until it is started again. Their values may be secrets.
+	// Restart names the changed settings that require a restart. Their values are omitted because they may be secret.
 	Restart []string `json:"restart,omitempty"`
-	// Errors say what stays as it was, and why.
+	// Errors describes the settings or keys that failed to reload.
 	Errors []string `json:"errors,omitempty"`
 }
 
-// reloader reads a running node's settings and keys again. It is safe for concurrent use.
+// reloader reloads a running node's settings and keys. It is safe for concurrent use.
 type reloader struct {
 	node *running
 	log  *slog.Logger
 
 	mu sync.Mutex
-	// now is what the node runs with.
+	// now holds the settings in effect.
 	now settings
 }
 
-// reload takes all changes of the settings over that can be, or none if any setting is wrong. by says what asked for it.
+// reload applies every change that needs no restart, or none if any setting is invalid, and then reloads the keys. by
+// names the trigger in log messages.
 func (r *reloader) reload(by string) reloaded {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +98,7 @@ func (r *reloader) reload(by string) reloaded {
 	return done
 }
 
-// atHangups reloads at each signal, until the context ends.
+// atHangups reloads on each signal until ctx is done.
 func (r *reloader) atHangups(ctx context.Context, hangups <-chan os.Signal) {
 	for {
 		select {
@@ -109,7 +110,7 @@ func (r *reloader) atHangups(ctx context.Context, hangups <-chan os.Signal) {
 	}
 }
 
-// reloadCall is POST /cluster/v1/reload.
+// reloadCall handles POST /cluster/v1/reload.
 func (c *clusterCalls) reloadCall(_ context.Context, _ clusterOperator, r *http.Request) (any, error) {
 	if err := readCall(r, &struct{}{}); err != nil {
 		return nil, err
@@ -121,19 +122,19 @@ func (c *clusterCalls) reloadCall(_ context.Context, _ clusterOperator, r *http.
 	return reloader.reload("reload"), nil
 }
 
-// settingsAgain returns what reads the settings of serve as its start does, with the flags that were typed. It has to be called
-// before the file and the variables are merged into flags.
+// settingsAgain returns a function that rereads the settings of serve, keeping the original command-line flags. It must
+// be called before the file and the environment are merged into flags.
 func (p *program) settingsAgain(flags *pflag.FlagSet) func() (settings, error) {
 	var typed []*pflag.Flag
-	flags.Visit(func(flag *pflag.Flag) { typed = append(typed, flag) }) // their values win, and so never change
+	flags.Visit(func(flag *pflag.Flag) { typed = append(typed, flag) }) // these take precedence, so they never change
 	return func() (settings, error) {
 		again := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 		for _, flag := range typed {
 			again.AddFlag(flag)
 		}
-		again.AddFlagSet(serveCommand(p).Flags()) // which leaves those alone that are there
+		again.AddFlagSet(serveCommand(p).Flags()) // skips the flags added above
 		quiet := *p
-		quiet.stderr = io.Discard // the start has warned of unknown variables
+		quiet.stderr = io.Discard // unknown variables were reported at startup
 		return quiet.nodeSettings(again, false)
 	}
 }

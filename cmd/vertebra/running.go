@@ -18,62 +18,58 @@ import (
 	"vertebra/storage"
 )
 
-// How long a node, and after it the admin port, may take to end in order. A
-// supervisor's patience, and the sandbox's promise, is five seconds in all.
+// Timeouts for stopping the node and then the admin server. Together they fit the five seconds allowed for shutdown.
 const (
 	nodeStopTimeout  = 4 * time.Second
 	adminStopTimeout = 500 * time.Millisecond
 )
 
-// parts is what a node is given by the command that runs it.
+// parts holds the dependencies that a command passes to startNode.
 type parts struct {
 	log      *slog.Logger
 	registry *prometheus.Registry
-	// ready is for /readyz of the HTTP port, as the admin port shows it.
+	// ready backs /readyz on both the HTTP port and the admin port.
 	ready func() error
-	// operate is given the node as soon as it can be asked how things stand, and not when
-	// it is ready: operators ask most while it cannot become so.
+	// operate attaches the node to the admin API. It is called before the node is ready, because operators need the
+	// status most when startup is stuck.
 	operate func(clusterOperator)
-	// waits is told what a start waits for that takes long.
+	// waits receives the reason why startup is waiting.
 	waits func(why string)
 	// admin is the address that the admin port is bound to.
 	admin string
 }
 
-// running is a started node, as startNode gives it to the command that asked.
+// running is the handle of a started node.
 type running struct {
-	// httpAddress and grpcAddress are what was bound, which differs from the settings
-	// where those say port 0.
+	// httpAddress and grpcAddress are the bound addresses, with port 0 resolved.
 	httpAddress, grpcAddress string
-	// handler is what the HTTP port serves.
+	// handler serves the HTTP port.
 	handler http.Handler
-	// url is what clients reach the node by.
+	// url is the node's base URL for clients.
 	url string
 	// calls has the metrics of the API alone, which are cheap to gather. May be nil.
 	calls prometheus.Gatherer
-	// shards returns when the node serves every shard, and waits for that until ctx ends.
+	// shards blocks until the node can serve every shard or ctx is done.
 	shards func(ctx context.Context) error
-	// tokens are those that the node knows; nil where it knows none.
+	// tokens is the node's token store. It may be nil.
 	tokens access.Tokens
-	// operator holds the node's own calls for the admin port, mounted under /admin/v1/;
-	// nil when there are none.
+	// If set, operator serves /admin/v1/ on the admin port.
 	operator http.Handler
-	// reload takes what changed on disk and is not looked at again by itself: the keys of
-	// gossip. May be nil.
+	// If set, reload reloads the gossip keys and the encryption keys.
 	reload func() error
-	// adopt has the node go by those of the settings that may change while it runs. May be nil.
+	// If set, adopt applies the settings that can change without a restart.
 	adopt func(settings)
-	// able returns why the node can answer nobody now, nil when it can. May be nil.
+	// If set, able returns an error while the node cannot serve requests.
 	able func() error
-	// failed yields at most one error: why the node cannot go on. May be nil.
+	// If set, failed receives at most one fatal error.
 	failed <-chan error
-	// stop ends the node in order: no new requests, the running ones finished, logs and
-	// stores closed. It returns when ctx ends at the latest.
+	// stop rejects new requests, waits for those in progress, and closes the logs and stores. ctx limits the wait for
+	// requests, and closeTimeout limits the rest.
 	stop func(ctx context.Context) error
 }
 
-// runNode starts a node with its admin port, lets prepare do what must be done before
-// it is ready, and waits for ctx to end or the node to fail. It ends what it started.
+// runNode starts the admin server and a node, calls prepare, and marks the node ready. It stops both when ctx is done
+// or the node fails.
 func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, prepare func(context.Context, *running, *adminServer) error) (err error) {
 	defer func() { err = notAgain(err) }()
 	const starting = "the node is starting"
@@ -125,8 +121,8 @@ func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, pre
 	}
 }
 
-// notAgain has supervisors leave a node alone whose data folder was taken away. Nodes that start in empty
-// folders, or in those that a disk was mounted on, may form a cluster without any data, and take writes.
+// notAgain gives exit status 2 to a node whose data directory has disappeared, so that supervisors do not restart it.
+// Nodes that restart in empty directories or bare mount points could bootstrap an empty cluster and accept writes.
 func notAgain(err error) error {
 	if errors.Is(err, storage.ErrTakenAway) {
 		return misuse(fmt.Errorf("%w; see 'Stopping' in docs/operations.md before you start the node again", storage.ErrTakenAway))
@@ -136,8 +132,8 @@ func notAgain(err error) error {
 
 func nodeFailed(err error) error { return fmt.Errorf("node failed: %w", err) }
 
-// unlessFailed does what may have to wait for other nodes, until the node cannot go on: one whose
-// folder was copied must not vote for as long as that takes.
+// unlessFailed runs do and cancels it if the node fails. do may wait a long time for other nodes, and a failed node,
+// such as one started from a copied data directory, must not keep voting during that time.
 func unlessFailed(ctx context.Context, failed <-chan error, do func(context.Context) error) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -153,9 +149,8 @@ func unlessFailed(ctx context.Context, failed <-chan error, do func(context.Cont
 	}
 }
 
-// shardPatience is how long a node that starts is not ready for the sake of a shard that it
-// cannot serve: longer than elections take where many nodes start on a machine that is short
-// of cores.
+// shardPatience is how long an unavailable shard may delay readiness at startup. It exceeds the time that elections
+// take when many nodes start on an overloaded machine.
 const shardPatience = 15 * time.Second
 
 // awaitShards returns when the node serves all shards, or shardPatience has passed: a shard that
@@ -171,16 +166,15 @@ func awaitShards(ctx context.Context, shards func(context.Context) error, log *s
 	return nil
 }
 
-// inTime runs stop under a timeout and joins its error. The context of the run has
-// ended by then, so it has one of its own.
+// inTime calls stop with a timeout and joins its result to *err. It uses a new context, because the caller's is already
+// cancelled.
 func inTime(err *error, timeout time.Duration, stop func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	*err = errors.Join(*err, stop(ctx))
 }
 
-// notInterrupted turns the error of work that was cut off by the end of the run into
-// none: being told to stop is no failure.
+// notInterrupted returns err, or nil if ctx is done, because a requested shutdown is not a failure.
 func notInterrupted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -194,23 +188,22 @@ func newRegistry() *prometheus.Registry {
 	return registry
 }
 
-// readiness says whether a node may be sent requests: when nothing that it waits
-// for is outstanding. Safe for concurrent use.
+// readiness tracks the conditions that keep a node from being ready. It is safe for concurrent use.
 type readiness struct {
 	mu          sync.Mutex
 	outstanding []string
 	why         string
-	able        func() error // nil: nobody has to be asked
+	able        func() error // optional health check
 }
 
-// wait adds a thing to wait for, in words an operator understands.
+// wait adds a condition, described for operators.
 func (r *readiness) wait(what string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.outstanding = append(r.outstanding, what)
 }
 
-// done takes it off again.
+// done removes a condition.
 func (r *readiness) done(what string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -219,21 +212,21 @@ func (r *readiness) done(what string) {
 	}
 }
 
-// because says why it takes so long, or no longer with "".
+// because sets a detail to show with the conditions. An empty string clears it.
 func (r *readiness) because(why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.why = why
 }
 
-// ask has the node itself asked, from now on, whether it is able to answer anybody.
+// ask sets the health check that runs once no condition is outstanding.
 func (r *readiness) ask(able func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.able = able
 }
 
-// ready returns nil, or an error that says what is outstanding, or why the node is not able.
+// ready returns nil if the node is ready, or an error that explains why it is not.
 func (r *readiness) ready() error {
 	r.mu.Lock()
 	outstanding, why, able := strings.Join(r.outstanding, ", "), r.why, r.able

@@ -21,12 +21,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// sandboxHandler puts the sandbox's calls in front of the services. Only dev has
-// it: the node that serve starts knows nothing of the prefix.
+// sandboxHandler adds the sandbox API in front of the services. It is installed only by dev, never by serve.
 func sandboxHandler(node *cluster.Node, over edge.Cluster, followed func(sandbox.Rule) sandbox.Rule, tokens access.Tokens, random io.Reader, s settings, services http.Handler) http.Handler {
 	generator := people.New(s.Seed)
 	if s.Access == accessStrict {
-		tokens = nil // they come from /oauth2/token only
+		tokens = nil // in strict mode, only /oauth2/token issues tokens
 	}
 	calls := sandbox.Handler(sandbox.Config{
 		Cluster: over, Followed: followed, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
@@ -38,7 +37,7 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, followed func(sandbox
 			return presentPeople(ctx, over, generator, s.Patients, n)
 		},
 	})
-	// Whoever reaches the sandbox may use it, but for pages of elsewhere that a developer's browser has open.
+	// The sandbox API is unauthenticated, so block requests made by other sites in a developer's browser.
 	calls = askedByName(http.NewCrossOriginProtection().Handler(calls), s.leadsHere)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, sandbox.Prefix) {
@@ -49,11 +48,10 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, followed func(sandbox
 	})
 }
 
-// sandboxStore is the whole cluster's data as the sandbox empties it.
+// sandboxStore implements sandbox.Store for the whole cluster.
 type sandboxStore struct{ node *cluster.Node }
 
-// Reset implements sandbox.Store. Emptying twice is emptying once, so a leader that is lost
-// in between only makes it take longer.
+// Reset implements sandbox.Store. Wiping is idempotent, so it is retried if a leader change hides the outcome.
 func (s sandboxStore) Reset(ctx context.Context) error {
 	for {
 		err := s.node.Wipe(ctx, record.Applications, record.Issuers, record.Organisations, record.Tokens, record.Sessions, record.PseudonymKeys,
@@ -64,9 +62,9 @@ func (s sandboxStore) Reset(ctx context.Context) error {
 	}
 }
 
-// Settled implements sandbox.Store: what is visible is searchable, so that what is
-// left to wait for is what the seed has made due, such as the search for duplicates, and that
-// every node shows what is acknowledged. Timers that take more than a minute go on afterwards.
+// Settled implements sandbox.Store. It runs the timers that seeding made due, such as duplicate detection, and waits
+// until acknowledged writes are visible, and therefore searchable, on every node. Timers that need more than a minute
+// continue in the background.
 func (s sandboxStore) Settled(ctx context.Context) error {
 	if err := s.node.RunTimers(ctx); err != nil && !errors.Is(err, cluster.ErrTimersLeft) {
 		return err
@@ -74,7 +72,7 @@ func (s sandboxStore) Settled(ctx context.Context) error {
 	return s.node.Settle(ctx)
 }
 
-// sandboxClock is the cluster's clock as the sandbox moves it.
+// sandboxClock implements sandbox.Clock with the cluster clock.
 type sandboxClock struct{ node *cluster.Node }
 
 // Now implements sandbox.Clock.
@@ -88,7 +86,7 @@ func (c sandboxClock) Advance(ctx context.Context, d time.Duration) error {
 // Reset implements sandbox.Clock.
 func (c sandboxClock) Reset(ctx context.Context) error { return c.node.ResetClock(ctx) }
 
-// sandboxRecords keeps in the control group what a sandbox is told beside people.
+// sandboxRecords stores the sandbox's applications and seed data in the control group.
 type sandboxRecords struct{ cluster edge.Cluster }
 
 // PutApplication implements sandbox.Applications.
@@ -97,12 +95,12 @@ func (s sandboxRecords) PutApplication(ctx context.Context, a sandbox.Applicatio
 	return registry.Registry{Cluster: s.cluster}.PutApplication(ctx, access.Client{APIKey: a.APIKey, Name: a.Name, Keys: a.Keys, Scopes: scopes})
 }
 
-// seededPeople is where the numbers are for which a seed had people made up.
+// seededPeople returns the key of the record that lists the NHS numbers of seeded patients.
 func seededPeople() record.Key {
 	return record.Key{Subject: record.ControlPrefix + "seed/patients", Table: record.Seeds}
 }
 
-// remember keeps the numbers until the next ones, or a reset.
+// remember stores the seeded NHS numbers, replacing any earlier list.
 func (s sandboxRecords) remember(ctx context.Context, made []fhir.Number) error {
 	body, err := json.Marshal(made)
 	if err != nil {
@@ -119,7 +117,7 @@ func (s sandboxRecords) remember(ctx context.Context, made []fhir.Number) error 
 	return err
 }
 
-// remembered returns the numbers.
+// remembered returns the seeded NHS numbers.
 func (s sandboxRecords) remembered(ctx context.Context) (made []fhir.Number, err error) {
 	key := seededPeople()
 	view, err := s.cluster.View(ctx, key.Subject, cluster.Freshness{})
@@ -135,8 +133,8 @@ func (s sandboxRecords) remembered(ctx context.Context) (made []fhir.Number, err
 	return made, nil
 }
 
-// presentPeople returns up to n of the sandbox's made-up people who are there and
-// can be read: a reset removes them. Those of the start come first, then those of a seed.
+// presentPeople returns up to n readable synthetic patients that a reset has not removed. Those loaded at startup come
+// before seeded ones.
 func presentPeople(ctx context.Context, over edge.Cluster, g *people.Generator, made, n int) (present []sandbox.Person, err error) {
 	for i := 0; i < made && len(present) < n; i++ {
 		person := g.Person(i)
@@ -148,7 +146,7 @@ func presentPeople(ctx context.Context, over edge.Cluster, g *people.Generator, 
 			return nil, err
 		}
 		if !here {
-			break // they come and go together
+			break // a reset removes all of them
 		}
 		present = append(present, personOf(person))
 	}
@@ -162,7 +160,7 @@ func presentPeople(ctx context.Context, over edge.Cluster, g *people.Generator, 
 	return present, err
 }
 
-// personOf is a person as the sandbox lists one.
+// personOf converts a synthetic patient to an entry in the sandbox's list.
 func personOf(p people.Person) sandbox.Person {
 	return sandbox.Person{NHSNumber: string(p.Number), Family: p.Family, Given: p.Given, BirthDate: p.BirthDate}
 }

@@ -40,7 +40,7 @@ of the YAML file of --config. Flags win over variables, variables over the file.
 	flags.String("advertise-gossip", "", "address that other nodes use in place of --gossip")
 	flags.String("advertise-grpc", "", "address that clients are told in place of --grpc, when they ask where people are led")
 	flags.Int("bootstrap-expect", unsetExpect, "how many nodes form the cluster at its first start; 0 joins one that is there (default 1, or 0 with --join)")
-	flags.Lookup("bootstrap-expect").DefValue = "0" // which help leaves out: it cannot say the truth
+	flags.Lookup("bootstrap-expect").DefValue = "0" // hide the sentinel default from the help text
 	flags.StringSlice("join", nil, "gossip addresses of some other nodes")
 	flags.Int("shards", 6, "data shards that the cluster begins with")
 	flags.Int("replicas", 3, "voters of each shard wanted")
@@ -65,16 +65,16 @@ of the YAML file of --config. Flags win over variables, variables over the file.
 	return cmd
 }
 
-// runServe runs a node of a real cluster until the context ends. What files, commands and the clock are wrong in may
-// come right by itself, after a power cut say, so it ends the node with status 1 and service managers start it again.
-// With status 2 they do not: it is for what a changed setting alone can mend.
+// runServe runs a production node until ctx is done. Problems with files, commands or the clock may be temporary, for
+// example after a power cut, so they exit with status 1 and the service manager restarts the node. Status 2 prevents a
+// restart and is reserved for errors that need a changed setting.
 func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (err error) {
-	var keys string // of gossip, as the node begins with them: a start may take long
+	var keys string // stamp of the gossip keys, taken now so that a change during startup is noticed
 	if s.Certs != "" {
 		if s.certs, err = certs.Open(s.Certs, s.NodeID, time.Now, log); err != nil {
 			return &settingError{"certs", err.Error()}
 		}
-		if err := s.checkClients(); err != nil { // of the authorities that are in the folder, which may be half copied
+		if err := s.checkClients(); err != nil { // not a usage error: the directory may be partly copied
 			return err
 		}
 		keys = s.certs.GossipStamp()
@@ -95,7 +95,7 @@ func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (e
 		return misuse(err)
 	}
 	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP) // from the start, or an early one would end the process
+	signal.Notify(hangups, syscall.SIGHUP) // before startup, or an early SIGHUP would kill the process
 	defer signal.Stop(hangups)
 	return p.runNode(ctx, s, log, func(ctx context.Context, up *running, admin *adminServer) error {
 		go admin.cluster.reloader.Load().atHangups(ctx, hangups)
@@ -106,7 +106,7 @@ func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (e
 	})
 }
 
-// openPrescribers reads whose certificates sign prescriptions; nil for anybody's.
+// openPrescribers loads the prescriber CAs and CRLs. It returns nil if --prescribers-ca is not set.
 func (s *settings) openPrescribers(log *slog.Logger) (*certs.Signers, error) {
 	switch {
 	case s.PrescribersCA == "":
@@ -125,7 +125,7 @@ func (s *settings) openPrescribers(log *slog.Logger) (*certs.Signers, error) {
 	return prescribers, nil
 }
 
-// addNodeFlags adds what dev and serve share.
+// addNodeFlags adds the flags shared by dev and serve.
 func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("http", "127.0.0.1:8080", "address for FHIR over HTTP")
 	flags.String("grpc", "127.0.0.1:9090", "address for gRPC")
@@ -152,13 +152,12 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("log-level", "info", "debug, info, warn or error")
 }
 
-// nodeSettings loads and validates the settings of dev or serve. A fault is wrong use
-// of the command.
+// nodeSettings loads and validates the settings of dev or serve. An invalid setting is a usage error.
 func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, error) {
 	s := settings{Sandbox: sandbox}
 	unknown, err := mergeSettings(flags, p.environ, &s)
 	if errors.As(err, new(*fs.PathError)) {
-		return s, err // the disk of --config may be late
+		return s, err // not a usage error: the disk that holds --config may not be mounted yet
 	}
 	if err != nil {
 		return s, misuse(err)
@@ -176,16 +175,15 @@ func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, er
 	}
 	for _, name := range unknown {
 		if name == environPrefix+operatorAdmin || name == environPrefix+operatorCerts {
-			continue // of an operator's shell
+			continue // expected in an operator's shell
 		}
-		// The value stays out: what an unknown variable holds may be a secret.
+		// Omit the value, which may be a secret.
 		fmt.Fprintf(p.stderr, "vertebra: warning: %s is no setting of this command\n", name)
 	}
 	return s, nil
 }
 
-// nodeLogger returns the logger of the nodes that the process runs, which in a process of its own takes all else
-// that is logged.
+// nodeLogger returns the logger for the nodes in this process. Outside tests, it also captures library logging.
 func (p *program) nodeLogger(s *settings) *slog.Logger {
 	s.logLevel = new(slog.LevelVar)
 	s.setLogLevel()
@@ -194,7 +192,7 @@ func (p *program) nodeLogger(s *settings) *slog.Logger {
 		p.complain = func(err error) { log.Error("the process ends", "error", err) }
 	}
 	if p.log == nil {
-		return log // a test: the standard logger belongs to all of them
+		return log // tests share the standard logger, so leave it alone
 	}
 	p.log.OnResumed(func(missing uint64) {
 		log.Warn("lines of the log are missing here: they were not read in time", "lines", missing)

@@ -26,115 +26,112 @@ const (
 	accessGateway = "gateway"
 )
 
-// settings is how one node is to run. The koanf tag is the setting's name: of the
-// flag, of the key in the file, and, in capitals with underscores, of the variable.
+// settings configures one node. Each koanf tag is the name of the flag, the key in the configuration file and, in upper
+// case with underscores, the environment variable.
 type settings struct {
 	NodeID     string `koanf:"node-id"`
 	DataCentre string `koanf:"dc"`
-	// Data is the directory of everything on disk. Empty in dev means a temporary one.
+	// Data is the data directory. If it is empty, dev uses a temporary one.
 	Data string `koanf:"data"`
-	// HTTP, GRPC, Peer, Gossip and Admin are host:port to listen at.
+	// HTTP, GRPC, Peer, Gossip and Admin are listening addresses.
 	HTTP   string `koanf:"http"`
 	GRPC   string `koanf:"grpc"`
 	Peer   string `koanf:"peer"`
 	Gossip string `koanf:"gossip"`
 	Admin  string `koanf:"admin"`
-	// AdvertisePeer and AdvertiseGossip are what other nodes use in place of Peer and
-	// Gossip: a container's host, the outside of a NAT. AdvertiseGRPC is the same for clients.
+	// If set, AdvertisePeer and AdvertiseGossip are the addresses that other nodes connect to, for example through NAT.
+	// AdvertiseGRPC is the equivalent for clients.
 	AdvertisePeer   string `koanf:"advertise-peer"`
 	AdvertiseGossip string `koanf:"advertise-gossip"`
 	AdvertiseGRPC   string `koanf:"advertise-grpc"`
-	// BootstrapExpect is how many nodes form the cluster at its first start; 0 on a node
-	// that joins one. Join is where some of them gossip.
+	// BootstrapExpect is the number of nodes that bootstrap the cluster, or 0 to join an existing one. Join lists
+	// gossip addresses of other nodes.
 	BootstrapExpect int      `koanf:"bootstrap-expect"`
 	Join            []string `koanf:"join"`
-	// Shards counts data shards; shard 0 is not counted. It counts at the first start.
+	// Shards is the number of data shards at bootstrap, excluding the control group.
 	Shards int `koanf:"shards"`
-	// Replicas is how many voters of each shard are wanted.
+	// Replicas is the number of voters per shard at bootstrap.
 	Replicas int `koanf:"replicas"`
 	// ReadingCentres are data centres that hold learners and no voters.
 	ReadingCentres []string `koanf:"reading-dc"`
 	Certs          string   `koanf:"certs"`
 	Access         string   `koanf:"access"`
 	PublicURLs     []string `koanf:"public-url"`
-	// LinkURL is what links to the services begin with; empty for the first of PublicURLs, or where the node listens.
+	// LinkURL is the base URL for links in responses. It defaults to the first of PublicURLs, or the listening address.
 	LinkURL string `koanf:"link-url"`
-	// PrescribersCA is a file of the authorities that certify who signs prescriptions.
+	// PrescribersCA is the CA file for prescriber certificates.
 	PrescribersCA string `koanf:"prescribers-ca"`
-	// PrescribersCRL is a file of what those authorities revoked.
+	// PrescribersCRL is the CRL file for prescriber certificates.
 	PrescribersCRL string `koanf:"prescribers-crl"`
-	// ElectionTimeout is raft's; FACTS: 600 ms, two seconds on slow shared disks.
+	// ElectionTimeout is the raft election timeout. Slow shared disks need about two seconds.
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
 	// BulkShare is cluster.Config.BulkShare.
 	BulkShare float64 `koanf:"bulk-share"`
-	// CopyRate is MiB a second; see cluster.Config.CopyBytesPerSecond.
+	// CopyRate is in MiB per second; see cluster.Config.CopyBytesPerSecond.
 	CopyRate int `koanf:"copy-rate"`
-	// ReadLeases is for a whole cluster; see cluster.Config.
+	// ReadLeases should be the same on every node; see cluster.Config.
 	ReadLeases leaseMode `koanf:"read-leases"`
-	// EncryptionKeyFile and EncryptionKeyCommand are where the keys of what is on disk come
-	// from, never the keys; EncryptExisting has a directory encrypted that is in the clear.
+	// EncryptionKeyFile and EncryptionKeyCommand name the source of the encryption keys. EncryptExisting allows an
+	// unencrypted data directory to be converted.
 	EncryptionKeyFile    string `koanf:"encryption-key-file"`
 	EncryptionKeyCommand string `koanf:"encryption-key-command"`
 	EncryptExisting      bool   `koanf:"encrypt-existing"`
 	// OTLP is host:port of an OpenTelemetry collector; empty for no traces.
 	OTLP string `koanf:"otlp"`
-	// AuditRetention is how long it is kept who looked at whom; AuditLocal how long a node
-	// keeps its own log of it once the shards have it. Audit is false for measurements only.
+	// Audit enables audit logging and is false only in benchmarks. AuditRetention is how long audit entries are kept,
+	// and AuditLocal is how long a node keeps its local copy after shipping them.
 	Audit          bool          `koanf:"audit"`
 	AuditRetention time.Duration `koanf:"audit-retention"`
 	AuditLocal     time.Duration `koanf:"audit-local"`
 	LogFormat      string        `koanf:"log-format"`
 	LogLevel       string        `koanf:"log-level"`
 
-	// Sandbox is true in dev and nowhere else: it is no setting, so no file or variable
-	// can open the sandbox on a real node.
+	// Sandbox is true only in dev. It is not configurable, so no file or variable can enable the sandbox in production.
 	Sandbox bool `koanf:"-"`
-	// given are the settings that a flag, a variable or the file has, by name.
+	// given records which settings were set explicitly.
 	given map[string]bool
-	// readAgain reads them as the start did; nil in dev, which has no file.
+	// readAgain rereads the settings. It is nil in dev, which has no configuration file.
 	readAgain func() (settings, error)
-	// logLevel is the one that the log goes by; nil in tests that bring their own.
+	// logLevel is the logger's current level. It is nil in tests that supply a logger.
 	logLevel *slog.LevelVar
-	// temporaryData says that Data is removed at exit.
+	// temporaryData is true if Data is removed at exit.
 	temporaryData bool
-	// certs are the files of Certs; nil without.
+	// certs is loaded from Certs, if that is set.
 	certs *certs.Folder
-	// prescribers are the authorities of PrescribersCA; nil without.
+	// prescribers is loaded from PrescribersCA, if that is set.
 	prescribers *certs.Signers
-	// lab is what WAN and LabDisk come to.
+	// lab holds the fault injectors configured by WAN and LabDisk.
 	lab lab
-	// onPeers is told where the node hears other nodes and where it gossips; dev starts
-	// it there again, and tells its other nodes.
+	// If set, onPeers receives the bound peer and gossip addresses. dev uses them for joins and restarts.
 	onPeers func(peer, gossip string)
-	// onReady is told when the node is ready; dev's, for who waits for that. May be nil.
+	// If set, onReady is called when the node is ready.
 	onReady func()
 	// audiences are the URLs of the token endpoint; the nodes of a sandbox share them.
 	audiences *audiences
-	// fault makes something go wrong with a node of the sandbox; nil on a node of serve.
+	// fault injects a fault into a sandbox node. It is nil in serve.
 	fault func(ctx context.Context, f sandbox.Fault) error
-	// WAN says what is between nodes: a file, and in dev also the name of conditions.
+	// WAN is a file of simulated network conditions. dev also accepts the name of a preset.
 	WAN string `koanf:"wan"`
-	// LabDisk is a file that says what is wrong with the disk; serve's alone.
+	// LabDisk is a file of simulated disk faults. Only serve uses it.
 	LabDisk string `koanf:"lab-disk"`
-	// Nodes, Patients, Seed and Load are dev's.
+	// Only dev uses Nodes, Patients, Seed and Load.
 	Nodes    int    `koanf:"nodes"`
 	Patients int    `koanf:"patients"`
 	Seed     uint64 `koanf:"seed"`
 	Load     string `koanf:"load"`
 }
 
-// setLogLevel has the log go by LogLevel, which is valid.
+// setLogLevel applies LogLevel, which must have been validated.
 func (s *settings) setLogLevel() {
 	if level, err := logs.ParseLevel(s.LogLevel); err == nil && s.logLevel != nil {
 		s.logLevel.Set(level)
 	}
 }
 
-// unsetExpect is --bootstrap-expect when nobody said anything: one node, or none when
-// the node is to join others.
+// unsetExpect marks --bootstrap-expect as unset. It then defaults to 1, or to 0 with --join.
 const unsetExpect = -1
 
-// settingError is a fault of one setting, by the name that the operator knows.
+// settingError reports an invalid setting by its flag name.
 type settingError struct {
 	Name   string
 	Reason string
@@ -143,15 +140,15 @@ type settingError struct {
 // Error implements error.
 func (e *settingError) Error() string { return "--" + e.Name + ": " + e.Reason }
 
-// notATime is what is wrong with a time that cannot be read.
+// notATime returns the error for a flag that is not a valid RFC 3339 time.
 func notATime(name string) error {
 	return &settingError{name, "is no time such as 2026-11-20T12:00:00Z"}
 }
 
-// maxNodes bounds the nodes that form a cluster, and the voters of a shard.
+// maxNodes limits the number of bootstrap nodes and the number of voters per shard.
 const maxNodes = 9
 
-// faults collects what is wrong, so that an operator sees all of it at once.
+// faults collects validation errors, so that they are reported together.
 type faults []error
 
 func (f *faults) check(ok bool, name, format string, args ...any) {
@@ -160,7 +157,7 @@ func (f *faults) check(ok bool, name, format string, args ...any) {
 	}
 }
 
-// validate returns everything that is wrong with the settings of a node.
+// validate returns an error that lists every invalid setting.
 func (s *settings) validate() error {
 	var f faults
 	s.checkCommon(&f)
@@ -188,7 +185,7 @@ func (s *settings) checkCommon(f *faults) {
 		if strings.HasSuffix(a.value, ":0") {
 			continue // any free port
 		}
-		// The second of two listeners at one address would fail later with the operating system's words, which name no setting.
+		// A duplicate address would otherwise fail later, with a system error that does not name the setting.
 		other, taken := first[a.value]
 		f.check(!taken, a.name, "%q is the address of --%s already", a.value, other)
 		first[a.value] = a.name
@@ -234,9 +231,8 @@ func isWebURL(s string) bool {
 	return strings.HasPrefix(s, "http://") || strings.HasPrefix(s, "https://")
 }
 
-// checkReach holds listeners to this machine where nothing protects them. Without
-// certificates nothing but this machine may reach a node: it also keeps the gateway
-// mode honest, which believes the headers that say who calls.
+// checkReach validates the advertised addresses, and requires loopback addresses unless there are certificates. That
+// also protects gateway mode, which trusts identity headers.
 func (s *settings) checkReach(f *faults) {
 	for _, a := range append(s.addresses(), s.advertised()...) {
 		f.check(s.Certs != "" || isLoopback(a.value), a.name, "%q is not loopback, which a node without --certs needs", a.value)
@@ -249,7 +245,7 @@ func (s *settings) checkReach(f *faults) {
 	f.check(s.AdvertiseGossip != "" || !placement.IsEveryHost(s.Gossip), "advertise-gossip", "is required: %q is not where others find this node", s.Gossip)
 }
 
-// checkClients holds the ports of clients and operators to what the certificates allow.
+// checkClients checks that each non-loopback client or admin port has the certificates that protect it.
 func (s *settings) checkClients() error {
 	if s.certs == nil {
 		return nil
@@ -262,7 +258,7 @@ func (s *settings) checkClients() error {
 			continue
 		}
 		f.check(s.certs.ServesTLS(), a.name, "%q is not loopback, and %s has no certificate to show to clients", a.value, s.Certs)
-		// The gateway mode believes the headers that say who calls, so it must know the gateway.
+		// Gateway mode trusts identity headers, so the gateway must be authenticated.
 		f.check(s.Access != accessGateway || s.certs.AsksClients(), a.name,
 			"%q is not loopback, and with --access gateway clients have to show a certificate, of which %s names no authority", a.value, s.Certs)
 	}
@@ -280,7 +276,7 @@ func (s *settings) addresses() []namedAddress {
 	return list
 }
 
-// advertised lists what other nodes and clients are told, when something else than the listeners.
+// advertised returns the --advertise-* addresses that are set.
 func (s *settings) advertised() (list []namedAddress) {
 	for _, a := range []namedAddress{{"advertise-peer", s.AdvertisePeer}, {"advertise-gossip", s.AdvertiseGossip}, {"advertise-grpc", s.AdvertiseGRPC}} {
 		if a.value != "" {
@@ -304,8 +300,8 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// isLoopback reports whether only this machine can reach the address. A name other
-// than localhost is not looked up: what it means can change after the check.
+// isLoopback reports whether only this machine can reach the address. It does not resolve names other than localhost,
+// because the result could change after the check.
 func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -322,9 +318,8 @@ var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
 
 func validName(s string) bool { return namePattern.MatchString(s) }
 
-// warnFixed warns of settings that count when a cluster is formed, and ask for something else now. A founder's
-// settings were the cluster's, so whatever differs was changed since. A node that joined may say nothing: of its settings only
-// those count that were given.
+// warnFixed warns about bootstrap-only settings that differ from the cluster's values. On a bootstrap node, any
+// difference means that the setting has changed. On a node that joined later, only explicit settings are compared.
 func (s settings) warnFixed(formed cluster.Formed, log *slog.Logger) {
 	for _, setting := range []struct{ name, asks, has string }{
 		{"shards", fmt.Sprint(s.Shards), fmt.Sprint(formed.Shards)},
@@ -333,7 +328,7 @@ func (s settings) warnFixed(formed cluster.Formed, log *slog.Logger) {
 		{"bootstrap-expect", fmt.Sprint(s.BootstrapExpect), fmt.Sprint(formed.Founders)},
 	} {
 		counts := s.given[setting.name] || formed.Founders > 0
-		if setting.name == "bootstrap-expect" { // 0 is right on every node later, and what stands for nothing given
+		if setting.name == "bootstrap-expect" { // 0 is valid on any node after bootstrap
 			counts = s.given[setting.name] && s.BootstrapExpect > 0 && formed.Founders > 0
 		}
 		if counts && setting.asks != setting.has {
@@ -342,7 +337,7 @@ func (s settings) warnFixed(formed cluster.Formed, log *slog.Logger) {
 	}
 }
 
-// inOrder is a list whose order does not matter, as text.
+// inOrder formats a set of names in sorted order.
 func inOrder(names []string) string {
 	if len(names) == 0 {
 		return "none"

@@ -18,30 +18,28 @@ import (
 	"vertebra/cluster"
 )
 
-// tracedShare is the share of calls that are traced although their client did not ask.
-// A trace of every call would cost more than the calls; a client that wants one says
-// so in its traceparent.
+// tracedShare is the sampling rate for requests without a traceparent header. Tracing every request would cost more
+// than serving it.
 const tracedShare = 0.01
 
-// warnOfSpansEvery is how often the log says that spans are dropped: each batch fails while the collector is away.
+// warnOfSpansEvery rate-limits the warning about dropped spans. Every batch fails while the collector is unreachable.
 const warnOfSpansEvery = 10 * time.Minute
 
-// tracing returns what makes the spans of a node and sends them to the collector of --otlp,
-// and what sends the last of them. Without --otlp both are nil. Spans that a slow or
-// absent collector does not take are dropped: nothing waits for it.
+// tracing returns a tracer that exports to the --otlp collector, and a function that flushes and stops it. Both are nil
+// without --otlp. If the collector is slow or unreachable, spans are dropped and requests are not delayed.
 func tracing(ctx context.Context, s settings, log *slog.Logger) (trace.Tracer, func(context.Context) error, error) {
 	if s.OTLP == "" {
 		return nil, nil, nil
 	}
 	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpoint(s.OTLP)}
 	if isLoopback(s.OTLP) {
-		options = append(options, otlptracegrpc.WithInsecure()) // elsewhere over TLS, by the system's roots
+		options = append(options, otlptracegrpc.WithInsecure()) // other hosts use TLS with the system roots
 	}
 	exporter, err := otlptracegrpc.New(ctx, options...)
 	if err != nil {
 		return nil, nil, &settingError{"otlp", err.Error()}
 	}
-	// The library's only ways to say what is wrong, such as that spans were dropped: of the process, as they are there.
+	// OpenTelemetry reports problems, such as dropped spans, only through these process-wide hooks.
 	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
 	var warned atomic.Int64
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
@@ -60,8 +58,7 @@ func tracing(ctx context.Context, s settings, log *slog.Logger) (trace.Tracer, f
 	return provider.Tracer("vertebra"), provider.Shutdown, nil
 }
 
-// sampler decides on traces that begin on the node: every pull of a shard is kept, and a
-// share of the calls.
+// sampler samples root spans. It keeps every snapshot transfer and delegates the rest.
 type sampler struct{ sdktrace.Sampler }
 
 // ShouldSample implements sdktrace.Sampler.

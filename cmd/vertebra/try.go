@@ -14,28 +14,27 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// demographicsPath is where the FHIR services about people answer.
+// demographicsPath is the base path of the demographics API.
 const demographicsPath = "/personal-demographics/FHIR/R4"
 
-// errNobodyToTry: none of the first made-up people could be read and corrected.
+// errNobodyToTry means that none of the first synthetic patients suits the example requests.
 var errNobodyToTry = errors.New("none of the first people can be shown")
 
-// maxTryCandidates bounds how many people are looked at for one to show. Few are
-// restricted, dead or merged, so that the first is mostly the one.
+// maxTryCandidates limits the search for an example patient. Few are restricted, dead or merged, so the first usually
+// qualifies.
 const maxTryCandidates = 50
 
-// example is a person whose read, trace and correction are printed. The values are read
-// back from the node, not from the generator: what is printed has been seen to work.
+// example is the patient used in the example requests. The values are read from the node instead of the generator, so
+// that the requests match the stored record.
 type example struct {
 	number, etag              string
 	family, birthDate, gender string
 }
 
-// printTry prints where the sandbox answers and three lines to try. also is where its other
-// nodes answer.
+// printTry prints the sandbox's addresses and three example commands. also lists the URLs of the other nodes.
 func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *adminServer, also []string) error {
 	base := "http://" + node.httpAddress
-	// With no people yet: make one up, then read it and see what the sandbox holds.
+	// For an empty sandbox: seed a patient, read the record, and list the patients.
 	seed := `{"seed":{"patients":["` + seedNumber + `"]}}`
 	lines := []string{
 		curl(base+"/sandbox/v1/seed", header("Content-Type: application/json"), "-d "+quote(seed)),
@@ -44,8 +43,7 @@ func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *
 	}
 	switch {
 	case s.Access == accessStrict:
-		// No call is answered without a token: make one person up, see which nodes are there, register the application that is
-		// to ask for tokens.
+		// The services need a token, so seed a patient, list the patients, and register an application.
 		lines = []string{lines[0], lines[2],
 			"vertebra access app my-system --scope urn:nhsd:apim:app:level3:personal-demographics-service --admin " + admin.address()}
 	case s.Patients > 0:
@@ -63,7 +61,7 @@ func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *
 		data = "in a temporary folder, removed at exit"
 	}
 	var token, others string
-	if s.Access != accessStrict { // where it is, there is nobody to become; else most services answer none without a token
+	if s.Access != accessStrict { // strict mode has no persona tokens
 		token = "  token     curl -d '{\"persona\":\"user:clinician\"}' " + base + "/sandbox/v1/token\n"
 	}
 	if len(also) > 0 {
@@ -86,7 +84,7 @@ Try
 	return nil
 }
 
-// findExample returns the first made-up person who is alive, unrestricted and current.
+// findExample returns the first synthetic patient that is alive, unrestricted and not merged.
 func (f *fleet) findExample(ctx context.Context, base string, s settings) (example, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -100,7 +98,7 @@ func (f *fleet) findExample(ctx context.Context, base string, s settings) (examp
 	return example{}, errNobodyToTry
 }
 
-// numberOf returns the NHS number of a line of the load form.
+// numberOf returns the NHS number in a generated NDJSON line.
 func numberOf(line []byte) string {
 	if id := gjson.GetBytes(line, "resource.id"); id.Exists() {
 		return id.String()
@@ -108,10 +106,10 @@ func numberOf(line []byte) string {
 	return gjson.GetBytes(line, "id").String()
 }
 
-// maxPatientBytes bounds what is read of an answer.
+// maxPatientBytes limits the size of a Patient response.
 const maxPatientBytes = 1 << 20
 
-// readExample reads one person; ok is false when it is not one to show.
+// readExample reads a patient. ok is false if the patient is unsuitable as an example.
 func readExample(ctx context.Context, base, number string) (e example, ok bool, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+demographicsPath+"/Patient/"+url.PathEscape(number), nil)
 	if err != nil {
@@ -133,14 +131,13 @@ func readExample(ctx context.Context, base, number string) (e example, ok bool, 
 		family:    get(`name.#(use=="usual").family`),
 		birthDate: get("birthDate"), gender: get("gender"),
 	}
-	// It is the person who was asked for (a merged number answers with another), can be traced, and can be given the
-	// address that is tried.
+	// The patient must not be merged, must be traceable, and must accept the example's email address.
 	ok = e.number == number && e.etag != "" && e.family != "" && len(e.birthDate) == len("2006-01-02") && e.gender != "" &&
 		get("meta.security.0.code") == "U" && get("deceasedDateTime") == "" && get(`telecom.#(use=="temp")`) == ""
 	return e, ok, nil
 }
 
-// lines are the three requests: a read by NHS number, a trace, a correction.
+// lines returns three example requests: a read by NHS number, a trace and an update.
 func (e example) lines(base string) []string {
 	trace := url.Values{"family": {e.family}, "gender": {e.gender}, "birthdate": {"eq" + e.birthDate}}
 	patch := `{"patches":[{"op":"add","path":"/telecom/-","value":{"system":"email","use":"temp","value":"try.me@example.com"}}]}`
@@ -155,8 +152,8 @@ func (e example) lines(base string) []string {
 // seedNumber is a valid NHS number of the 999 range, for a sandbox without people.
 const seedNumber = "9990000018"
 
-// curl is a command line for a POSIX shell. Each has a request id of its own, since a
-// repeated one is answered from memory.
+// curl returns a curl command for a POSIX shell. Each has a new request ID, because a repeated ID replays the earlier
+// response.
 func curl(target string, options ...string) string {
 	line := "curl -i " + header("X-Request-ID: "+uuid.NewString())
 	for _, o := range options {
@@ -167,5 +164,5 @@ func curl(target string, options ...string) string {
 
 func header(h string) string { return "-H " + quote(h) }
 
-// quote makes s one word of a POSIX shell.
+// quote quotes s for a POSIX shell.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

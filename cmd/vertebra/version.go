@@ -9,9 +9,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// buildVersion says what this binary was made from, as the Go toolchain stamped
-// it: module version, VCS revision and date. Nothing is set by linker flags, so
-// `go build` alone gives a binary that knows itself.
+// buildVersion formats the module version, VCS revision and date that the Go toolchain embeds. It needs no linker
+// flags, so it works with a plain `go build`.
 func buildVersion(info *debug.BuildInfo) string {
 	version, revision, when, modified := "(unknown)", "", "", ""
 	if info != nil && info.Main.Version != "" {
@@ -38,8 +37,7 @@ func buildVersion(info *debug.BuildInfo) string {
 	return line
 }
 
-// revision is the commit that this binary was made from, short, as operators see it
-// beside each node; "" when the toolchain did not know it.
+// revision returns this binary's abbreviated commit hash for the cluster status, or "" if it is unknown.
 func revision() string {
 	info, _ := debug.ReadBuildInfo()
 	if info == nil {

@@ -12,13 +12,12 @@ import (
 	"strings"
 )
 
-// askedByName keeps web pages out of a port that takes the callers of this machine on trust. A page can have its own name
-// lead to loopback once it is open (DNS rebinding), and its browser then takes the port for the page's own origin. Only an
-// IP address and localhost are no page's names; of any other, known says whether it leads here on purpose, and nil
-// that none does.
+// askedByName protects a port that trusts local clients against DNS rebinding, in which a web page points its own host
+// name at loopback to gain same-origin access. It accepts a request only if the Host header is an IP address,
+// localhost, or a name that known accepts. known may be nil.
 func askedByName(next http.Handler, known func(r *http.Request, name string) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name := strings.ToLower((&url.URL{Host: r.Host}).Hostname()) // empty in HTTP/1.0, which no browser speaks
+		name := strings.ToLower((&url.URL{Host: r.Host}).Hostname()) // empty in HTTP/1.0, which browsers do not use
 		switch {
 		case name == "", name == "localhost", strings.HasSuffix(name, ".localhost"), net.ParseIP(name) != nil, known != nil && known(r, name):
 			next.ServeHTTP(w, r)
@@ -30,13 +29,13 @@ func askedByName(next http.Handler, known func(r *http.Request, name string) boo
 	})
 }
 
-// leadsHere is askedByName's known for the port of clients. A gateway in front may pass on the name that its own clients
-// used, which can be any. A page cannot pretend that: the browser says the port that it speaks to, which is this one and
-// not the gateway's, or that the page is of the same origin.
+// leadsHere reports whether a host name is acceptable on the client port; see askedByName. A gateway may forward any
+// Host header. A rebinding page cannot imitate that, because its browser sends either this port instead of the
+// gateway's, or a matching Origin header.
 func (s settings) leadsHere(r *http.Request, name string) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if local == nil || !local.IP.IsLoopback() {
-		return true // other machines reach the port, and certificates say who they are
+		return true // remote connections are protected by certificates
 	}
 	port := cmp.Or((&url.URL{Host: r.Host}).Port(), "80")
 	if port != strconv.Itoa(local.Port) && !strings.EqualFold(r.Header.Get("Origin"), "http://"+r.Host) {
@@ -48,7 +47,7 @@ func (s settings) leadsHere(r *http.Request, name string) bool {
 	}) || inHostsFile(r.Context(), name)
 }
 
-// inHostsFile reports whether this machine's own hosts file has the name: an administrator's, and no page's.
+// inHostsFile reports whether the name is in the local hosts file, which a web page cannot change.
 func inHostsFile(ctx context.Context, name string) bool {
 	noDNS := func(context.Context, string, string) (net.Conn, error) { return nil, errNoDNS }
 	found, err := (&net.Resolver{PreferGo: true, Dial: noDNS}).LookupHost(ctx, name)

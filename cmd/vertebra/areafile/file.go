@@ -140,7 +140,7 @@ func (b *builder) add(row textfile.Row) error {
 		b.file.Skipped++
 		return nil
 	}
-	// A list of practices gives the practice's own postcode, which says nothing about the postcode's area.
+	// The postcode in a list of practices is the practice's address, which need not be in the row's area.
 	if practice := b.columns.cell(row.Cells, practiceField); practice != "" {
 		if !isCode(practice) {
 			return fmt.Errorf("the practice %.40q is not a code such as A81001", practice)

@@ -11,12 +11,10 @@ import (
 	"time"
 )
 
-// authority is who certifies, and which of their certificates count no longer, of the
-// files as they are now.
+// authority is a set of CAs and their CRLs, reloaded when the files change.
 type authority struct{ watched[trusted] }
 
-// newAuthority is that of a file of certificates, and one of lists of what they revoked. listed: the second has to
-// be there.
+// newAuthority returns an authority for a CA file and a CRL file. If listed is true, the CRL file must exist.
 func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *authority {
 	return &authority{watched[trusted]{
 		files: []string{file, revokedFile}, log: log,
@@ -28,19 +26,19 @@ func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *auth
 	}}
 }
 
-// trusted is what the files of an authority say.
+// trusted is the parsed content of a CA file and its CRL file.
 type trusted struct {
 	roots *x509.CertPool
-	// revoked is since when certificates count no longer, by revokedName.
+	// revoked maps the revokedName of a certificate to its revocation time.
 	revoked map[string]time.Time
-	// authorities are the roots themselves, known their texts.
+	// authorities holds the CA certificates, and known is the set of their DER encodings.
 	authorities []*x509.Certificate
 	known       map[string]bool
-	// lists are what revoked is of, without their entries.
+	// lists holds the validity period of each CRL, without its entries.
 	lists []*x509.RevocationList
 }
 
-// has reports that a certificate counts no longer.
+// has reports whether c has been revoked.
 func (t trusted) has(c *x509.Certificate) bool {
 	_, revoked := t.revoked[nameOf(c)]
 	return revoked
@@ -48,7 +46,7 @@ func (t trusted) has(c *x509.Certificate) bool {
 
 func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.SerialNumber.Bytes()) }
 
-// revokedName names a certificate: serial numbers are an authority's own.
+// revokedName identifies a certificate. A serial number is unique only within its issuer.
 func revokedName(issuer, serial []byte) string { return string(issuer) + "\x00" + string(serial) }
 
 func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
@@ -75,8 +73,8 @@ func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
 	return t, t.readRevoked(revokedFile, listed, certificates)
 }
 
-// readRevoked reads the lists of a file, each signed by one of the authorities. No file
-// revokes nothing, where it need not be there.
+// readRevoked reads a file of CRLs, each of which must be signed by one of the CAs in by. A missing file is an error
+// only if listed is true.
 func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) error {
 	t.revoked = map[string]time.Time{}
 	data, err := os.ReadFile(path)

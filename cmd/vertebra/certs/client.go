@@ -10,16 +10,14 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Whose pairs a command shows: at the ports of clients it speaks for the gateway, at the
-// admin port for the operator.
+// Names of the key pairs that commands present: Gateway on the client ports, and Operator on the admin port.
 const (
 	Gateway  = "gateway"
 	Operator = "operator"
 )
 
-// Client is how a command of the operator meets a node, from a folder that has
-// clients-ca.pem and the pair of that name: it believes servers of that authority
-// and shows the pair. The files are read once: a command ends before they change.
+// Client returns the TLS configuration for a command that connects to a node. It trusts clients-ca.pem in dir and
+// presents the named key pair. The files are not reloaded, because commands are short-lived.
 func Client(dir, name string) (*tls.Config, error) {
 	f := &Folder{dir: dir}
 	data, err := os.ReadFile(f.path("clients-ca.pem"))

@@ -1,33 +1,28 @@
-// Package certs is the folder of --certs: what a node shows to the others and to
-// clients, whom it believes, and the keys of gossip. It also makes such a folder for
-// tests and trials.
+// Package certs manages the --certs directory, which holds a node's certificates, the certificate authorities (CAs)
+// that it trusts, and its gossip keys. It can also generate such a directory for tests and trials.
 //
-// The files, all PEM but the last:
+// All files except gossip.keys are PEM-encoded:
 //
-//	nodes-ca.pem, nodes-ca.key       who certifies nodes; nodes do without the key
-//	NODE.pem, NODE.key               what the node shows to others: its name as a URI, no host
-//	clients-ca.pem, clients-ca.key   who certifies clients and, in a made folder, NODE-server;
-//	                                 with the first there clients must show a certificate
-//	NODE-server.pem, NODE-server.key what the node shows to clients; without it there is no
-//	                                 TLS for them
-//	gateway.pem, gateway.key         a client; nodes do without
-//	operators-ca.pem, .key           who certifies operators; with the first there the admin port
-//	                                 speaks TLS and asks for their certificates
-//	operator.pem, operator.key       an operator; nodes do without
-//	nodes-crl.pem, clients-crl.pem,  certificates that count no longer, each list signed by the
-//	operators-crl.pem                authority; none revokes nothing
-//	gossip.keys                      as membership.ParseKeys has it
+//	nodes-ca.pem              CA for node certificates
+//	NODE.pem, .key            presented to other nodes; identifies the node by URI, not by host
+//	clients-ca.pem            CA for clients; if present, clients must present a certificate
+//	NODE-server.pem, .key     presented to clients; if absent, the client ports do not use TLS
+//	operators-ca.pem          CA for operators; if present, the admin port requires mutual TLS
+//	*-crl.pem                 optional revocation lists (CRLs), signed by the matching CA
+//	gossip.keys               gossip keys, in the format of membership.ParseKeys
+//	*-ca.key                  private keys of the CAs; not needed on nodes
+//	gateway.pem, .key         a client's key pair; not needed on nodes
+//	operator.pem, .key        an operator's key pair; not needed on nodes
 //
-// Signers are two files of the same kind that are in no folder: who certifies prescribers, and
-// whom they revoked.
+// In a generated directory, the client CA also signs NODE-server.pem. [Signers] loads the CA and CRL files for
+// prescribers, which are outside the directory.
 //
-// The contract:
-//   - Two authorities, so that no client can pass for a node.
-//   - Open refuses private files that everybody can read (sealed.CheckPrivate); Make overwrites nothing.
-//   - A certificate and its key are read again when their files change. New ones that do
-//     not belong together, name another node or are not valid now are refused as long as that
-//     is so, and the old ones shown: files are replaced one after the other, and a wrong one
-//     must not stop a node that runs. So are the authorities, of which a file may hold two
-//     while one follows the other, and what they revoked.
-//   - Methods are safe for concurrent use.
+// Invariants:
+//   - Nodes and clients have separate CAs, so that a client cannot impersonate a node.
+//   - [Open] rejects world-readable private keys, and [Make] never overwrites a file.
+//   - Key pairs, CAs and CRLs are reloaded when their files change. A CA file may hold two CAs during a rotation.
+//   - If a changed file is unusable, the previous version stays in use. Examples are a mismatched key, a certificate
+//     for another node, and one outside its validity period. Operators replace files one at a time, and a mistake must
+//     not stop a running node.
+//   - All methods are safe for concurrent use.
 package certs

@@ -19,22 +19,22 @@ import (
 
 const keysFile = "gossip.keys"
 
-// ErrFolder: what is in the folder cannot be used.
+// ErrFolder is wrapped by errors about invalid content in the certificate directory.
 var ErrFolder = errors.New("certs")
 
-// Folder is the files of one node.
+// Folder is one node's certificate directory.
 type Folder struct {
 	dir       string
 	now       func() time.Time
 	nodes     *authority
 	peer      *pair
-	server    *pair // nil: clients come without TLS
-	clients   *door // nil: clients show no certificate
-	operators *door // nil: the admin port has no TLS
+	server    *pair // nil if the client ports do not use TLS
+	clients   *door // nil if client certificates are not required
+	operators *door // nil if the admin port does not use TLS
 }
 
-// Open reads the files of a node, and checks that the others will believe what it
-// shows. log is told when a file that changed is taken, or refused.
+// Open loads a node's files and checks that other nodes will accept its certificate. The outcome of each later reload
+// is written to log.
 func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Folder, err error) {
 	f = &Folder{dir: dir, now: now}
 	f.nodes = f.authority("nodes", log)
@@ -54,7 +54,7 @@ func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Folder, 
 	if f.operators, err = f.door("operators", log); err != nil {
 		return nil, err
 	}
-	// What the node shows to clients need not be there.
+	// The server certificate is optional.
 	server := f.pair(node+"-server", log, func(c *x509.Certificate, _ *x509.CertPool) error { return checkValid(c, f.now()) })
 	if _, err := os.Stat(server.files[0]); !errors.Is(err, os.ErrNotExist) {
 		f.server = server
@@ -68,7 +68,7 @@ func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Folder, 
 	return f, nil
 }
 
-// door is that of an authority; nil when the folder has none of that name.
+// door returns the client verifier for the named CA, or nil if the directory has no such CA.
 func (f *Folder) door(name string, log *slog.Logger) (*door, error) {
 	d := &door{by: f.authority(name, log)}
 	err := d.by.load()
@@ -112,7 +112,7 @@ func (f *Folder) authority(name string, log *slog.Logger) *authority {
 
 func (f *Folder) path(name string) string { return filepath.Join(f.dir, name) }
 
-// checkPeer asks of the node's own certificate what the other nodes will ask.
+// checkPeer verifies the node's own certificate as the other nodes will.
 func (f *Folder) checkPeer(node string, c *x509.Certificate, between *x509.CertPool) error {
 	if err := checkValid(c, f.now()); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (f *Folder) checkPeer(node string, c *x509.Certificate, between *x509.CertP
 	return nil
 }
 
-// Peer is who the node is to the others, and whom it believes.
+// Peer returns the TLS configuration for connections between nodes.
 func (f *Folder) Peer() *transport.TLS {
 	return &transport.TLS{Certificate: f.peer.shown, Trust: func() transport.Trust {
 		trust := f.nodes.get()
@@ -144,8 +144,8 @@ func (f *Folder) Peer() *transport.TLS {
 	}}
 }
 
-// GossipStamp says, by being equal or not, whether the file of gossip keys has changed, or who
-// may read it: keys that others could read are not taken.
+// GossipStamp returns a value that changes when the gossip key file changes. It includes the file mode, so that a file
+// rejected for its permissions is retried once they are fixed.
 func (f *Folder) GossipStamp() string {
 	info, err := os.Stat(f.path(keysFile))
 	if err != nil {
@@ -154,7 +154,7 @@ func (f *Folder) GossipStamp() string {
 	return fmt.Sprint(info.ModTime().UnixNano(), info.Size(), info.Mode())
 }
 
-// GossipKeys reads the keys of gossip.
+// GossipKeys reads the gossip keys. The first is the primary key.
 func (f *Folder) GossipKeys() ([][]byte, error) {
 	path := f.path(keysFile)
 	if err := sealed.CheckPrivate(path); err != nil {
@@ -171,18 +171,17 @@ func (f *Folder) GossipKeys() ([][]byte, error) {
 	return keys, nil
 }
 
-// ServesTLS says whether there is a certificate to show to clients.
+// ServesTLS reports whether the client ports use TLS.
 func (f *Folder) ServesTLS() bool { return f.server != nil }
 
-// AsksClients says whether clients have to show a certificate.
+// AsksClients reports whether clients must present a certificate.
 func (f *Folder) AsksClients() bool { return f.server != nil && f.clients != nil }
 
-// AsksOperators says whether the admin port speaks TLS and asks for a certificate.
+// AsksOperators reports whether the admin port requires mutual TLS.
 func (f *Folder) AsksOperators() bool { return f != nil && f.operators != nil }
 
-// Server is how clients are met; protocols are those of ALPN. Nil without a
-// certificate to show. A client that has to show a certificate and has none, or one
-// of somebody else's, does not get as far as a request; nor does one that has not TLS 1.3.
+// Server returns the TLS 1.3 configuration for a client port with the given ALPN protocols, or nil if there is no
+// server certificate. If there is a client CA, the handshake fails without a certificate from that CA.
 func (f *Folder) Server(protocols ...string) *tls.Config {
 	if !f.ServesTLS() {
 		return nil
@@ -194,7 +193,7 @@ func (f *Folder) Server(protocols ...string) *tls.Config {
 	return c
 }
 
-// greeting is what the node shows to whoever comes.
+// greeting returns a TLS configuration that presents the server certificate and does not authenticate clients.
 func (f *Folder) greeting(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion:     tls.VersionTLS13,

@@ -14,13 +14,13 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Fingerprint names a key of gossip without showing it.
+// Fingerprint returns a short identifier of a gossip key that does not reveal the key.
 func Fingerprint(key []byte) string {
 	sum := sha256.Sum256(key)
 	return hex.EncodeToString(sum[:4])
 }
 
-// Fingerprints are those of keys, in their order.
+// Fingerprints returns the fingerprint of each key, in order.
 func Fingerprints(keys [][]byte) []string {
 	names := make([]string, len(keys))
 	for i, key := range keys {
@@ -29,8 +29,8 @@ func Fingerprints(keys [][]byte) []string {
 	return names
 }
 
-// AddKey adds a key of gossip to a folder, which is read with and not yet written with. A
-// key that is there already changes nothing. Errors: membership.ErrKeys, those of files.
+// AddKey adds a gossip key for decryption only, unless it is already present, and returns all keys. It returns
+// membership.ErrKeys if the resulting set is invalid.
 func AddKey(dir string, key []byte) ([][]byte, error) {
 	return changeKeys(dir, func(keys [][]byte) ([][]byte, error) {
 		if slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
@@ -40,8 +40,8 @@ func AddKey(dir string, key []byte) ([][]byte, error) {
 	})
 }
 
-// UseKey has the key of a fingerprint written with: every node has to have it before.
-// Errors: ErrFolder, as AddKey.
+// UseKey makes a key the primary key, which encrypts gossip, and returns all keys. Every node must already have the
+// key. It returns [ErrFolder] if no key has the fingerprint.
 func UseKey(dir, fingerprint string) ([][]byte, error) {
 	return changeKeys(dir, func(keys [][]byte) ([][]byte, error) {
 		i, err := find(keys, fingerprint)
@@ -53,7 +53,7 @@ func UseKey(dir, fingerprint string) ([][]byte, error) {
 	})
 }
 
-// RemoveKey takes away a key that nothing is written with. Errors: ErrFolder, as AddKey.
+// RemoveKey removes a gossip key and returns the rest. It returns [ErrFolder] for an unknown key or the primary key.
 func RemoveKey(dir, fingerprint string) ([][]byte, error) {
 	return changeKeys(dir, func(keys [][]byte) ([][]byte, error) {
 		i, err := find(keys, fingerprint)
@@ -75,7 +75,7 @@ func find(keys [][]byte, fingerprint string) (int, error) {
 	return i, nil
 }
 
-// Keys reads the keys of a folder.
+// Keys reads the gossip keys in dir.
 func Keys(dir string) ([][]byte, error) { return (&Folder{dir: dir}).GossipKeys() }
 
 func changeKeys(dir string, change func([][]byte) ([][]byte, error)) ([][]byte, error) {
@@ -96,7 +96,7 @@ func changeKeys(dir string, change func([][]byte) ([][]byte, error)) ([][]byte, 
 	return keys, putFile(filepath.Join(dir, keysFile), text)
 }
 
-// ReadKey reads one key of gossip from a file that is its owner's alone.
+// ReadKey reads a single gossip key from a private file.
 func ReadKey(path string) ([]byte, error) {
 	if err := sealed.CheckPrivate(path); err != nil {
 		return nil, err

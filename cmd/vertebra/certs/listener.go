@@ -10,11 +10,11 @@ import (
 	"sync"
 )
 
-// errRevoked: the client's certificate was good and counts no longer.
+// errRevoked means that an otherwise valid certificate has been revoked.
 var errRevoked = errors.New("certs: certificate revoked")
 
-// Listener is the port of clients. Those who have to show a certificate are cut off when it
-// is believed no longer: see Recheck.
+// Listener wraps a client listener to track its connections, so that [Folder.Recheck] can close them. It returns l if
+// client certificates are not required.
 func (f *Folder) Listener(l net.Listener) net.Listener {
 	if !f.AsksClients() {
 		return l
@@ -22,8 +22,8 @@ func (f *Folder) Listener(l net.Listener) net.Listener {
 	return &listener{l, f.clients}
 }
 
-// Admin is the admin port: over TLS, for who shows a certificate of the operators' authority.
-// Without that authority it is the port itself, as it is for a nil folder.
+// Admin wraps the admin listener in TLS that requires an operator's certificate. It returns l if f is nil or has no
+// operator CA.
 func (f *Folder) Admin(l net.Listener) net.Listener {
 	if !f.AsksOperators() {
 		return l
@@ -33,14 +33,14 @@ func (f *Folder) Admin(l net.Listener) net.Listener {
 	return tls.NewListener(&listener{l, f.operators}, c)
 }
 
-// door is a port where who comes shows a certificate: whose are believed, and who is inside.
+// door verifies client certificates against an authority and tracks the connections that it has accepted.
 type door struct {
 	by     *authority
 	mu     sync.Mutex
 	inside map[*client]struct{}
 }
 
-// listener is a port whose connections the door knows.
+// listener associates each accepted connection with a [door].
 type listener struct {
 	net.Listener
 	door *door
@@ -55,7 +55,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &client{Conn: conn, door: l.door}, nil
 }
 
-// client is a connection of who came, with the chains that led to somebody who is believed.
+// client is an accepted connection and its verified certificate chains.
 type client struct {
 	net.Conn
 	door   *door
@@ -90,8 +90,8 @@ func (d *door) list() []*client {
 	return slices.Collect(maps.Keys(d.inside))
 }
 
-// Recheck cuts the connections of clients and operators whose certificates are revoked now,
-// or whose authority is believed no longer, and returns how many those were.
+// Recheck closes client and operator connections whose certificate has been revoked or whose CA is no longer trusted.
+// It returns the number closed.
 func (f *Folder) Recheck() (cut int) {
 	for _, d := range []*door{f.clients, f.operators} {
 		if d == nil {
@@ -108,8 +108,7 @@ func (f *Folder) Recheck() (cut int) {
 	return cut
 }
 
-// believes reports whether one of the chains ends at an authority and has no certificate
-// that is revoked.
+// believes reports whether any chain ends at a trusted CA and contains no revoked certificate.
 func (t trusted) believes(chains [][]*x509.Certificate) bool {
 	return slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool {
 		if len(chain) == 0 || slices.ContainsFunc(chain, t.has) {
@@ -119,14 +118,14 @@ func (t trusted) believes(chains [][]*x509.Certificate) bool {
 	})
 }
 
-// greet is the settings for one who comes: of the authorities as they are now.
+// greet returns a GetConfigForClient function that verifies each client against the current CAs and CRLs.
 func (d *door) greet(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		trust := d.by.get()
 		c := base.Clone()
 		c.GetConfigForClient = nil
 		c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, trust.roots
-		c.SessionTicketsDisabled = true // whoever comes again shows the certificate again
+		c.SessionTicketsDisabled = true // a reconnecting client must present its certificate again
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			if !trust.believes(s.VerifiedChains) {
 				return errRevoked

@@ -20,26 +20,24 @@ import (
 	"vertebra/consensus/transport"
 )
 
-// Options say what to make.
+// Options configures [Make].
 type Options struct {
-	// Nodes by name, each once.
+	// Nodes lists the node names, without duplicates.
 	Nodes []string
-	// Hosts are names and addresses by which clients reach the nodes, beside this machine's
-	// own: every node's certificate has them all.
+	// Hosts lists host names and IP addresses to put in every server certificate, in addition to localhost.
 	Hosts []string
-	// Operators: with an authority of operators and one operator, for TLS at the admin ports.
+	// Operators adds an operator CA and one operator certificate, which enables TLS on the admin port.
 	Operators bool
-	// Validity is how long certificates last, from an hour before Now: clocks differ.
+	// Validity is how long after Now the certificates expire. They are backdated by an hour to allow for clock skew.
 	Validity time.Duration
 	Now      time.Time
 	Random   io.Reader
 }
 
-// gossipKeyBytes is AES-256's.
+// gossipKeyBytes is the size of an AES-256 key.
 const gossipKeyBytes = 32
 
-// Make makes the files of a folder, and the folder. It is an error when one of them is
-// there already; then nothing is changed.
+// Make creates dir and generates its files. If any of them already exists, it returns an error and writes nothing.
 func Make(dir string, o Options) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -54,7 +52,7 @@ func Make(dir string, o Options) error {
 		}
 	}
 	for _, f := range files {
-		// That the file is there since is an error too.
+		// O_EXCL catches a file created since the check above.
 		w, err := os.OpenFile(filepath.Join(dir, f.name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return err
@@ -72,7 +70,7 @@ type file struct {
 	data []byte
 }
 
-// files makes everything in memory, so that nothing is left behind by half.
+// files generates every file in memory, so that a failure leaves no partial directory.
 func (o Options) files() (files []file, err error) {
 	nodes, err := o.authority("nodes-ca", "Vertebra nodes")
 	if err != nil {
@@ -157,7 +155,7 @@ func (c credential) files() []file {
 	}
 }
 
-// authority makes one that certifies itself, and nothing but ends of connections.
+// authority generates a self-signed CA that can sign only leaf certificates and CRLs.
 func (o Options) authority(file, name string) (credential, error) {
 	t := o.template(name)
 	t.IsCA, t.KeyUsage, t.MaxPathLenZero = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign, true
@@ -168,7 +166,7 @@ func (c credential) issue(file string, t *x509.Certificate) (credential, error) 
 	return sign(c.random, file, t, &c)
 }
 
-// sign makes a key and its certificate, by an authority or by itself.
+// sign generates a key and its certificate. The certificate is self-signed if by is nil.
 func sign(random io.Reader, name string, t *x509.Certificate, by *credential) (c credential, err error) {
 	c = credential{name: name, random: random}
 	if c.key, err = ecdsa.GenerateKey(elliptic.P256(), random); err != nil {

@@ -10,10 +10,10 @@ import (
 // pair is a certificate and its key on disk.
 type pair struct{ watched[*tls.Certificate] }
 
-// shown returns the certificate to show, of the files as they are now.
+// shown returns the current certificate, reloading it if its files have changed.
 func (p *pair) shown() (*tls.Certificate, error) { return p.get(), nil }
 
-// chainOf is a certificate with those that are sent along with it.
+// chainOf returns the leaf certificate followed by its intermediates.
 func chainOf(certificate *tls.Certificate) []*x509.Certificate {
 	chain := []*x509.Certificate{certificate.Leaf}
 	for _, der := range certificate.Certificate[1:] {
@@ -24,7 +24,7 @@ func chainOf(certificate *tls.Certificate) []*x509.Certificate {
 	return chain
 }
 
-// checkValid refuses what is not valid at a time.
+// checkValid returns an error if now is outside the certificate's validity period.
 func checkValid(c *x509.Certificate, now time.Time) error {
 	if now.Before(c.NotBefore) || now.After(c.NotAfter) {
 		return fmt.Errorf("valid from %s to %s, and it is %s", day(c.NotBefore), day(c.NotAfter), day(now))

@@ -14,9 +14,8 @@ import (
 	"time"
 )
 
-// Revoke adds certificates to the list of those that an authority of the folder revoked:
-// NAME.pem for each name, of nodes, or of clients. The list is replaced whole, by renaming.
-// Errors: ErrFolder, those of files.
+// Revoke adds the certificate NAME.pem, for each name, to the CRL of an authority ("nodes", "clients" or "operators").
+// It replaces the CRL atomically. It returns [ErrFolder] if a file is invalid or was signed by another CA.
 func Revoke(dir, authority string, names []string, now time.Time, random io.Reader) error {
 	by, err := tls.LoadX509KeyPair(filepath.Join(dir, authority+"-ca.pem"), filepath.Join(dir, authority+"-ca.key"))
 	if err != nil {
@@ -46,7 +45,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		}
 		entries = append(entries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
 	}
-	signer, _ := by.PrivateKey.(crypto.Signer) // what LoadX509KeyPair reads is one
+	signer, _ := by.PrivateKey.(crypto.Signer) // every key that LoadX509KeyPair returns is a Signer
 	list, err := x509.CreateRevocationList(random, &x509.RevocationList{
 		Number: big.NewInt(now.UnixNano()), ThisUpdate: now, NextUpdate: by.Leaf.NotAfter, RevokedCertificateEntries: entries,
 	}, by.Leaf, signer)
@@ -78,7 +77,7 @@ func revokedBefore(path string, by *x509.Certificate) ([]x509.RevocationListEntr
 	return list.RevokedCertificateEntries, nil
 }
 
-// putFile puts a file in place by renaming, so that nobody reads half of it.
+// putFile replaces a file by renaming, so that readers never see a partial file.
 func putFile(path string, data []byte) error {
 	part := path + ".part"
 	if err := os.WriteFile(part, data, 0o600); err != nil {

@@ -2,25 +2,25 @@ package certs
 
 import "time"
 
-// Term says until when something is valid that a node shows or believes.
+// Term is the validity period of a certificate or CRL that the node uses.
 type Term struct {
-	// File holds it, as the one of Number, from 1.
+	// File is the file that holds the item, and Number is its position there, starting at 1.
 	File   string
 	Number int
-	// List: it is a list of revoked certificates, of which a newer one is due then. It counts until that is there.
+	// List is true for a CRL. A CRL remains in force after Ends, until it is replaced.
 	List         bool
 	Begins, Ends time.Time
 }
 
 const (
-	// warnAhead is how long before its end a certificate needs an operator.
+	// warnAhead is how long before expiry the warnings start.
 	warnAhead = 30 * 24 * time.Hour
-	// shortLived is what a machine renews, mostly at two thirds of its life: that needs an operator when it has not
-	// happened.
+	// A certificate with a lifetime below shortLived is assumed to be renewed automatically, typically after two thirds
+	// of its life. Warnings start only when that renewal is late.
 	shortLived = 14 * 24 * time.Hour
 )
 
-// Near reports whether the end is so near that an operator should see to it.
+// Near reports whether expiry is close enough to warn the operator.
 func (t Term) Near(now time.Time) bool {
 	ahead := warnAhead
 	if life := t.Ends.Sub(t.Begins); life < shortLived {
@@ -29,7 +29,7 @@ func (t Term) Near(now time.Time) bool {
 	return t.Ends.Sub(now) < ahead
 }
 
-// Terms are those of all certificates and lists in use, and why files as they are now are not taken.
+// Terms returns the validity periods of all certificates and CRLs in use, and an error for each failed reload.
 func (f *Folder) Terms() (terms []Term, refused []error) {
 	if f == nil {
 		return nil, nil
@@ -58,7 +58,7 @@ func (f *Folder) Terms() (terms []Term, refused []error) {
 	return terms, appendError(refused, err)
 }
 
-// Terms are those of the authorities and their lists, and why files as they are now are not taken.
+// Terms returns the validity periods of the CAs and CRLs, and an error if the files failed to reload.
 func (s *Signers) Terms() (terms []Term, refused []error) {
 	if s == nil {
 		return nil, nil

@@ -7,27 +7,27 @@ import (
 	"sync"
 )
 
-// watched is what some files say, as they are now. Changed files that cannot be used change nothing: they are replaced one
-// after the other, and a wrong one must not stop a node that runs.
+// watched caches a value that is parsed from files, and reloads it when they change. If the reload fails, the previous
+// value stays in use: operators replace files one at a time, and a mistake must not stop a running node.
 //
-// Looking costs a stat for each file, which is nothing beside the handshake that asks.
+// Each access costs one stat per file, which is negligible compared with a TLS handshake.
 type watched[T any] struct {
-	// files are those that read reads; one that is not there is like any other state.
+	// files lists the inputs of read. Creating or removing one counts as a change.
 	files []string
 	read  func() (T, error)
-	// again has files tried at each look that could not be used, because more than they may change: the time, or the
-	// authorities that the node trusts.
+	// again retries a failed reload on every access, even if the files are unchanged. It is set when the outcome also
+	// depends on the time or on the trusted CAs.
 	again bool
-	// taken is told what changed files say. refused is logged of those that cannot be used.
+	// A successful reload calls the function with the new value, and a failed one logs the message.
 	taken   func(T)
 	refused string
 	log     *slog.Logger
 
 	mu      sync.Mutex
 	last    T
-	seen    []stamp // of the files that last is of
-	tried   []stamp // of those that were last reported as not taken
-	problem error   // why the files as they are now are not taken
+	seen    []stamp // the files that last was read from
+	tried   []stamp // the files whose failure was last logged
+	problem error   // why the current files failed to load
 }
 
 // load reads the files for the first time.
@@ -39,13 +39,13 @@ func (w *watched[T]) load() (err error) {
 	return err
 }
 
-// get returns what the files say now.
+// get returns the current value, reloading it if necessary.
 func (w *watched[T]) get() T {
 	now, _ := w.look()
 	return now
 }
 
-// look is get, with why the files as they are now are not taken.
+// look is like get, but also returns the error if the current files fail to load.
 func (w *watched[T]) look() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -71,7 +71,7 @@ func (w *watched[T]) look() (T, error) {
 	return read, nil
 }
 
-// stamp tells one state of a file from another; nil is that of none.
+// stamp identifies a version of a file. info is nil if the file does not exist.
 type stamp struct{ info os.FileInfo }
 
 func stampsOf(files []string) []stamp {
@@ -84,7 +84,7 @@ func stampsOf(files []string) []stamp {
 	return stamps
 }
 
-// same counts the mode too: keys that everybody could read are taken once that is mended.
+// same includes the mode in the comparison, so that a world-readable key is loaded once its permissions are fixed.
 func (s stamp) same(other stamp) bool {
 	if s.info == nil || other.info == nil {
 		return s.info == nil && other.info == nil

@@ -8,22 +8,22 @@ import (
 )
 
 const (
-	// fullLines is how many lines of a kind come whole before the digest begins.
+	// fullLines is the number of identical messages that are logged before summarising starts.
 	fullLines = 3
-	// digestEvery is when the first digest comes. Each further one takes twice as long, up to digestMost.
+	// digestEvery is the delay before the first summary. It doubles each time, up to digestMost.
 	digestEvery = 10 * time.Second
 	digestMost  = 10 * time.Minute
-	// newsAfter is for how long none of a kind must have come before the next is news again.
+	// newsAfter is how long a message must be absent before it is logged in full again.
 	newsAfter = time.Minute
 )
 
-// digest is a handler that keeps short what is logged for each shard. When a node or a disk fails, all shards have the same
-// to say, and many say it again and again: that hides the line which matters, and fills disks. Of lines about a shard
-// with the same message the first few come whole. The rest of them, until none has come for a while, are one
-// line now and then: the newest, with how many were left out. Lines at debug all come whole.
+// digest is a handler that rate-limits per-shard messages. When a node or disk fails, every shard logs the same message
+// repeatedly, which hides important lines and fills the disk. The first few occurrences are logged normally. After
+// that, only the newest is logged periodically, with the number omitted, until the message stops. Debug messages are
+// never limited.
 type digest struct {
 	slog.Handler
-	ofShard bool // With has named a shard
+	ofShard bool // the logger has a shard attribute
 	kinds   *digestKinds
 }
 
@@ -37,20 +37,20 @@ type digestKey struct {
 	message string
 }
 
-// digestKind is a message that has come since the last quiet while.
+// digestKind is the rate-limiting state of one message.
 type digestKind struct {
 	whole   int
 	every   time.Duration
 	leftOut int
 	newest  slog.Record
-	to      slog.Handler // of the newest
+	to      slog.Handler // the handler for newest
 }
 
 func newDigest(to slog.Handler) slog.Handler {
 	return &digest{Handler: to, kinds: &digestKinds{lines: map[digestKey]*digestKind{}}}
 }
 
-// namesShard reports whether an attribute says which shard a line is about; raft calls it a group.
+// namesShard reports whether an attribute identifies a shard. The raft layer uses the key "group".
 func namesShard(a slog.Attr) bool { return a.Key == "shard" || a.Key == "group" }
 
 // WithAttrs implements slog.Handler.
@@ -99,7 +99,7 @@ func (k *digestKinds) comesWhole(r slog.Record, to slog.Handler) bool {
 	return false
 }
 
-// sum writes the digest of a kind, or forgets it when it has become quiet.
+// sum logs the summary of a message, or discards its state if the message has stopped.
 func (k *digestKinds) sum(key digestKey) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -110,7 +110,7 @@ func (k *digestKinds) sum(key digestKey) {
 	}
 	if kind.leftOut > 0 {
 		kind.newest.AddAttrs(slog.Int("left_out", kind.leftOut-1))
-		_ = kind.to.Handle(context.Background(), kind.newest) // where would it be logged?
+		_ = kind.to.Handle(context.Background(), kind.newest) // there is nowhere to report an error
 		kind.leftOut, kind.newest, kind.to = 0, slog.Record{}, nil
 	}
 	kind.every = min(2*kind.every, digestMost)

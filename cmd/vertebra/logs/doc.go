@@ -1,3 +1,3 @@
-// Package logs makes the log of a node: lines that name nobody, are short where every shard has the same to say, and wait in
-// a queue while nobody reads them, so that a node never stops for its log.
+// Package logs builds a node's logger. It redacts patient data, summarises messages that many shards repeat, and queues
+// output so that a slow reader never blocks the node.
 package logs

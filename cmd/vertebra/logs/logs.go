@@ -14,28 +14,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// TakeAll has what libraries give to the standard logger and to gRPC's come through a log too, so that every line of the
-// process has its format and none is waited for.
+// TakeAll redirects the standard logger and gRPC's logger to log, so that library messages use the same format and
+// never block.
 func TakeAll(log *slog.Logger) {
 	slog.SetDefault(log)
-	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, grpcErrors{log})) // the rest is about single connections
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, grpcErrors{log})) // lower levels are per-connection noise
 }
 
-// grpcErrors takes the lines of gRPC's logger.
+// grpcErrors adapts gRPC's error output to slog.
 type grpcErrors struct{ to *slog.Logger }
 
-// grpcStamp is the length of what gRPC's logger begins its errors with.
+// grpcStamp is the length of the prefix on gRPC's error lines.
 const grpcStamp = len("2006/01/02 15:04:05 ERROR: ")
 
-// Write implements io.Writer, a line at a time.
+// Write implements io.Writer. Each call must pass one line.
 func (w grpcErrors) Write(line []byte) (int, error) {
 	w.to.Error("grpc: " + string(bytes.TrimSpace(line[min(grpcStamp, len(line)):])))
 	return len(line), nil
 }
 
-// New returns a logger whose format is text or json. Whatever has the type of something about
-// a person is redacted on its way out, so that no call site has to remember to:
-// subjects by their own type, the others here.
+// New returns a logger in the format "text" or "json". It redacts values that may hold patient data by their type, so
+// that callers need not. A record.Subject redacts itself.
 func New(w io.Writer, format, level string) (*slog.Logger, error) {
 	threshold, err := ParseLevel(level)
 	if err != nil {
@@ -44,7 +43,7 @@ func New(w io.Writer, format, level string) (*slog.Logger, error) {
 	return At(w, format, threshold), nil
 }
 
-// At is New with a level that may change.
+// At is like [New], but accepts a level that can change at run time.
 func At(w io.Writer, format string, level slog.Leveler) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level, ReplaceAttr: redact}
 	if format == "json" {
@@ -53,9 +52,8 @@ func At(w io.Writer, format string, level slog.Leveler) *slog.Logger {
 	return slog.New(newDigest(slog.NewTextHandler(w, options)))
 }
 
-// redact replaces values whose type says that they may be about a person: an NHS
-// number by the hash of its subject, bytes (bodies, keys) by their count, a URL
-// (its path ends in a number, its query in a name) by its host.
+// redact replaces values whose type may hold patient data. An NHS number becomes a hash, and bytes become their length.
+// A URL becomes its host, because the path may hold an NHS number and the query a name.
 func redact(_ []string, a slog.Attr) slog.Attr {
 	switch v := a.Value.Any().(type) {
 	case fhir.Number:
@@ -70,7 +68,7 @@ func redact(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// ParseLevel reads the name of a level: debug, info, warn or error.
+// ParseLevel parses "debug", "info", "warn" or "error".
 func ParseLevel(name string) (slog.Level, error) {
 	switch name {
 	case "debug":

@@ -8,39 +8,38 @@ import (
 )
 
 const (
-	// queuedLines is how many bytes of lines wait for their reader: minutes of a node's usual log.
+	// queuedLines is the queue's capacity in bytes, enough for several minutes of normal logging.
 	queuedLines = 1 << 20
-	// rewriteEvery is how often a file is tried again that takes nothing: a pipe without a reader, a full disk.
+	// rewriteEvery is the retry interval after a failed write, such as to a broken pipe or a full disk.
 	rewriteEvery = 500 * time.Millisecond
-	// flushTime is how long the last lines of a process may take to be read.
+	// flushTime limits how long Close waits for queued lines to be written.
 	flushTime = 500 * time.Millisecond
 )
 
-// Queue is where a node's lines wait until standard error, or output, takes them. Write never waits
-// for that, because its callers are raft's main loop, gossip and requests: a reader that stands still would
-// stop them all. One goroutine writes. While the file takes nothing the queue fills, and what does not fit any
-// more is dropped and counted. What was queued is written once there is a reader again.
+// Queue is a non-blocking writer for standard output or standard error. Raft, gossip and request handlers all log, so a
+// stalled reader must not block them. A single goroutine drains the queue. If the output is blocked, queued lines are
+// kept until it recovers, and lines that do not fit are dropped and counted.
 type Queue struct {
 	to   io.Writer
-	wake chan struct{}      // holds one: there are lines
-	asks chan chan struct{} // each is closed when all that was queued before is written
+	wake chan struct{}      // signals that lines are queued
+	asks chan chan struct{} // flush requests, each closed once earlier lines are written
 	end  chan struct{}
 
 	mu      sync.Mutex
 	queued  []byte
-	dropped uint64 // lines, since the start
-	// resumed is told when the lines before a gap are written, and how many are missing in it. May be nil.
+	dropped uint64 // total lines dropped
+	// If set, resumed is called with the number of dropped lines once the lines before them are written.
 	resumed func(missing uint64)
 }
 
-// NewQueue begins to write what the queue is given. It does so until Close.
+// NewQueue returns a queue that writes to the given writer until it is closed.
 func NewQueue(to io.Writer) *Queue {
 	q := &Queue{to: to, wake: make(chan struct{}, 1), asks: make(chan chan struct{}), end: make(chan struct{})}
 	go q.run()
 	return q
 }
 
-// Write implements io.Writer, for one line or several. It never returns an error, which could not be logged.
+// Write queues one or more complete lines, or drops them if the queue is full. It never returns an error.
 func (q *Queue) Write(lines []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -56,7 +55,7 @@ func (q *Queue) Write(lines []byte) (int, error) {
 	return len(lines), nil
 }
 
-// Missing is how many lines were dropped since the start; none without a queue.
+// Missing returns the total number of dropped lines, or 0 if q is nil.
 func (q *Queue) Missing() uint64 {
 	if q == nil {
 		return 0
@@ -66,14 +65,14 @@ func (q *Queue) Missing() uint64 {
 	return q.dropped
 }
 
-// OnResumed sets the function that is called after each gap.
+// OnResumed sets a function to call with the number of dropped lines each time that output resumes.
 func (q *Queue) OnResumed(tell func(missing uint64)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.resumed = tell
 }
 
-// Close waits until what was queued is written, for flushTime at most. The writer ends when the file lets it.
+// Close waits up to flushTime for queued lines to be written. The goroutine exits once any blocked write returns.
 func (q *Queue) Close() {
 	late := time.After(flushTime)
 	written := make(chan struct{})
@@ -89,7 +88,7 @@ func (q *Queue) Close() {
 }
 
 func (q *Queue) run() {
-	var batch []byte // swapped with queued, so that both keep their memory
+	var batch []byte // swapped with q.queued to reuse both buffers
 	told := uint64(0)
 	for {
 		var written chan struct{}
@@ -121,10 +120,10 @@ func (q *Queue) run() {
 	}
 }
 
-// write writes all, however long that takes. It returns false when the queue was closed meanwhile.
+// write retries until the whole batch is written. It returns false if the queue is closed first.
 func (q *Queue) write(batch []byte) bool {
 	for {
-		n, _ := q.to.Write(batch) // whatever is wrong, it is tried again
+		n, _ := q.to.Write(batch) // every error is retried
 		if batch = batch[n:]; len(batch) == 0 {
 			return true
 		}

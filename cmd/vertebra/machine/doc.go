@@ -1,4 +1,2 @@
-// Package machine sets up what a node's process needs of its kernel, and looks whether the machine gives enough.
-//
-// It is for processes that run nodes: the other commands are clients.
+// Package machine tunes the process for running a node and checks that the host has enough resources.
 package machine

@@ -13,37 +13,36 @@ import (
 	"time"
 )
 
-// machine is what a node finds where it is started. A value that could not be found
-// out is left at its zero and not judged: some machines do not tell.
+// machine describes the host's resources. A zero field is unknown and is not checked.
 type machine struct {
-	// OpenFiles is how many files and connections the process may have open.
+	// OpenFiles is the limit on open file descriptors.
 	OpenFiles uint64
-	// FreeBytes is the room on the disk of the data.
+	// FreeBytes is the free space on the data disk.
 	FreeBytes uint64
-	// ClockSource is what the kernel reads the time from; empty: it does not say.
+	// ClockSource is the kernel's clock source.
 	ClockSource string
 	Now         time.Time
 }
 
-// What a node wants, and what it does not start below.
+// Recommended and minimum resources. A node does not start below the minimum.
 const (
-	// The stores open a thousand files each, and every client is a connection.
+	// Each store opens up to a thousand files, and each client needs a connection.
 	OpenFilesWanted, openFilesLeast = 65_536, 1_024
-	// A compaction of a large shard, and a snapshot beside it, need room for a time.
+	// Compacting a large shard during a snapshot transfer needs temporary space.
 	freeBytesWanted, freeBytesLeast = 10 << 30, 256 << 20
 )
 
-// errMachine: a node cannot work here.
+// errMachine means that the host cannot run a node.
 var errMachine = errors.New("this machine does not do")
 
-// quickClocks are the sources whose reading does not cost a system call. Time is read
-// several times for each request; acpi_pm and hpet make that a microsecond each.
+// quickClocks returns the clock sources that can be read without a system call. Each request reads the clock several
+// times, which costs a microsecond each with acpi_pm or hpet.
 func quickClocks() []string {
 	return []string{"tsc", "kvm-clock", "arch_sys_counter", "hyperv_clocksource_tsc_page", "hyperv_clocksource", "xen", "riscv_clocksource", "timebase", "tod"}
 }
 
-// Check looks at the machine that a node is started on, with its data in a folder. It warns of what is less than
-// wanted, and fails on what is too little to work.
+// Check inspects the host and the disk of the given data directory. It logs a warning for each resource below the
+// recommended level, and returns an error for any below the minimum.
 func Check(data string, log *slog.Logger) error {
 	return check(read(data, time.Now()), log)
 }
@@ -63,14 +62,15 @@ func check(m machine, log *slog.Logger) error {
 	if m.ClockSource != "" && !slices.Contains(quickClocks(), m.ClockSource) {
 		log.Warn("the clock is slow to read", "clock_source", m.ClockSource, "wanted", strings.Join(quickClocks(), ", "))
 	}
-	// It stands before any build of this program, so it was never set: stored times would lie, and certificates be refused.
+	// A date before the first release means that the clock is unset. Stored times would be wrong, and certificates
+	// would be rejected.
 	if m.Now.UTC().Year() < 2026 {
 		errs = append(errs, fmt.Errorf("%w: the clock says %s: set it", errMachine, m.Now.UTC().Format(time.RFC3339)))
 	}
 	return errors.Join(errs...)
 }
 
-// read asks the kernel. The folder of the data need not be there yet.
+// read queries the kernel. The data directory need not exist yet.
 func read(data string, now time.Time) machine {
 	m := machine{Now: now}
 	var files syscall.Rlimit
@@ -79,7 +79,7 @@ func read(data string, now time.Time) machine {
 	}
 	var disk syscall.Statfs_t
 	if syscall.Statfs(firstThere(data), &disk) == nil {
-		// None at all must not look like a disk that does not tell.
+		// Zero means unknown, so a full disk reports one byte.
 		m.FreeBytes = max(1, uint64(disk.Bavail)*uint64(disk.Bsize))
 	}
 	source, err := os.ReadFile("/sys/devices/system/clocksource/clocksource0/current_clocksource")
@@ -89,14 +89,14 @@ func read(data string, now time.Time) machine {
 	return m
 }
 
-// firstThere is the folder, or the nearest one above that is there.
+// firstThere returns path or its nearest existing ancestor.
 func firstThere(path string) string {
 	path, err := filepath.Abs(path)
 	for err == nil {
 		if _, missing := os.Stat(path); !errors.Is(missing, fs.ErrNotExist) {
 			return path
 		}
-		path = filepath.Dir(path) // ends at the root, which is there
+		path = filepath.Dir(path) // terminates because the root exists
 	}
 	return "."
 }

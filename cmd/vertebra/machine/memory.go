@@ -8,14 +8,12 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// gcPercent is how much the heap may grow between two collections. The large
-// memory, the block cache, is not Go's, and what is Go's is some 100 MB that live and
-// much that does not: with the usual 100 a node under reads collects twice a second,
-// which a third of the p99 of a trace came from.
+// gcPercent is the default GOGC. The block cache is outside the Go heap, so the live heap is only about 100 MB. At
+// GOGC=100, a node under read load collects twice a second, which accounts for a third of a trace's p99 latency.
 const gcPercent = 400
 
-// LimitGarbage has the heap grow that far, unless an operator chose otherwise, and no further than memory goes:
-// near to the limit Go collects sooner.
+// LimitGarbage sets the garbage collector's target percentage and derives a memory limit from the available memory.
+// GOGC and GOMEMLIMIT take precedence.
 func LimitGarbage() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
@@ -28,11 +26,11 @@ func LimitGarbage() {
 	}
 }
 
-// outsideGo is what a node has in memory that is not Go's: the caches of its stores and what they write next.
+// outsideGo is the allowance for memory outside the Go heap: the stores' caches and memtables.
 const outsideGo = 256 << 20
 
-// goMemory is how much of the memory that there is for the process is Go's. A tenth is for the kernel, and for what
-// comes between two collections.
+// goMemory returns the Go memory limit for a process that may use all bytes. It reserves a tenth for the kernel and for
+// growth between collections.
 func goMemory(all uint64) int64 {
 	all = min(all, math.MaxInt64)
 	return max(int64(all/10*9)-outsideGo, int64(all/2))

@@ -10,42 +10,38 @@ import (
 	"time"
 )
 
-// The options of prctl for how late the kernel may wake a thread that sleeps, so that it wakes
-// several at once: 50 µs unless somebody chose.
+// The prctl options for timer slack, and its default. Timer slack is how long the kernel may delay a wake-up in order
+// to combine it with others.
 const (
 	prSetTimerSlack = 29
 	prGetTimerSlack = 30
 	slackUnchosen   = 50 * time.Microsecond
 )
 
-// TimerSlack is what a node chooses. Its shortest timers are of milliseconds, and one that is late
-// only delays what already waits.
+// TimerSlack is a node's timer slack. The node's shortest timers last milliseconds, and a late one delays only work
+// that is already waiting.
 const TimerSlack = 4 * time.Millisecond
 
-// cTunables has the C library ask for huge pages where it gives memory out in large pieces: the
-// memtables of the stores. Nothing comes of it in a build without cgo, where those are Go's.
+// cTunables is the variable that makes glibc use huge pages for large allocations, such as memtables. It has no effect
+// without cgo.
 const cTunables = "GLIBC_TUNABLES"
 
-// heapBytes is how much of Go's heap gets huge pages: what a node that serves comes to, and some.
+// heapBytes is how much of the Go heap gets huge pages. It is somewhat more than a busy node uses.
 const heapBytes = 512 << 20
 
-// RestartTuned gives a node what a process can only be started with, by starting it once more in
-// its place, with the same id, arguments and files. Where that fails it goes on as it is. What an
-// operator has chosen, as with systemd's TimerSlackNSec, stays.
+// RestartTuned re-executes the process to apply the timer slack and the glibc tunables, which take effect only at
+// startup. The process ID, arguments and files are unchanged. If the exec fails, the process continues untuned. Values
+// that the operator has set, such as systemd's TimerSlackNSec, are kept.
 //
-// Its threads may sleep longer than they ask for. Go's monitor thread asks for 20 µs as long as
-// goroutines wait for disks and connections, as those of a node always do, and on a virtual machine
-// each of its ten thousand wakings a second costs what a small read does: three nodes on two cores
-// spent a fifth of their time on it (docs/benchmarks.md). That thread is older than main and takes
-// its slack from who started the process.
-//
-// And the C library gets its cTunables.
+// The slack is for Go's sysmon thread, which sleeps for 20 µs at a time while goroutines wait for I/O. On a virtual
+// machine, each of its ten thousand wake-ups per second costs as much as a small read (see docs/benchmarks.md). That
+// thread starts before main, so it can only inherit its slack.
 func RestartTuned() {
 	environ, tuned := os.Environ(), false
 	if _, chosen := os.LookupEnv(cTunables); !chosen {
 		environ, tuned = append(environ, cTunables+"=glibc.malloc.hugetlb=1"), true
 	}
-	runtime.LockOSThread() // the slack is this thread's, and what exec keeps is that of who calls it
+	runtime.LockOSThread() // slack is per thread, and exec keeps the calling thread's
 	defer runtime.UnlockOSThread()
 	slack, _, code := syscall.RawSyscall(syscall.SYS_PRCTL, prGetTimerSlack, 0, 0)
 	if code == 0 && time.Duration(slack) == slackUnchosen {
@@ -60,20 +56,18 @@ func RestartTuned() {
 	}
 }
 
-// HugeHeap has the kernel back the heap with huge pages from the first touch. A node's memory is
-// read all over, and with pages of 4 KB the core looks up where each one is: about a tenth of the CPU
-// of a write (docs/benchmarks.md).
+// HugeHeap asks the kernel to back the Go heap with huge pages. With 4 KB pages, TLB misses cost about a tenth of the
+// CPU time of a write (see docs/benchmarks.md).
 //
-// Most systems give huge pages to who asks, and Go does not ask. What is asked for here is the
-// address space that the heap grows into: it is taken in one piece, which nobody touches, and
-// given back. Going through the process's mappings every second was the first try: it came too
-// late, since memory that was touched stays in small pages.
+// Most systems provide huge pages only after madvise, which Go does not call. HugeHeap therefore allocates one large
+// block, advises it without touching it, and frees it for the heap to grow into. Advising mappings later does not work,
+// because memory that has been touched stays in small pages.
 func HugeHeap() {
 	if enabled, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled"); err != nil || !strings.Contains(string(enabled), "[madvise]") {
 		return
 	}
 	heap := make([]byte, heapBytes)
-	_ = syscall.Madvise(heap, syscall.MADV_HUGEPAGE) // without them all works as well
+	_ = syscall.Madvise(heap, syscall.MADV_HUGEPAGE) // best effort
 	runtime.KeepAlive(heap)
 	debug.FreeOSMemory()
 }
@@ -81,16 +75,15 @@ func HugeHeap() {
 // fcntlSetPipeSize is F_SETPIPE_SZ of fcntl.
 const fcntlSetPipeSize = 1031
 
-// pipeBytes is what a pipe may hold, the most that the kernel gives without privileges: a dump of all
-// goroutines comes from the runtime in one go.
+// pipeBytes is the largest pipe buffer allowed without privileges. The runtime writes a goroutine dump in one burst.
 const pipeBytes = 1 << 20
 
-// Unblocked has no write to standard output or error wait for a reader, and returns the file for writers that
-// do want to wait. The runtime writes what a process dies of past all queues, after it has stopped all
-// goroutines: with a pipe that is not read, a node that has panicked would neither run nor end.
+// Unblocked makes the descriptor of standard output or standard error non-blocking, and returns a file whose writes
+// still wait. The runtime writes a panic directly to the descriptor after stopping all goroutines, so a full pipe would
+// otherwise leave the process unable to run or exit.
 //
-// A pipe is opened anew for that, because how it blocks is shared with all processes that have inherited it. A socket,
-// as journald gives one to each service, cannot be opened anew. Other files are left as they are.
+// A pipe is reopened, because its blocking mode is shared with every process that inherited it. A socket, such as the
+// one that journald gives each service, cannot be reopened and is changed in place. Other files are returned unchanged.
 func Unblocked(file *os.File) *os.File {
 	var is syscall.Stat_t
 	fd := int(file.Fd())
@@ -103,9 +96,9 @@ func Unblocked(file *os.File) *os.File {
 	case syscall.S_IFIFO:
 		own, err = syscall.Open(fmt.Sprint("/proc/self/fd/", fd), syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 		if err != nil {
-			return file // another user's pipe, or one without a reader at this moment
+			return file // the pipe belongs to another user or has no reader
 		}
-		_, _, _ = syscall.Syscall(syscall.SYS_FCNTL, uintptr(own), fcntlSetPipeSize, pipeBytes) // it may stay smaller
+		_, _, _ = syscall.Syscall(syscall.SYS_FCNTL, uintptr(own), fcntlSetPipeSize, pipeBytes) // best effort
 		err = syscall.Dup3(own, fd, 0)
 	case syscall.S_IFSOCK:
 		if own, err = syscall.Dup(fd); err != nil {
@@ -126,8 +119,8 @@ func Unblocked(file *os.File) *os.File {
 // prSetDumpable is PR_SET_DUMPABLE of prctl.
 const prSetDumpable = 4
 
-// ForbidDumps has the kernel leave no core dump of the process, and lets nobody but root
-// read its memory: keys and people are in it.
+// ForbidDumps disables core dumps and prevents users other than root from reading the process's memory, which holds
+// keys and patient data.
 func ForbidDumps() error {
 	if err := syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}); err != nil {
 		return fmt.Errorf("core dumps: %w", err)

@@ -7,14 +7,14 @@ import (
 	"os"
 )
 
-// RestartTuned does nothing: what it sets is Linux' alone.
+// RestartTuned does nothing on this platform.
 func RestartTuned() {}
 
-// HugeHeap does nothing, for the same reason.
+// HugeHeap does nothing on this platform.
 func HugeHeap() {}
 
-// Unblocked returns the file as it is.
+// Unblocked returns file unchanged on this platform.
 func Unblocked(file *os.File) *os.File { return file }
 
-// ForbidDumps says that it cannot.
+// ForbidDumps always returns an error on this platform.
 func ForbidDumps() error { return errors.New("core dumps cannot be forbidden here") }

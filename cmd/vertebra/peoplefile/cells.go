@@ -11,7 +11,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The faults of cells, without what is in them.
+// Errors for invalid cells. None includes the cell's content.
 var (
 	errEmpty    = errors.New("is empty")
 	errNumber   = errors.New("is no NHS number")
@@ -31,8 +31,8 @@ var (
 	ukPostcode      = regexp.MustCompile(`^[A-Z]{1,2}[0-9][A-Z0-9]?[0-9][A-Z]{2}$`)
 )
 
-// clean returns what is meant by a cell: without the blanks around it, and without the marks that make a spreadsheet take
-// it for text.
+// clean trims a cell and removes a spreadsheet's ="..." wrapper. It rejects spreadsheet error values and control
+// characters.
 func clean(cell string) (string, error) {
 	cell = strings.TrimFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || r == 0 || r == '\u200b' || r == '\ufeff' })
 	if inner, ok := strings.CutPrefix(cell, `="`); ok && strings.HasSuffix(inner, `"`) {
@@ -70,7 +70,8 @@ func isNothing(text string) bool {
 	return false
 }
 
-// code tidies what is no name: full-width digits, and the apostrophe that a spreadsheet takes for "this is text".
+// code normalises a cell that is not a name. It converts full-width digits and removes the leading apostrophe with
+// which spreadsheets mark text.
 func code(text string) string {
 	return strings.TrimSpace(strings.TrimPrefix(norm.NFKC.String(text), "'"))
 }
@@ -81,7 +82,7 @@ func readNumber(text string) (string, error) {
 		return "", errEmpty
 	}
 	if m := exponentPattern.FindStringSubmatch(text); m != nil {
-		if len(m[2]) != 9 || m[3] != "9" { // whatever is shorter has lost digits
+		if len(m[2]) != 9 || m[3] != "9" { // a shorter mantissa has lost digits
 			return "", errRounded
 		}
 		text = m[1] + m[2]
@@ -89,14 +90,14 @@ func readNumber(text string) (string, error) {
 	if whole, rest, found := strings.Cut(text, "."); found && strings.Trim(rest, "0") == "" {
 		text = whole
 	}
-	number, ok := fhir.ReadNumber(strings.NewReplacer(",", "", ".", "").Replace(text)) // thousands; the check digit sees the rest
+	number, ok := fhir.ReadNumber(strings.NewReplacer(",", "", ".", "").Replace(text)) // thousands separators
 	if !ok {
 		return "", errNumber
 	}
 	return string(number), nil
 }
 
-// readSex knows FHIR's words and the codes of the NHS data dictionary.
+// readSex parses a FHIR gender or a code from the NHS data dictionary.
 func readSex(text string) (string, error) {
 	switch strings.ToLower(code(text)) {
 	case "m", "male", "1":

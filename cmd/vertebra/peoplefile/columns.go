@@ -8,10 +8,10 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// field is what a column says of a person, in words for people.
+// field is the patient attribute that a column holds. Its value is shown to the user.
 type field string
 
-// The fields of a person. Lines of an address are put together in this order.
+// The supported fields.
 const (
 	fieldNumber   field = "NHS number"
 	fieldTitle    field = "title"
@@ -44,10 +44,10 @@ const (
 	fieldCounty   field = "address: county"
 )
 
-// addressFields are the lines of an address in their order.
+// addressFields lists the parts of an address in output order.
 var addressFields = []field{fieldHouse, fieldNumberOf, fieldStreet, fieldAddress, fieldLine1, fieldLine2, fieldLine3, fieldLine4, fieldLine5, fieldLocality, fieldTown, fieldCounty}
 
-// names are what columns are called, without blanks, dots and capitals.
+// names lists the recognised column names of each field, in lower case and without spaces or punctuation.
 var names = map[field]string{
 	fieldNumber:   "nhsnumber nhsno nhsnum nhs nhsid nhsnr",
 	fieldTitle:    "title prefix salutation nametitle nameprefix",
@@ -80,10 +80,10 @@ var names = map[field]string{
 	fieldCounty:   "county",
 }
 
-// besides stand before a name without changing it: Patient's surname, Home postcode.
+// besides lists prefixes that are ignored in column names, as in "Patient's surname" and "Home postcode".
 var besides = []string{"patients", "patient", "persons", "person", "pat", "pt", "current", "usual", "home"}
 
-// plain is a column's name as it is compared.
+// plain returns the letters and digits of a column name, in lower case.
 func plain(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
@@ -93,7 +93,7 @@ func plain(name string) string {
 	}, name)
 }
 
-// fieldOf returns what a column of a name holds; "" when nobody knows.
+// fieldOf returns the field for a column name, or "" if the name is not recognised.
 func fieldOf(name string) field {
 	name = plain(name)
 	for {
@@ -110,7 +110,7 @@ func fieldOf(name string) field {
 	}
 }
 
-// Column is one of a table, and what it is taken as: "" for nothing.
+// Column is a table column's name and the field that it is loaded as. As is empty if the column is ignored.
 type Column struct{ Name, As string }
 
 // header is the line of a table that names its columns.
@@ -120,7 +120,7 @@ type header struct {
 	line   int64
 }
 
-// headerOf reads a row as a header. It is one if it names two fields at least.
+// headerOf parses a row as a header. It returns false unless the row names at least two fields.
 func headerOf(r textfile.Row, renamed map[string]string) (h header, ok bool) {
 	h, known := header{cells: r.Cells, line: r.Line, fields: make([]field, len(r.Cells))}, map[field]bool{}
 	for i, cell := range r.Cells {

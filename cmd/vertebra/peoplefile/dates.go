@@ -11,14 +11,14 @@ import (
 // DateOrder is the order of day, month and year where all three are numbers.
 type DateOrder string
 
-// The orders. With YearFirst, dates that do not begin with the year are refused.
+// Date orders. YearFirst rejects numeric dates that do not begin with the year.
 const (
 	DayFirst   DateOrder = "dmy"
 	MonthFirst DateOrder = "mdy"
 	YearFirst  DateOrder = "ymd"
 )
 
-// The faults of dates.
+// Errors for invalid or ambiguous dates.
 var (
 	errNoDate    = errors.New("is no date such as 1975-04-23")
 	errOrder     = errors.New("may be day or month first: say --dates dmy or --dates mdy")
@@ -38,7 +38,7 @@ var (
 	serialPattern   = regexp.MustCompile(`^(\d{4,5})(?:\.0+)?$`)
 )
 
-// lastYear is up to where the number of a day, which a spreadsheet counts from the end of 1899, may as well be a year.
+// lastYear is the largest number that could be either a year or a spreadsheet's serial number (days since 1899).
 const lastYear = 2200
 
 // readDate converts the text of a cell to a FHIR date.
@@ -79,7 +79,7 @@ func readDate(text string, order DateOrder) (string, error) {
 		return "", errTwoDigits
 	}
 	if m := serialPattern.FindStringSubmatch(text); m != nil {
-		days, _ := strconv.Atoi(m[1]) // five digits
+		days, _ := strconv.Atoi(m[1]) // the pattern matches only digits
 		if days <= lastYear {
 			return "", errAlone
 		}
@@ -108,7 +108,7 @@ func dateOf(year, month, day string) (string, error) {
 	return date.Format(time.DateOnly), nil
 }
 
-// showsOrder returns the order that a date can only have; "" when it may have both.
+// showsOrder returns the only order in which text can be a date, or "" if it does not determine one.
 func showsOrder(text string) DateOrder {
 	if m := timePattern.FindStringSubmatch(text); m != nil {
 		text = m[1]
@@ -117,7 +117,7 @@ func showsOrder(text string) DateOrder {
 	if m == nil {
 		return ""
 	}
-	first, _ := strconv.Atoi(m[1]) // two digits
+	first, _ := strconv.Atoi(m[1]) // the pattern matches only digits
 	second, _ := strconv.Atoi(m[2])
 	switch {
 	case first > 12 && second <= 12:

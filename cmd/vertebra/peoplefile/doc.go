@@ -1,14 +1,12 @@
-// Package peoplefile reads files of people as people have them: NDJSON, Bundles, lists and
-// pretty-printed JSON of FHIR resources, and tables (CSV, TSV) with a header, each also
-// compressed with gzip and in UTF-16.
+// Package peoplefile reads patient files in common formats: FHIR resources as NDJSON, Bundles, arrays or pretty-printed
+// JSON, and CSV or TSV tables with a header. Any of these may be gzip-compressed or in UTF-16.
 //
-// The contract:
+// Guarantees:
 //
-//   - Open looks at the beginning of a file and says what it is. A file that holds no people is
-//     a *KindError, which says what it is and what to do.
-//   - Nothing is guessed. What can be read in two ways is refused with the setting that decides.
-//   - A file is never held in memory, and what is damaged in one row or resource leaves out that
-//     one alone, where its end can be told.
+//   - [Open] detects the format from the start of the file. For an unsupported file it returns a [KindError], which
+//     identifies the file and suggests a remedy.
+//   - Ambiguous input is rejected, and the error names the option that resolves it.
+//   - Files are streamed. A malformed row or resource does not affect the others, provided that its end can be found.
 //   - A table costs a few bytes of memory per row, in order to detect two patients under one NHS number.
-//   - No message repeats what the file holds, but for the names of a table's columns.
+//   - Messages never quote the file's content, except for column names.
 package peoplefile

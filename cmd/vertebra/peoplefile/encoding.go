@@ -10,8 +10,9 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// CheckEncoding reads a table once more, from its beginning, and refuses one that is not in UTF-8: Excel's plain CSV is
-// none, which shows at the first accent. Open sees only the beginning, and people with an accent further on would be left out.
+// CheckEncoding reads a table again from its beginning and returns an error if it is not UTF-8. Excel's default CSV
+// encoding differs only at accented letters, which may first occur beyond the part that [Open] has seen. Those patients
+// would otherwise be skipped.
 func (f *File) CheckEncoding(r io.Reader) error {
 	if !f.open || f.Columns == nil {
 		return nil
@@ -35,15 +36,16 @@ func (f *File) CheckEncoding(r io.Reader) error {
 	}
 }
 
-// letters counts the characters beyond ASCII of a text.
+// letters counts the non-ASCII characters in a text.
 type letters struct {
-	// wide are those in UTF-8, narrow the bytes that are letters in Windows-1252 and nothing in UTF-8.
+	// wide counts valid UTF-8 characters. narrow counts invalid bytes that are letters in Windows-1252.
 	wide, narrow int64
-	// line is the current one, first that of the first narrow one.
+	// line is the current line, and first is the line of the first Windows-1252 letter.
 	line, first int64
 }
 
-// count returns how much of a part of the text it has counted: all, but for a character that the next part may complete.
+// count scans part and returns the number of bytes consumed. Unless last is true, it leaves an incomplete character at
+// the end for the next call.
 func (c *letters) count(part []byte, last bool) int {
 	for i := 0; i < len(part); {
 		if part[i] < utf8.RuneSelf {
@@ -69,7 +71,8 @@ func (c *letters) count(part []byte, last bool) int {
 	return len(part)
 }
 
-// fault tells a text in another encoding from one in UTF-8 with damaged places, which cost their rows alone.
+// fault returns an error if the text appears to use another encoding. It accepts UTF-8 with occasional corruption,
+// which affects only single rows.
 func (c *letters) fault() error {
 	if c.narrow <= c.wide {
 		return nil

@@ -17,42 +17,43 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// Options decide what a file does not say itself.
+// Options resolves ambiguities in a file.
 type Options struct {
-	// Dates is the order of day, month and year in a table; empty is what its dates show.
+	// Dates is the order of day, month and year in a table. If empty, it is inferred from the dates.
 	Dates DateOrder
-	// Encoding is that of the text, by a name that browsers know; empty is UTF-8 or UTF-16.
+	// Encoding is a WHATWG encoding name. If empty, UTF-8 or UTF-16 is detected.
 	Encoding string
-	// Columns name columns of a table anew, each as "its name=a name that is known", or "its name=" to leave it out.
+	// Columns maps table columns to fields. Each entry is "column=field", or "column=" to ignore the column.
 	Columns []string
 	// TestNumbers gives a test number to each Patient without an NHS number.
 	TestNumbers bool
 }
 
-// File is a file of people.
+// File is an open patient file.
 type File struct {
-	// Text is the file as UTF-8, for load.Run together with Split.
+	// Text is the content as UTF-8. Pass it to load.Run together with Split.
 	Text  *bufio.Reader
 	Split load.Splitter
-	// Prepare is for load.Run too; nil sends everybody as the file has them.
+	// If set, Prepare transforms each record; see load.Options.
 	Prepare func([]byte) ([]byte, error)
-	// Form says how it is read, Packed whether its length is another than that of Text.
+	// Form describes the detected format. Packed is true if the file is compressed or transcoded, so that its offsets
+	// differ from those of Text.
 	Form   string
 	Packed bool
-	// Columns are those of a table.
+	// Columns is set only for a table.
 	Columns []Column
-	// open: nothing says how the text is encoded, so it is taken for UTF-8.
+	// open is true if UTF-8 was assumed because nothing indicates another encoding.
 	open bool
-	// passed is what was passed over up to now.
+	// passed counts the content skipped so far.
 	passed passed
 	// table is nil unless the file is a table.
 	table *table
 }
 
-// sampleBytes is how much of a file is looked at before anything is read.
+// sampleBytes is the maximum number of bytes examined to detect the format.
 const sampleBytes = 1 << 18
 
-// Open finds out what r is. It waits for the first 4 KiB, of a table for more.
+// Open detects the format of r. It blocks until the first 4 KiB are available, or more for a table.
 func Open(r io.Reader, o Options) (*File, error) {
 	f := &File{}
 	if o.TestNumbers {
@@ -75,7 +76,7 @@ func Open(r io.Reader, o Options) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--encoding: %q is no encoding such as windows-1252", o.Encoding)
 	}
-	if e != unicode.UTF8 { // whose decoder would hide what is damaged
+	if e != unicode.UTF8 { // the UTF-8 decoder would hide invalid bytes
 		text, f.Packed = transform.NewReader(raw, e.NewDecoder()), true
 	} else {
 		f.open = !textfile.IsUTF16(start)
@@ -88,7 +89,7 @@ func Open(r io.Reader, o Options) (*File, error) {
 	return f, f.recognise(o)
 }
 
-// unpack undoes gzip, as often as it was done.
+// unpack removes any number of layers of gzip compression.
 func unpack(r io.Reader) (raw *bufio.Reader, packed bool, err error) {
 	raw = bufio.NewReaderSize(r, sampleBytes)
 	for {
@@ -107,7 +108,7 @@ func unpack(r io.Reader) (raw *bufio.Reader, packed bool, err error) {
 	}
 }
 
-// unpacking names the archive in its errors: to be cut off is its usual fault.
+// unpacking is a gzip reader whose errors distinguish a truncated file from a corrupt one.
 type unpacking struct{ *gzip.Reader }
 
 // Read implements io.Reader.
@@ -121,7 +122,7 @@ func (u *unpacking) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// look returns what is there of the beginning, at least 4 KiB of a file that has as much.
+// look returns the buffered input without consuming it: at least 4 KiB, unless the file is shorter.
 func look(r *bufio.Reader) ([]byte, error) {
 	if _, err := r.Peek(4096); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err

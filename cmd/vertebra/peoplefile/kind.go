@@ -13,16 +13,16 @@ import (
 	"vertebra/api/fhir"
 )
 
-// KindError is returned for a file that holds no people as a whole: one message, instead of one for each line.
+// KindError means that a file as a whole cannot be loaded. It is returned instead of an error for every line.
 type KindError struct {
-	// Kind is what it is, Advice what to do.
+	// Kind describes the file, and Advice suggests a remedy.
 	Kind, Advice string
 }
 
-// Error says both.
+// Error implements error.
 func (e *KindError) Error() string { return "this is " + e.Kind + ": " + e.Advice }
 
-// signatures begin files that are no text.
+// signatures lists the magic numbers of unsupported formats.
 var signatures = []struct{ start, kind, advice string }{
 	{"PK\x03\x04", "a zip archive", "unpack it and load what is in it"},
 	{"PK\x05\x06", "an empty zip archive", "there is nothing to load"},
@@ -37,7 +37,7 @@ var signatures = []struct{ start, kind, advice string }{
 	{"{\\rtf", "a rich text document", "save it as plain text"},
 }
 
-// officeFiles tell what is in a zip archive by the name of a file in it.
+// officeFiles identifies office documents by the names inside their zip archive.
 var officeFiles = []struct{ has, kind string }{
 	{"xl/", "an Excel workbook"}, {"opendocument.spreadsheet", "an OpenDocument spreadsheet"}, {"Index/Document.iwa", "a Numbers spreadsheet"},
 	{"[Content_Types].xml", "an Excel workbook or another Office document"},
@@ -61,7 +61,7 @@ func binaryKind(start []byte) error {
 	return nil
 }
 
-// recognise finds out how the text is to be read.
+// recognise detects the format of the decoded text.
 func (f *File) recognise(o Options) error {
 	start, err := look(f.Text)
 	if err != nil {
@@ -82,7 +82,7 @@ func (f *File) recognise(o Options) error {
 		return &KindError{"no text", "ask for the people as FHIR JSON or CSV"}
 	case bytes.HasPrefix(text, []byte("```")):
 		return &KindError{"text between code fences", "remove the lines of ``` above and below"}
-	case hasComment(text) && hasLine(text): // which is a damaged line among others
+	case hasComment(text) && hasLine(text): // the comment is reported as an invalid line
 		f.Form = "NDJSON"
 		return nil
 	case hasComment(text):
@@ -95,18 +95,20 @@ func (f *File) recognise(o Options) error {
 
 func hasComment(text []byte) bool { return text[0] == '#' || bytes.HasPrefix(text, []byte("//")) }
 
-// isNumberLine tells a bare NHS number, which a sandbox makes a person for, from a table in quotes.
+// isNumberLine distinguishes a line with only a quoted NHS number, for which a sandbox generates a patient, from a
+// quoted table header.
 func isNumberLine(text []byte) bool {
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	return gjson.ValidBytes(bytes.TrimSpace(line))
 }
 
-// recogniseJSON tells NDJSON, which load.Run reads itself, from the rest, and refuses what has no people at all.
+// recogniseJSON distinguishes NDJSON, which load.Run splits itself, from other JSON. It rejects JSON that cannot
+// contain loadable patients.
 func (f *File) recogniseJSON(text []byte, o Options) error {
 	var first json.RawMessage
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	err := decoder.Decode(&first)
-	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && hasLine(text) { // one damaged line among others
+	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && hasLine(text) { // the first line is invalid, but others are not
 		f.Form = "NDJSON"
 		return nil
 	}
@@ -129,7 +131,7 @@ func (f *File) recogniseJSON(text []byte, o Options) error {
 	return nil
 }
 
-// isNumberless reports whether nobody at the beginning of a file has anything like an NHS number, as Synthea's people have none.
+// isNumberless reports whether all patients at the start of a file lack an NHS number, as in Synthea's output.
 func isNumberless(text []byte) bool {
 	next := (&File{}).splitJSON(bufio.NewReader(bytes.NewReader(text)))
 	people := 0
@@ -149,7 +151,7 @@ func isNumberless(text []byte) bool {
 	return people > 0
 }
 
-// jsonKind refuses a first value that is no FHIR, as far as it is there.
+// jsonKind returns an error if the first value, which may be incomplete, is not FHIR.
 func jsonKind(first []byte) error {
 	if first[0] != '{' {
 		return nil
@@ -162,10 +164,10 @@ func jsonKind(first []byte) error {
 	case gjson.ValidBytes(first):
 		return &KindError{"JSON, but no FHIR", "a Patient has a resourceType; or write the people as CSV"}
 	}
-	return nil // the rest may have it
+	return nil // resourceType may come later
 }
 
-// hasLine reports whether any whole line is one that can be loaded.
+// hasLine reports whether any line is a complete FHIR resource.
 func hasLine(text []byte) bool {
 	for line := range bytes.Lines(text) {
 		line = bytes.TrimSpace(line)
@@ -176,7 +178,7 @@ func hasLine(text []byte) bool {
 	return false
 }
 
-// holdsOthers reports whether the first lines are all of resources that are not loaded, as in most files of a bulk export.
+// holdsOthers reports whether text contains only unsupported resource types, as most files of a bulk export do.
 func holdsOthers(text []byte) bool {
 	others := false
 	for line := range bytes.Lines(text) {

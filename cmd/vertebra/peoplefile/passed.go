@@ -8,22 +8,22 @@ import (
 	"strings"
 )
 
-// maxKinds bounds what is counted by name.
+// maxKinds limits the number of distinct resource types that are counted.
 const maxKinds = 200
 
-// passed counts what a file holds beside people.
+// passed counts a file's accepted and skipped content.
 type passed struct {
 	taken int64
 	kinds map[string]int64
-	// more: the file is one page of several.
+	// more is true if the file links to a next page.
 	more bool
-	// rows counts those of a table that are about no person, the first of them in line firstRow.
+	// rows counts the table rows that describe no patient. firstRow is the line of the first.
 	rows, firstRow int64
-	// numbered counts people who were given a test number.
+	// numbered counts the patients that were assigned a test number.
 	numbered int64
 }
 
-// nobody is the end of a file: io.EOF, or what it is if it had no people.
+// nobody returns the error for the end of the file: io.EOF, or a *KindError if the file had no patients.
 func (f *File) nobody() error {
 	if f.passed.taken > 0 {
 		return io.EOF

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// patient is a person of a table as a FHIR Patient.
+// patient is the FHIR Patient built from a table row.
 type patient struct {
 	ResourceType string       `json:"resourceType"`
 	ID           string       `json:"id"`
@@ -68,13 +68,13 @@ const (
 	securitySystem = "http://terminology.hl7.org/CodeSystem/v3-Confidentiality"
 )
 
-// cellError says which column of a row is at fault.
+// cellError is an error in one column of a row.
 type cellError struct {
 	column string
 	err    error
 }
 
-// Error names the column as the table does.
+// Error implements error. It uses the table's own name for the column.
 func (e *cellError) Error() string {
 	return strings.Join(strings.Fields(e.column), " ") + " " + e.err.Error()
 }
@@ -107,7 +107,7 @@ func (h header) patient(cells []string, order DateOrder) (*patient, error) {
 		return nil, &cellError{h.nameOf(fieldFamily), errEmpty}
 	}
 	p.Deceased = p.Deceased && p.DeceasedDate == ""
-	// The address has its lines in this order, whatever that of their columns.
+	// Address lines follow addressFields, regardless of the order of the columns.
 	home := address{Use: "home", PostalCode: lines[fieldPostcode]}
 	if number := lines[fieldNumberOf]; number != "" && lines[fieldStreet] != "" {
 		lines[fieldStreet] = code(number) + " " + lines[fieldStreet]
@@ -137,7 +137,7 @@ func (p *patient) encode() ([]byte, error) {
 	return text.Bytes(), nil
 }
 
-// set takes over a cell that is not empty.
+// set parses a non-empty cell into p, or into lines if it is part of the address.
 func (p *patient) set(f field, text string, order DateOrder, lines map[field]string) (err error) {
 	n, oneLine := &p.Name[0], strings.Join(strings.Fields(text), " ")
 	switch f {
@@ -191,7 +191,7 @@ func (p *patient) addPhone(text, use string) error {
 		return errRounded
 	}
 	if len(number) == 10 && strings.ContainsRune("12378", rune(number[0])) && strings.Trim(number, "0123456789") == "" {
-		number = "0" + number // a spreadsheet took the zero away
+		number = "0" + number // a spreadsheet dropped the leading zero
 	}
 	p.Telecom = append(p.Telecom, telecom{"phone", number, use})
 	return nil

@@ -13,28 +13,28 @@ import (
 	"vertebra/bench/load"
 )
 
-// nhsNumberSystem is that of an identifier that is an NHS number.
+// nhsNumberSystem is the FHIR identifier system for NHS numbers.
 const nhsNumberSystem = "https://fhir.nhs.uk/Id/nhs-number"
 
-// maxNesting bounds the lists within lists.
+// maxNesting limits the nesting depth of arrays and Bundles.
 const maxNesting = 64
 
-// What encloses the next value of a file of resources.
+// Kinds of container that can enclose the next value.
 const (
-	inList   = ']' // a list of resources
-	inEntry  = ')' // the entries of a Bundle, each with its resource
-	inObject = '}' // a Bundle or an entry, behind what was read of it
+	inList   = ']' // an array of resources
+	inEntry  = ')' // the entry array of a Bundle
+	inObject = '}' // the remaining fields of a Bundle or entry
 )
 
-// resources finds the resources of a file: one after the other, in lists, and in Bundles, which may hold Bundles.
+// resources iterates over the resources in a JSON file, whether concatenated, in arrays or in nested Bundles.
 type resources struct {
 	scanner
 	file *File
 	open []byte
-	// began is where the lists and Bundles that are open began; entries counts resources.
+	// began holds the starting line of each open container. entries counts the resources read.
 	began   []int64
 	entries int64
-	// into: the next value is the resource of the entry that is open.
+	// into is true if the next value is the current entry's resource.
 	into bool
 }
 
@@ -60,7 +60,7 @@ func (r *resources) within() byte {
 	return r.open[len(r.open)-1]
 }
 
-// next returns the next resource that is loaded.
+// next returns the next resource to load.
 func (r *resources) next() (load.Record, error) {
 	for {
 		c, err := r.peek()
@@ -135,8 +135,8 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 	if kind == "Bundle" && !gjson.GetBytes(text, "entry").Exists() {
 		return record, false, nil
 	}
-	// Of DocumentReferences, only those about a person with an NHS number are pointers: other servers keep letters as such.
-	// Their Immunizations refer to a Patient beside them, where a vaccination record contains it.
+	// Other servers use these types differently. A DocumentReference is a pointer only if its subject is an NHS number,
+	// and an Immunization is a vaccination record only if it contains its Patient.
 	vaccination := kind == "Immunization" && gjson.GetBytes(text, `contained.#(resourceType=="Patient")`).Exists()
 	if isOther(kind) && !vaccination || kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem {
 		passed := &r.file.passed
@@ -152,7 +152,7 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 		record.Fault = fmt.Sprintf("over %d bytes", maxRecordBytes)
 		return record, true, nil
 	}
-	if len(text) == 0 { // blanks that JSON does not have
+	if len(text) == 0 { // white space that JSON does not allow
 		record.Fault = "not JSON"
 		return record, true, nil
 	}
@@ -161,7 +161,7 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 	return record, true, nil
 }
 
-// object keeps an object; whole is false when it has led to the resources within it, which come next.
+// object reads an object into r.kept. It returns false if it stopped at nested resources, which are read next.
 func (r *resources) object() (whole bool, err error) {
 	within := r.within()
 	if err := r.take(); err != nil {
@@ -182,7 +182,7 @@ func (r *resources) object() (whole bool, err error) {
 			continue
 		case '"':
 			err = r.text()
-		default: // no member begins so: the parser will refuse it
+		default: // invalid JSON, which the parser will reject
 			return true, r.close(1)
 		}
 		if err != nil {
@@ -204,7 +204,7 @@ func (r *resources) object() (whole bool, err error) {
 			r.into = true
 			return false, r.push(inObject)
 		}
-		if c == '}' { // a member without a value
+		if c == '}' { // a field without a value
 			continue
 		}
 		if err := r.value(); err != nil {
@@ -213,7 +213,7 @@ func (r *resources) object() (whole bool, err error) {
 	}
 }
 
-// beginBundle goes into the entries of the Bundle of which everything before them is kept.
+// beginBundle enters a Bundle's entry array. r.kept holds the preceding fields.
 func (r *resources) beginBundle() error {
 	if err := r.lookAt(r.kept); err != nil {
 		return err
@@ -227,7 +227,7 @@ func (r *resources) beginBundle() error {
 	return r.push(inEntry)
 }
 
-// lookAt learns from members of a Bundle, whole or in part, what its entries are.
+// lookAt inspects some of a Bundle's fields. It rejects a history Bundle and records a link to a next page.
 func (r *resources) lookAt(bundle []byte) error {
 	if gjson.GetBytes(bundle, "type").Str == "history" {
 		return &KindError{"a Bundle of former versions", "ask for people as they are now, by a search or an export"}
@@ -249,7 +249,7 @@ func (r *resources) isDocument() bool {
 
 var compositionPattern = regexp.MustCompile(`^\[\s*\{[^{]*(?:"resource"\s*:\s*\{)[^{]*"resourceType"\s*:\s*"Composition"`)
 
-// skipMember passes over what stands behind the resources of an object.
+// skipMember consumes a field or delimiter that follows an object's resources.
 func (r *resources) skipMember(c byte) error {
 	switch c {
 	case '}':
@@ -280,7 +280,7 @@ func (r *resources) skipMember(c byte) error {
 	return r.lookAt(r.kept)
 }
 
-// carries reports whether a value holds resources that are loaded each on its own.
+// carries reports whether a value is a container whose resources are loaded individually.
 func carries(first []byte) bool {
 	kind := gjson.GetBytes(first, "type")
 	if gjson.GetBytes(first, "resourceType").Str == "Bundle" || gjson.GetBytes(first, "entry").IsArray() {
@@ -292,7 +292,7 @@ func carries(first []byte) bool {
 
 var typePattern = regexp.MustCompile(`^[A-Z][A-Za-z]{1,40}$`)
 
-// isOther reports whether a resourceType is one that load does not take.
+// isOther reports whether kind is a resource type other than Patient, DocumentReference and Bundle.
 func isOther(kind string) bool {
 	return typePattern.MatchString(kind) && kind != "Patient" && kind != "DocumentReference" && kind != "Bundle"
 }

@@ -7,20 +7,20 @@ import (
 	"io"
 )
 
-// recordSeparator stands before each text of a JSON sequence (RFC 7464).
+// recordSeparator precedes each value in a JSON text sequence (RFC 7464).
 const recordSeparator = 0x1e
 
-// maxRecordBytes is how much of one resource is kept: more than load.Run sends.
+// maxRecordBytes limits how much of one resource is buffered. It exceeds the limit of load.Run.
 const maxRecordBytes = 1 << 20
 
-// scanner reads JSON byte by byte, and keeps the text of one value without its line ends.
+// scanner reads JSON byte by byte and collects one value in kept, without line breaks.
 type scanner struct {
 	in *bufio.Reader
-	// offset counts bytes, line lines from 1.
+	// offset is the number of bytes read, and line is the current line, starting at 1.
 	offset, line int64
 	kept         []byte
 	over         bool
-	// word is how the last text in quotes began.
+	// word is a prefix of the last string read.
 	word []byte
 }
 
@@ -40,7 +40,7 @@ func isBlank(c byte) bool {
 	return c == ' ' || c == '\n' || c == '\r' || c == '\t' || c == recordSeparator
 }
 
-// peek passes over blanks and returns what stands behind them, unread.
+// peek skips white space and returns the next byte without consuming it.
 func (s *scanner) peek() (byte, error) {
 	for {
 		next, err := s.in.Peek(1)
@@ -64,14 +64,14 @@ func (s *scanner) keep(c byte) {
 	}
 }
 
-// take reads the next byte, which peek has seen.
+// take consumes the next byte and appends it to s.kept.
 func (s *scanner) take() error {
 	c, err := s.read()
 	s.keep(c)
 	return err
 }
 
-// text keeps a text whose opening quote is next.
+// text collects a string. The next byte must be its opening quote.
 func (s *scanner) text() error {
 	s.word = s.word[:0]
 	if err := s.take(); err != nil {
@@ -97,11 +97,11 @@ func (s *scanner) text() error {
 	}
 }
 
-// value keeps what begins next, up to the bracket that closes it.
+// value collects the next value.
 func (s *scanner) value() error { return s.close(0) }
 
-// close keeps everything until as many brackets are closed as were open. Whether they match is for the parser to say, which
-// sees each record as a whole.
+// close collects input until the nesting depth falls from open to zero. It does not check that brackets match, because
+// each record is parsed later.
 func (s *scanner) close(open int) error {
 	for {
 		c, err := s.peek()
@@ -128,7 +128,7 @@ func (s *scanner) close(open int) error {
 	}
 }
 
-// literal keeps a number or a name such as true.
+// literal collects a number or a keyword such as true.
 func (s *scanner) literal() error {
 	for {
 		next, err := s.in.Peek(1)
@@ -140,7 +140,7 @@ func (s *scanner) literal() error {
 		}
 		switch c := next[0]; {
 		case isBlank(c):
-			s.keep(' ') // or two of them would become one
+			s.keep(' ') // keep adjacent literals separate
 			return nil
 		case c == '"', c == ',', c == ':', c == '{', c == '}', c == '[', c == ']':
 			return nil
@@ -151,7 +151,7 @@ func (s *scanner) literal() error {
 	}
 }
 
-// cutOff says what the end of the input means within something that began in a line.
+// cutOff converts io.EOF to an error about an unterminated value that starts at line.
 func cutOff(err error, line int64) error {
 	if !errors.Is(err, io.EOF) {
 		return err

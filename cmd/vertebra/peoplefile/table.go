@@ -14,13 +14,13 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// maxTitles bounds the rows above a header.
+// maxTitles limits the number of rows searched for the header.
 const maxTitles = 30
 
-// separators are what tables are cut by, and what that is called.
+// separators maps each cell separator to its name in messages.
 var separators = map[rune]string{',': "commas", ';': "semicolons", '\t': "tabs", '|': "bars"}
 
-// table is a table of people: what its beginning says of the rest.
+// table reads a patient table in the format inferred from its first rows.
 type table struct {
 	file   *File
 	comma  rune
@@ -51,7 +51,7 @@ func (f *File) openTable(o Options) error {
 	if t.comma = textfile.Separator(sample); t.comma == 0 {
 		return &KindError{"text, but neither JSON nor a table", "ask for the people as FHIR JSON or CSV"}
 	}
-	// Each is ITS NAME=a name that is known, or nothing.
+	// Each entry is "column=field" or "column=".
 	renamed := map[string]string{}
 	for _, column := range o.Columns {
 		at := strings.LastIndexByte(column, '=')
@@ -82,7 +82,7 @@ func (f *File) openTable(o Options) error {
 	return nil
 }
 
-// String says how the table is read.
+// String describes the detected format.
 func (t *table) String() string {
 	text := fmt.Sprintf("a table of people, separated by %s, with its header in line %d", cmp.Or(separators[t.comma], string(t.comma)), t.header.line)
 	switch t.order {
@@ -105,8 +105,8 @@ func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) 
 		}
 		if h, ok := headerOf(row, renamed); ok {
 			t.header = h
-			// A table that says too little of a person, or one thing twice, is refused. A row is a whole person:
-			// loaded without a surname, everybody would lose theirs.
+			// Reject missing and duplicate columns. A row replaces the whole record, so a table without surnames would
+			// erase every patient's surname.
 			for _, needed := range []field{fieldNumber, fieldFamily, fieldBirth} {
 				if !slices.Contains(h.fields, needed) {
 					return &KindError{fmt.Sprintf("a table without a column for the %s", needed),
@@ -126,8 +126,8 @@ func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) 
 	return &KindError{"a table without a header that load knows", "name the columns in a line above: NHS number, Surname, First name, Date of birth, ..."}
 }
 
-// orderOf finds out whether day or month comes first, from the dates among the first rows that can only be one. What some
-// rows have, the others have too: they come from one export.
+// orderOf infers the date order from the unambiguous dates in the first rows. It assumes that the whole table uses one
+// order, because it comes from one export.
 func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 	var order DateOrder
 	var open, since int64
@@ -143,7 +143,7 @@ func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 			if i >= len(h.fields) || !isDateField(h.fields[i]) {
 				continue
 			}
-			text, _ := clean(cell) // a fault is the row's
+			text, _ := clean(cell) // the error is reported when the row is loaded
 			shown := showsOrder(code(text))
 			if shown != "" && order != "" && shown != order {
 				return "", &KindError{"a table with dates of both orders, day first and month first", fmt.Sprintf("lines %d and %d do not go together; write the dates as 1975-04-23", since, row.Line)}
@@ -215,7 +215,7 @@ func (t *table) convert(r textfile.Row) ([]byte, error) {
 	return p.encode()
 }
 
-// isNobody reports whether a row is about nobody: an empty one, a total below the table, the header again.
+// isNobody reports whether a row describes no patient, such as an empty row, a total or a repeated header.
 func (h header) isNobody(r textfile.Row) bool {
 	if slices.Equal(r.Cells, h.cells) {
 		return true
@@ -239,8 +239,8 @@ func (h header) isNobody(r textfile.Row) bool {
 	return true
 }
 
-// lengthFault refuses a row with more cells than the header, whose values stand in wrong columns. Spreadsheets leave out
-// empty cells at the end of a row, so it may be shorter.
+// lengthFault returns a message if a row's values may be in the wrong columns, or "" otherwise. A row may be shorter
+// than the header, because spreadsheets omit trailing empty cells.
 func (h header) lengthFault(r textfile.Row) string {
 	for i := len(h.cells); i < len(r.Cells); i++ {
 		if strings.TrimSpace(r.Cells[i]) != "" {

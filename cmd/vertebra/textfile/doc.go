@@ -1,6 +1,5 @@
-// Package textfile reads text files as people save them: in UTF-8 or UTF-16, with a byte order
-// mark or without, with the line ends of any system.
+// Package textfile reads text files in UTF-8 or UTF-16, with or without a byte order mark, and with any line endings.
 //
-// What a reader gets is always UTF-8 without a mark. Every command reads the text files of its
-// users through this package, so that a file that one of them takes is taken by all.
+// The result is always UTF-8 without a byte order mark. All commands read user-supplied text through this package, so
+// that they accept the same files.
 package textfile

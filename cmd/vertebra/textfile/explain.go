@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// unseen are characters that look like others, and what they are.
+// unseen describes characters that are easily mistaken for ASCII ones.
 var unseen = []struct{ text, is string }{
 	{"\u00a0", "a no-break space, which a web page or word processor put in place of a blank"},
 	{"\u201c", "curly quotation marks, which a word processor put in place of straight ones"},
 	{"\u201d", "curly quotation marks, which a word processor put in place of straight ones"},
 }
 
-// Explain adds to a parser's error where in the text it is, and what may have caused it that editors do not show. Without an
-// error it returns none.
+// Explain adds the line number and a likely cause, such as an invisible character, to a parse error. It returns nil if
+// err is nil.
 func Explain(text []byte, err error) error {
 	if err == nil {
 		return nil
@@ -40,7 +40,7 @@ func Explain(text []byte, err error) error {
 	return err
 }
 
-// lineAt counts from 1.
+// lineAt returns the line number of an offset, starting at 1.
 func lineAt(text []byte, offset int) int {
 	return 1 + bytes.Count(text[:min(max(offset, 0), len(text))], []byte("\n"))
 }

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// MaxBytes bounds a file that is read whole, as UTF-8.
+// MaxBytes limits the size of the text that [Read] and [ReadAll] return.
 const MaxBytes = 1 << 20
 
-// The faults of a file that is read whole. Neither shows what is in it.
+// Errors from [Read] and [ReadAll]. Neither includes the file's content.
 var (
 	ErrNotText  = errors.New("is no text in UTF-8 or UTF-16: save it as UTF-8")
 	ErrTooLarge = fmt.Errorf("is over %d bytes", MaxBytes)
@@ -37,7 +37,7 @@ func Read(path string) ([]byte, error) {
 	return text, nil
 }
 
-// ReadAll reads all of r, and refuses what is no text.
+// ReadAll reads all of r as UTF-8. It returns [ErrNotText] or [ErrTooLarge] for unsuitable input.
 func ReadAll(r io.Reader) ([]byte, error) {
 	from, wide, err := open(r)
 	if err != nil {
@@ -49,15 +49,15 @@ func ReadAll(r io.Reader) ([]byte, error) {
 		return nil, err
 	case len(text) > MaxBytes:
 		return nil, ErrTooLarge
-	// The decoder of UTF-16 puts U+FFFD where there is no character.
+	// The UTF-16 decoder replaces invalid input with U+FFFD.
 	case !utf8.Valid(text), bytes.IndexByte(text, 0) >= 0, wide && bytes.ContainsRune(text, utf8.RuneError):
 		return nil, ErrNotText
 	}
 	return text, nil
 }
 
-// NewReader is for files of any length: it returns r as UTF-8 without a byte order mark. UTF-8
-// passes unchecked and uncopied. It waits for the first bytes of r.
+// NewReader returns a reader that converts r, of any length, to UTF-8 without a byte order mark. UTF-8 input is passed
+// through unvalidated. NewReader blocks until the first bytes are available.
 func NewReader(r io.Reader) (io.Reader, error) {
 	text, _, err := open(r)
 	return text, err
@@ -65,7 +65,7 @@ func NewReader(r io.Reader) (io.Reader, error) {
 
 const mark = "\ufeff"
 
-// open finds out how r is encoded; wide means in UTF-16.
+// open detects the encoding of r and returns a UTF-8 reader. wide is true for UTF-16.
 func open(r io.Reader) (text io.Reader, wide bool, err error) {
 	from := bufio.NewReader(r)
 	start, err := from.Peek(len(mark))
@@ -83,14 +83,14 @@ func open(r io.Reader) (text io.Reader, wide bool, err error) {
 	return transform.NewReader(from, unicode.UTF16(order, unicode.UseBOM).NewDecoder()), true, nil
 }
 
-// IsUTF16 reports whether a file that begins so is in UTF-16.
+// IsUTF16 reports whether a file that begins with start is in UTF-16.
 func IsUTF16(start []byte) bool {
 	_, wide := byteOrder(start)
 	return wide
 }
 
-// byteOrder recognises UTF-16 by its mark. Without one the file begins with an ASCII
-// character, half of which is zero; no text in UTF-8 has a zero.
+// byteOrder detects UTF-16 by its byte order mark, or by the zero byte of a leading ASCII character. UTF-8 text
+// contains no zero bytes.
 func byteOrder(start []byte) (order unicode.Endianness, wide bool) {
 	if len(start) < 2 {
 		return unicode.BigEndian, false
@@ -104,7 +104,7 @@ func byteOrder(start []byte) (order unicode.Endianness, wide bool) {
 	return unicode.BigEndian, false
 }
 
-// Lines are the lines of a text without the blanks around them, which no editor shows.
+// Lines splits text into lines and trims the white space around each.
 func Lines(text []byte) []string {
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n")
 	for i, line := range lines {
