@@ -1,4 +1,4 @@
-// Package jobs is what a node does by itself for the shards that it leads: it runs timers, delivers events, collects old
-// versions, and gives old records what newer builds write. Each is a loop that finds what is due, does it, and puts aside
-// what fails; the loops of a shard sleep while another node leads it.
+// Package jobs runs a shard leader's background work: firing timers, delivering events, collecting old versions,
+// upgrading records written by older releases, and driving splits and merges. Each job is a loop that finds pending
+// work, performs it and sets failures aside to retry. The loops sleep while another node leads the shard.
 package jobs

@@ -13,28 +13,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// TimerRule says what happens to a record whose time has come: a record is due at the
-// time of a posting that record.Due made of it. It is a Rule, and as pure: it is given a
-// view in which the record is there and is due, and the cluster's time.
+// TimerRule is the transaction function that runs when a record's timer, a posting created by record.Due, fires. It
+// receives the cluster time and a view in which the record exists and is due. It must be pure.
 //
-// Its mutation writes the record itself, so that the timer is done with: a version that is
-// not due any more, or due later than it was, or its deletion. That is made conditional
-// on the version that was due, so that it takes effect once however leaders change. An
-// error, or a mutation that leaves the record as it is, changes nothing; the rule is asked
-// again after a while that grows, and other timers do not wait for it.
+// The mutation must clear the timer by deleting the record or by writing a version that is due later or not at all. It
+// is conditional on the due version, so it takes effect exactly once despite leader changes. If the function fails or
+// leaves the record due, nothing changes, and it is retried with backoff without blocking other timers.
 type TimerRule func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error)
 
-// TimerTask is for timers that do something outside of the cluster. It reads on the view
-// what is to be done; the job does it, and returns the rule that writes what came of it.
-// It is as pure as a rule.
+// TimerTask handles a timer that has external side effects. It reads the view and returns a [Job] that performs them.
+// The task itself must be pure.
 type TimerTask func(v record.Reader, key record.Key, now time.Time) (Job, error)
 
-// Job is done once at a time for each record, outside of any view, on the node that leads
-// the record's shard; a node that leads it next may do it again. It returns within
-// jobTime, by which its context ends.
+// Job performs a timer's side effects and returns the function that records their result. It runs on the shard's leader
+// with no view open, one at a time per record, and a later leader may repeat it. It must return when its context
+// expires after jobTime.
 type Job func(ctx context.Context) TimerRule
 
-// The ways in which a timer fails beside the errors of its rule.
+// Timer failures other than errors from the TimerRule.
 var (
 	errNoTimerRule = errors.New("cluster: no timer rule for the table")
 	errStillDue    = errors.New("cluster: a timer rule left its record due")
@@ -42,47 +38,44 @@ var (
 )
 
 const (
-	// timerBatch is how many timers are taken on at a time, timerWorkers how many of them
-	// are decided at once, and timerLook how many postings are looked at to find them: of a
-	// record that was changed the posting stays until it is collected.
+	// timerBatch is the number of timers per pass, and timerWorkers is how many run concurrently. timerLook limits the
+	// postings scanned per pass, which include stale ones that await collection.
 	timerBatch   = 1024
 	timerWorkers = 256
 	timerLook    = 8192
-	// timerPatience bounds a decision, so that one that waits for somebody else does not
-	// hold up those that are found after it.
+	// timerPatience is the timeout for a timer's transaction, so that a blocked one does not delay later timers.
 	timerPatience = 2 * time.Second
-	// TimerSleep is how long the loop sleeps at most: the machine's clock may be set.
+	// TimerSleep is the loop's maximum sleep, in case the system clock is changed.
 	TimerSleep = time.Minute
-	// timerAgain is the rest after an error of the store, which is about to end the node.
+	// timerAgain is the pause after a storage error, which is about to stop the node.
 	timerAgain = 100 * time.Millisecond
-	// jobTime bounds a job, and JobsAtOnce how many of a kind a shard has, unless the kind says.
+	// jobTime is the timeout for a Job.
 	jobTime = 30 * time.Second
-	// JobsAtOnce bounds the tasks that run at a time for one shard.
+	// JobsAtOnce is the default limit on concurrent jobs per kind and shard.
 	JobsAtOnce = 64
 )
 
-// timers is what one replica knows of its timers in memory: when the earliest is that the
-// loop has not seen. All else is in the state store, where the postings of FieldDue stand
-// in the order of time: a timer that waits costs no memory.
+// timers is a replica's in-memory timer state, mainly the earliest due time that the loop has not seen. The timers
+// themselves are FieldDue postings, stored in time order, so a pending timer uses no memory.
 type timers struct {
-	nudged chan struct{} // holds one
-	// overdue is for how long, in microseconds, the earliest has been due that is not done.
+	nudged chan struct{} // capacity 1
+	// overdue is how late the earliest unfinished timer is, in microseconds.
 	overdue atomic.Int64
-	// fired counts the timers that were done here.
+	// fired counts the timers completed on this replica.
 	fired atomic.Uint64
 
 	mu sync.Mutex
-	// low is the earliest due that was written since the loop last asked.
+	// low is the earliest due time written since the loop last checked.
 	low int64
-	// until is what the loop sleeps until: it need not hear of what is due later.
+	// until is the loop's wake-up time. Later timers need not wake it.
 	until int64
-	// drains wait for all that is due by a time to be done.
+	// drains holds the callers waiting for all timers up to some time.
 	drains shard.Drains
 }
 
 const never = math.MaxInt64
 
-// wake has the loop look again: leadership, or the clock, has changed.
+// wake makes the loop run a pass, for example after a change of leadership or of the clock.
 func (t *timers) wake() {
 	select {
 	case t.nudged <- struct{}{}:
@@ -90,7 +83,7 @@ func (t *timers) wake() {
 	}
 }
 
-// notice is told what the earliest due is of what has just become visible.
+// notice records the earliest due time of newly visible writes, and wakes the loop if necessary.
 func (t *timers) notice(due int64) {
 	if due == never {
 		return
@@ -104,7 +97,7 @@ func (t *timers) notice(due int64) {
 	}
 }
 
-// noticed returns the earliest due that was written since the last call.
+// noticed returns the earliest due time written since the last call.
 func (t *timers) noticed() (low int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,8 +105,7 @@ func (t *timers) noticed() (low int64) {
 	return low
 }
 
-// sleep returns at a time of the cluster's clock, or when there is something to look at
-// before.
+// sleep blocks until the given cluster time, an earlier timer or a wake-up.
 func (t *timers) sleep(ctx context.Context, clock *shard.ClusterClock, until int64) {
 	t.mu.Lock()
 	early := t.low < until
@@ -132,17 +124,16 @@ func (t *timers) sleep(ctx context.Context, clock *shard.ClusterClock, until int
 	case <-ctx.Done():
 	}
 	t.mu.Lock()
-	t.until = 0 // whatever is written is found by looking
+	t.until = 0 // while awake, the loop finds new timers itself
 	t.mu.Unlock()
 }
 
-// timerLoop runs the timers of the shard whenever this node leads it. Everywhere else,
-// and on a shard where nothing is due, it sleeps.
+// timerLoop runs the shard's timers whenever this node is the leader.
 func (j *jobs) timerLoop() {
 	for j.Ctx.Err() == nil {
 		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker && !j.isFrozen() {
 			newTimerRun(j, term).loop(j.Ctx)
-			continue // the nudge of a term that follows may have gone to the last one
+			continue // the old run may have consumed the wake-up for the next term
 		}
 		j.timers.drains.Answer(j.timers.drains.Asked(), shard.ErrNotLeader)
 		select {
@@ -153,7 +144,7 @@ func (j *jobs) timerLoop() {
 	j.timers.drains.Answer(j.timers.drains.Asked(), shard.ErrNotLeader)
 }
 
-// dueOf is the earliest due of what entries wrote; never when they wrote none.
+// dueOf returns the earliest due time that the entries wrote, or never.
 func dueOf(entries []storage.Entry, results [][]record.Result) int64 {
 	earliest := int64(never)
 	for i := range entries {

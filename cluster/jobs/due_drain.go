@@ -10,17 +10,15 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// drainTime bounds how long the move of a clock waits for timers: a rule whose records come
-// due again and again, each time at once, would have it wait for ever.
+// drainTime limits how long a clock change waits for timers, in case a timer keeps rescheduling itself as already due.
 const drainTime = time.Minute
 
-// ErrTimersLeft: timers that are due have not all run in the time there was.
+// ErrTimersLeft means that due timers remained when the wait timed out.
 var ErrTimersLeft = errors.New("cluster: timers that are due have not all run")
 
-// RunTimers returns when every timer has run, on every shard, that is due at the time of
-// the call, and so have those that these have set for a time before. Those whose rules
-// have failed several times are not waited for, nor jobs that take longer than a few
-// seconds. After a minute it returns ErrTimersLeft.
+// RunTimers blocks until all timers due at the time of the call have run on every shard, including any that they set
+// for that time or earlier. It does not wait for timers that have failed repeatedly or for jobs that take more than a
+// few seconds. After a minute it returns ErrTimersLeft.
 func (a *All) RunTimers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
@@ -28,12 +26,11 @@ func (a *All) RunTimers(ctx context.Context) error {
 	return err
 }
 
-// advancePasses bounds how often it is looked again: what timers cause is delivered, and
-// sets timers where it gets, which are due at once.
+// advancePasses limits the passes of RunDue. Timers emit events whose delivery can set more timers that are already
+// due.
 const advancePasses = 64
 
-// RunDue returns when every timer that is due has run, and the events are delivered that they made, with the timers that
-// those set in turn.
+// RunDue runs due timers and delivers pending events until neither produces more work.
 func (a *All) RunDue(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
@@ -50,7 +47,7 @@ func (a *All) RunDue(ctx context.Context) error {
 	return nil
 }
 
-// runTimers says whether any timer has run meanwhile.
+// runTimers waits for the due timers on all shards and reports whether any fired.
 func (a *All) runTimers(ctx context.Context) (ran bool, err error) {
 	to := a.host.Clock.Now().UnixMicro()
 	ran, err = a.AtEach(func(s *shard.Shard) (bool, error) {
@@ -62,16 +59,14 @@ func (a *All) runTimers(ctx context.Context) (ran bool, err error) {
 	return ran, err
 }
 
-// drainTimers returns when every timer due by a time has run here: those that were set
-// meanwhile too, but not those whose rules keep failing.
+// drainTimers waits for all local timers due by to, including newly set ones but excluding those that keep failing.
 func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) {
 	before := j.timers.fired.Load()
 	err = j.timers.drains.Wait(ctx, j.Ctx, to, j.timers.wake)
 	return j.timers.fired.Load() != before, err
 }
 
-// drainAt asks the leader of a shard, here or elsewhere, a question that is answered yes
-// or no when something has come to rest.
+// drainAt runs a drain on the shard's leader, locally or by RPC, and reports whether it did any work.
 func drainAt(ctx context.Context, s *shard.Shard, kind byte, question []byte, here func(*jobs) (bool, error)) (yes bool, err error) {
 	err = s.AtLeader(ctx,
 		func(r *shard.Replica) error {
@@ -82,7 +77,7 @@ func drainAt(ctx context.Context, s *shard.Shard, kind byte, question []byte, he
 			answer, err := s.Host.Peers.Call(ctx, leader, kind, append(binary.AppendUvarint(nil, uint64(s.ID)), question...))
 			if err != nil || len(answer) == 0 {
 				s.Tell("")
-				return shard.ErrNotLeader // it is asked again, or the next leader
+				return shard.ErrNotLeader // retried, possibly at a new leader
 			}
 			if err := s.Judge(answer); err != nil {
 				return err
@@ -93,17 +88,17 @@ func drainAt(ctx context.Context, s *shard.Shard, kind byte, question []byte, he
 	return yes, err
 }
 
-// AnswerTimers answers another node whose timers up to a time are to have run.
+// AnswerTimers handles shard.CallDrain.
 func (a *All) AnswerTimers(ctx context.Context, s *shard.Shard, to int64) ([]byte, error) {
 	return answerDrain(s, func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
 }
 
-// AnswerOutboxes answers another node whose events are to be delivered.
+// AnswerOutboxes handles shard.CallDeliver.
 func (a *All) AnswerOutboxes(ctx context.Context, s *shard.Shard) ([]byte, error) {
 	return answerDrain(s, func(j *jobs) (bool, error) { return j.drainOutbox(ctx) })
 }
 
-// answerDrain answers such a question.
+// answerDrain runs a drain for a peer and encodes the result.
 func answerDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error) {
 	r := s.Leads()
 	if r == nil {
@@ -119,7 +114,7 @@ func answerDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error)
 	return shard.SayVerdict([]byte{0}, err)
 }
 
-// WakeTimers has every shard's timers looked at: the clock was moved.
+// WakeTimers wakes every timer loop. Call it after the cluster clock changes.
 func (a *All) WakeTimers() {
 	for _, s := range a.Shards() {
 		if r := s.Held.Load(); r != nil {

@@ -11,24 +11,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// errJobBegun: what is to be done about a timer is being done, and will be told.
+// errJobBegun means that the timer's job has started and will report its result later.
 var errJobBegun = errors.New("cluster: the timer's job has begun")
 
-// errJobsBusy: as many jobs of the kind run as a shard may have.
+// errJobsBusy means that the shard has reached its limit of concurrent jobs of the kind.
 var errJobsBusy = errors.New("cluster: too many jobs at once")
 
-// ErrLater is what a task answers that is to be asked again after a while, and with which nothing is wrong.
+// ErrLater is returned by a TimerTask to be called again shortly. It does not count as a failure.
 var ErrLater = errors.New("cluster: the task is not to be begun yet")
 
-// TaskKind is a kind of task: what its jobs wait for. Each has places of its own on each shard, so that a kind
-// that is slow holds up no other.
+// TaskKind is a class of jobs with its own concurrency limit per shard, so that a slow class cannot starve the others.
 type TaskKind struct {
 	Name string
-	// Places is how many of its jobs a shard has at once; 0 is 64.
+	// Places is the limit on concurrent jobs per shard; 0 means 64.
 	Places int
 }
 
-// kind is the kind of a record's task: its table's, unless the configuration knows better.
+// kind returns the class of a record's task. By default each table is a class.
 func (j *jobs) kind(key record.Key) TaskKind {
 	if j.all.config.TaskKind != nil && key.Table != record.OutboxTargets {
 		if kind := j.all.config.TaskKind(key); kind.Name != "" {
@@ -38,10 +37,10 @@ func (j *jobs) kind(key record.Key) TaskKind {
 	return TaskKind{strconv.Itoa(int(key.Table)), JobsAtOnce}
 }
 
-// jobPlaces are the places of a shard's jobs. The zero value has none taken.
+// jobPlaces counts a shard's running jobs. The zero value is ready to use.
 type jobPlaces struct {
 	mu    sync.Mutex
-	taken map[string]int // by the name of the kind
+	taken map[string]int // by TaskKind.Name
 }
 
 func (p *jobPlaces) take(k TaskKind) bool {
@@ -63,7 +62,7 @@ func (p *jobPlaces) leave(k TaskKind) {
 	p.taken[k.Name]--
 }
 
-// task returns what is done outside when a record of a table comes due; nil when nothing.
+// task returns the table's TimerTask, or nil.
 func (j *jobs) task(table record.Table) TimerTask {
 	if table == record.OutboxTargets && j.all.config.Outbox != nil {
 		return j.WorkOff
@@ -71,7 +70,7 @@ func (j *jobs) task(table record.Table) TimerTask {
 	return j.all.config.Tasks[table]
 }
 
-// begin prepares a job and has it done beside the loop.
+// begin prepares a job and starts it in the background.
 func (t *timerRun) begin(ctx context.Context, of timer, task TimerTask) error {
 	kind := t.jobs.kind(of.key)
 	if !t.places.take(kind) {
@@ -104,7 +103,7 @@ func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, 
 	return task(view, of.key, t.jobs.Clock.Now())
 }
 
-// do does a job and has what came of it decided.
+// do runs a job and commits its result.
 func (t *timerRun) do(of timer, job Job) {
 	ctx, cancel := context.WithTimeout(t.jobs.Ctx, jobTime)
 	defer cancel()

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// timerMetrics are a node's figures of timers.
+// timerMetrics holds a node's timer metrics.
 type timerMetrics struct {
 	lateness *prometheus.HistogramVec
 	failed   *prometheus.CounterVec

@@ -8,37 +8,32 @@ import (
 )
 
 const (
-	// parkedFirst and parkedMost, in microseconds of the cluster's time, are how long a timer
-	// that failed rests: doubled each time.
+	// parkedFirst and parkedMost bound the exponential backoff of a failed timer, in microseconds of cluster time.
 	parkedFirst = 100_000
 	parkedMost  = 60_000_000
-	// parkedLater is how long one rests that is not to be begun yet (ErrLater).
+	// parkedLater is the delay after ErrLater.
 	parkedLater = 1_000_000
-	// parkedTries is after how many failures nobody waits for a timer any more.
+	// parkedTries is the number of failures after which drains stop waiting for a timer.
 	parkedTries = 5
-	// jobFresh, in microseconds, is for how long who waits for timers waits for a job.
+	// jobFresh is how long drains wait for a running job, in microseconds.
 	jobFresh = 5_000_000
-	// parkedLimit bounds how many are remembered. The rest is found again in a minute.
+	// parkedLimit is the maximum number of parked timers. Any others are found by a rescan a minute later.
 	parkedLimit = 10_000
 )
 
-// parkedTimers are those that failed and will be tried again, those that have a job under
-// way, and when to look again for those that there was no room for. There is one for a
-// record, whose version does not count: of one that is written again and again, due as it
-// was, jobs would run beside each other and failures never be many.
+// parkedTimers holds the timers that await a retry or have a running job. It is keyed by record rather than version.
+// Otherwise a frequently rewritten record could run several jobs at once and never accumulate failures.
 type parkedTimers struct {
 	by map[record.Key]parking
-	// next is when the first of them is to be tried again, or looked for.
+	// next is the time of the earliest retry or rescan.
 	next int64
-	// passed is the earliest due of those that there was no room for, to be looked for at
-	// passedAt.
+	// passed is the earliest due time that exceeded parkedLimit, and passedAt is when to rescan from it.
 	passed, passedAt int64
 }
 
-// parking says when a timer was due, how often it failed, and until when it rests. With a
-// job under way that is never, since is when the job began, and meanwhile the earliest due
-// that its record was seen with since: the same one may have been written after the job's
-// rule found it over.
+// parking holds a timer's due time, failure count and retry time. While a job runs, until is never and since is the
+// job's start. The last field is then the earliest due time seen for the record during the job, which may equal due if
+// the timer was set again after the job's transaction.
 type parking struct {
 	due                     int64
 	tries                   int
@@ -49,9 +44,8 @@ func newParkedTimers() parkedTimers {
 	return parkedTimers{by: map[record.Key]parking{}, next: never, passed: never, passedAt: never}
 }
 
-// take is told of a timer that the walk came to, and reports whether it is to run now. It
-// is not when it rests. When another of its record does it takes that one's place, and is
-// ready; behind a job it waits until that is over.
+// take reports whether a timer found by the scan should run now, which is so unless its record is parked. A timer with
+// a new due time replaces the parked one and becomes ready, or waits if a job is running.
 func (p *parkedTimers) take(t timer, now int64) bool {
 	parked, known := p.by[t.key]
 	switch {
@@ -67,8 +61,7 @@ func (p *parkedTimers) take(t timer, now int64) bool {
 	return false
 }
 
-// behind returns from where to look for what came due of a record while its job was under
-// way; never when nothing did.
+// behind returns the earliest due time that was skipped while the record's job ran, or never.
 func (p *parkedTimers) behind(key record.Key) int64 {
 	if parked, known := p.by[key]; known && parked.until == never {
 		return parked.meanwhile
@@ -78,13 +71,13 @@ func (p *parkedTimers) behind(key record.Key) int64 {
 
 func (p *parkedTimers) free(t timer) { delete(p.by, t.key) }
 
-// keep has the timer rest until its job is over.
+// keep parks a timer until its job finishes.
 func (p *parkedTimers) keep(t timer, now int64) {
 	p.by[t.key] = parking{due: t.due, tries: p.by[t.key].tries, until: never, since: now, meanwhile: never}
 	p.next = min(p.next, now+jobFresh)
 }
 
-// rest has a timer wait for a little that nothing is wrong with.
+// rest parks a timer briefly without counting a failure.
 func (p *parkedTimers) rest(t timer, now, long int64) {
 	p.by[t.key] = parking{due: t.due, tries: p.by[t.key].tries, until: now + long}
 	p.next = min(p.next, now+long)

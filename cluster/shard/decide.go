@@ -55,16 +55,16 @@ func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Deci
 		if attempt == decisionAttempts {
 			return Decided{}, d.failure(Retry(ErrContended, time.Second))
 		}
-		// The second attempt has a fresher view: most likely nobody is in the way.
-		if errors.Is(err, ErrMoved) { // the decision keeps its place in the line where it began: its conditions keep it right
+		// The first retry needs no backoff, since the likely cause is a stale view rather than contention.
+		if errors.Is(err, ErrMoved) { // stay in the old shard's queue; the preconditions keep this safe
 			d.Shard.endTurn(d.turn)
-			d.turn, attempt = Turn{}, 0 // follow bounds these by time
+			d.turn, attempt = Turn{}, 0 // redirects are limited by time instead
 			if d.Shard, err = d.Shard.follow(ctx, d.Subject, &moved); err != nil {
 				return Decided{}, d.failure(err)
 			}
 		} else if attempt > 1 || !errors.Is(err, ErrAgain) {
 			if errors.Is(err, ErrOutcomeUnknown) {
-				wait = againMost // somebody has to be elected first
+				wait = againMost // allow time for an election
 			}
 			select {
 			case <-d.Shard.Host.Clock.Base.After(rand.N(wait)):
@@ -79,14 +79,13 @@ func (d *Decision) Settle(ctx context.Context, decided Decided, err error) (Deci
 	return decided, d.failure(err)
 }
 
-// isOpen reports whether a decision that came to err is to be taken again.
+// isOpen reports whether the transaction should be retried after err.
 func (d *Decision) isOpen(ctx context.Context, err error) bool {
 	return errors.Is(err, ErrAgain) || errors.Is(err, ErrMoved) || errors.Is(err, ErrOutcomeUnknown) && d.Remembered && ctx.Err() == nil
 }
 
-// DecideAside takes a decision beside the subject's line, and in it only when something was
-// in the way: for decisions that hardly ever clash, of which the line would let one through
-// with each entry of the log.
+// DecideAside runs a transaction without entering the subject's queue, and queues only after a conflict. It suits
+// transactions that rarely conflict, which the queue would limit to one per log entry.
 func (s *Shard) DecideAside(ctx context.Context, subject record.Subject, rule Rule) (Decided, error) {
 	d := &Decision{Shard: s, Subject: subject, Rule: rule}
 	decided, err := d.take(ctx, false)
@@ -96,7 +95,7 @@ func (s *Shard) DecideAside(ctx context.Context, subject record.Subject, rule Ru
 	return decided, err
 }
 
-// enter waits in the subject's line.
+// enter waits in the subject's queue.
 func (s *Shard) enter(ctx context.Context, subject record.Subject) error {
 	ctx, hop := s.Hop(ctx, hopQueue)
 	err := s.Queue.Enter(ctx, subject)
@@ -104,45 +103,44 @@ func (s *Shard) enter(ctx context.Context, subject record.Subject) error {
 	return err
 }
 
-// ErrAgain: the decision has to be taken on a fresher view. What it read had changed
-// by the time it was applied, or it came to a refusal on a view that may have been stale.
+// ErrAgain means that the transaction must be retried on a fresher view. Either its read set changed before it was
+// applied, or it produced no mutation on a view that may have been stale.
 var ErrAgain = errors.New("cluster: decide again")
 
-// Decision turns a rule into a committed change:
+// Decision is an optimistic transaction. It commits the result of a [Rule] in these steps:
 //
-//  1. wait in this node's queue for the subject
-//  2. open a view at V
-//  3. if the request was answered before, return that outcome
-//  4. run the rule, which returns a mutation or an error
-//  5. propose the mutation to the shard's leader; its conditions are compared again when it is applied
-//  6. wait until V has reached it there, then answer
+//  1. Wait in this node's queue for the subject.
+//  2. Open a view at the visible index.
+//  3. If the request has a stored outcome, return it.
+//  4. Run the function, which returns a mutation or an error.
+//  5. Propose the mutation to the leader. Its preconditions are checked when it is applied.
+//  6. Wait until the mutation is visible on the leader.
 //
-// An error from the rule is returned only if the view was current: the leader proves its term after step 4. If a record that
-// the rule read has changed in the meantime, steps 2 to 6 run again on a linearizable view. From the second attempt on the
-// decision also waits in the leader's queue for the subject (turn); otherwise the node farthest from the leader might never
-// succeed.
+// An error from the function is returned only if the view was current, which the leader establishes by confirming its
+// term after step 4. If the read set has changed, steps 2 to 6 are repeated on a linearizable view. A retry also takes
+// a [Turn] in the leader's queue; otherwise the node farthest from the leader could starve.
 //
-// Rejected: forwarding the call to the leader's node. It costs the same round trip, and the request and its verified caller
-// would have to travel.
+// Forwarding the whole request to the leader would cost the same round trip, and would require sending the request and
+// the authenticated caller.
 type Decision struct {
 	Shard   *Shard
 	Subject record.Subject
 	Request record.RequestID
 	Rule    Rule
-	// turn is the place in the leader's line that this decision has.
+	// turn is the transaction's place in the leader's queue, if any.
 	turn Turn
-	// waited: there was no view to be had within the patience of a read.
+	// waited is set once opening a view has timed out.
 	waited bool
-	// Remembered: the last mutation is found again by its request.
+	// Remembered means that the last mutation stores its outcome under Request, so that retrying it is safe.
 	Remembered bool
-	// spread: the last mutation writes several slots, all of which its view held.
+	// spread means that the last mutation writes several slots, all of which belonged to its view.
 	spread bool
-	// unknown is the error of an attempt of which nobody knows what became.
+	// unknown is the error of an earlier attempt whose outcome is unknown.
 	unknown error
 }
 
-// failure is what a decision that came to err is answered with: that nothing was changed is
-// true of the last attempt, and perhaps not of an earlier one.
+// failure returns the error to report for err. An error that implies that nothing changed is replaced if an earlier
+// attempt may have committed.
 func (d *Decision) failure(err error) error {
 	_, unchanged := errors.AsType[*RetryError](err)
 	ended := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
@@ -152,15 +150,14 @@ func (d *Decision) failure(err error) error {
 	return err
 }
 
-// take reads, decides, proposes and waits, once.
+// take makes one attempt at the transaction.
 //
-// Where the shard is led elsewhere the first attempt is taken on what is visible
-// here: a mutation proves itself by its conditions, and costs one round trip so. With
-// fresh set the view is linearizable.
+// If fresh is set, the view is linearizable. Otherwise it may be stale, which is safe because the mutation's
+// preconditions validate it, and which lets a follower commit in one round trip.
 func (d *Decision) take(ctx context.Context, fresh bool) (Decided, error) {
 	view, proof, err := d.view(ctx, fresh)
 	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrMoved) && !d.waited && ctx.Err() == nil {
-		d.waited = true // a write is not given up as soon as a read is
+		d.waited = true // a write waits longer than a read
 		return Decided{}, ErrAgain
 	}
 	if err != nil {
@@ -168,7 +165,7 @@ func (d *Decision) take(ctx context.Context, fresh bool) (Decided, error) {
 	}
 	consulted := false
 	defer func() {
-		if !consulted { // the rule panicked: the store waits for its views when it closes
+		if !consulted { // after a panic, a leaked view would block the store's Close
 			view.Close()
 		}
 	}()
@@ -177,14 +174,14 @@ func (d *Decision) take(ctx context.Context, fresh bool) (Decided, error) {
 	view.Close()
 	if !mutation.IsZero() && refusal == nil {
 		result, err := d.Shard.Propose(ctx, d.command(mutation), d.turn)
-		d.turn = Turn{} // it has ended
+		d.turn = Turn{} // the proposal released it
 		return d.Made(result, err)
 	}
 	return d.unchanged(decided, refusal, func() bool { return proof(ctx) })
 }
 
-// unchanged is the answer of a decision that changes nothing, a linearizable read. That of
-// a request which was answered before needs no proof.
+// unchanged completes a transaction that produced no mutation. This is a linearizable read, so the view must be
+// confirmed as current unless the result is a replayed outcome.
 func (d *Decision) unchanged(decided Decided, refusal error, proof func() bool) (Decided, error) {
 	if decided.Replay == nil && !errors.Is(refusal, ErrMoved) && !proof() {
 		return Decided{}, ErrAgain
@@ -192,7 +189,7 @@ func (d *Decision) unchanged(decided Decided, refusal error, proof func() bool) 
 	return decided, refusal
 }
 
-// view opens what the rule is given, and says how a refusal on it is proved.
+// view opens the transaction's view, and returns a function that reports whether the view was current.
 func (d *Decision) view(ctx context.Context, fresh bool) (*View, func(context.Context) bool, error) {
 	if fresh {
 		view, err := d.Shard.View(ctx, d.Subject, Freshness{}, &d.Request)
@@ -201,7 +198,7 @@ func (d *Decision) view(ctx context.Context, fresh bool) (*View, func(context.Co
 	if r := d.Shard.Serving(); r != nil {
 		view, proof, err := r.firstView(ctx)
 		if errors.Is(err, storage.ErrDropped) {
-			err = ErrAgain // it has just left the node: others have one
+			err = ErrAgain // the replica was just removed; retry on another
 		}
 		return view, proof, err
 	}
@@ -209,27 +206,27 @@ func (d *Decision) view(ctx context.Context, fresh bool) (*View, func(context.Co
 	return view, func(context.Context) bool { return false }, err
 }
 
-// firstView is what the first attempt of a decision is taken on: what is visible here, with a
-// proof, to be had later, that it was the latest.
+// firstView opens a local view for a transaction's first attempt. The returned function confirms afterwards that the
+// view was current.
 func (r *Replica) firstView(ctx context.Context) (*View, func(context.Context) bool, error) {
 	term, marker, leading := r.Tenure()
 	view, err := r.View(ctx)
-	// A term stands a moment before V is raised to its marker: a view from before that is an
-	// earlier leader's, and proves nothing.
+	// A term is established just before the visible index reaches its marker. A view from that gap may lack writes that
+	// the previous leader acknowledged.
 	leading = leading && err == nil && view.Place.Index >= marker
 	return view, func(ctx context.Context) bool {
 		if !leading {
 			return false
 		}
-		// Leading the term now, nobody else has led since the view was taken. The proof may so come after the view;
-		// another term's may not.
+		// If this node still leads the same term, no other node has led since the view was opened. Confirming a later
+		// term would not show that.
 		now, err := r.ProveHere(ctx)
 		return err == nil && now == term
 	}, err
 }
 
-// Consult gives the rule the view, unless the request was answered before. Without a
-// mutation decided is the answer, if it is proved.
+// Consult returns the request's stored outcome if there is one, and otherwise runs the transaction function on view. If
+// there is no mutation, the result stands once the view is confirmed as current.
 func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decided, refusal error) {
 	if !view.Holds(d.Subject) {
 		return record.Mutation{}, Decided{}, ErrMoved
@@ -253,7 +250,7 @@ func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decide
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
 	if version < VersionCovers {
-		// Older nodes cannot read postings that cover. The rule's own writes stay as they are: it may have kept them.
+		// Older nodes cannot decode covering postings. Modify a copy, since the function may have retained its writes.
 		writes := slices.Clone(mutation.Writes)
 		for i := range writes {
 			writes[i].Postings = slices.Clone(writes[i].Postings)
@@ -266,7 +263,7 @@ func (d *Decision) Consult(view *View) (mutation record.Mutation, decided Decide
 	return mutation, decided, view.refusal(refusal)
 }
 
-// spreads reports whether a mutation writes beyond a subject's slot, and only what the view holds.
+// spreads reports whether m writes outside the subject's slot but only within the view's slots.
 func (v *View) spreads(subject record.Subject, m *record.Mutation) (spread bool) {
 	for i := range m.Writes {
 		if other := m.Writes[i].Key.Subject; other != subject && other.Slot() != subject.Slot() {
@@ -278,7 +275,7 @@ func (v *View) spreads(subject record.Subject, m *record.Mutation) (spread bool)
 	return spread
 }
 
-// refusal is what a rule came to on the view: nothing yet, if it could not read it.
+// refusal returns err, or ErrAgain if the view became unreadable while in use.
 func (v *View) refusal(err error) error {
 	if v.late {
 		return ErrAgain
@@ -286,14 +283,14 @@ func (v *View) refusal(err error) error {
 	return err
 }
 
-// command is what is proposed of a mutation.
+// command wraps a mutation for proposal.
 func (d *Decision) command(mutation record.Mutation) record.Command {
 	mutation.Subject = d.Subject
 	d.Remembered = !mutation.Request.IsZero() && mutation.Request == d.Request
 	return record.Command{Kind: record.KindMutation, Mutation: mutation}
 }
 
-// Made turns what became of the command into what became of the decision.
+// Made converts the result of a proposal to the result of the transaction.
 func (d *Decision) Made(result record.Result, err error) (Decided, error) {
 	switch {
 	case errors.Is(err, ErrOutcomeUnknown):
@@ -302,7 +299,7 @@ func (d *Decision) Made(result record.Result, err error) (Decided, error) {
 	case errors.Is(err, ErrNotLeader), err == nil && result.Conflict != nil:
 		return Decided{}, ErrAgain
 	case errors.Is(err, storage.ErrMisplaced) && d.spread:
-		return Decided{}, ErrAgain // a split has taken another slot than the subject's since the view
+		return Decided{}, ErrAgain // a split has since moved one of the other slots
 	case err != nil:
 		return Decided{}, err
 	}

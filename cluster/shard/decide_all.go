@@ -7,28 +7,28 @@ import (
 	"vertebra/storage/record"
 )
 
-// Ask is a decision that somebody wants: what Decide is given.
+// Ask holds the arguments of one transaction in a batch.
 type Ask struct {
 	Subject record.Subject
 	Request record.RequestID
 	Rule    Rule
 }
 
-// Answer is what Decide returns.
+// Answer holds the result of one transaction in a batch.
 type Answer struct {
 	Decided
 	Err error
 }
 
-// joined is a decision whose first attempt is made with others.
+// joined is a transaction whose first attempt is part of a batch.
 type joined struct {
 	Decision
 	answer   *Answer
 	mutation record.Mutation
 }
 
-// decideAll takes decisions of one shard together, and those alone which that does not settle:
-// where somebody else decides on the same subject, or its record has changed meanwhile.
+// decideAll runs transactions on one shard as a batch. A transaction runs individually instead if its subject is busy
+// or it needs a retry.
 func (s *Shard) decideAll(ctx context.Context, decisions []*joined) {
 	ctx, hop := s.Hop(ctx, hopDecide)
 	defer hop.End(nil)
@@ -59,13 +59,13 @@ func (s *Shard) decideAll(ctx context.Context, decisions []*joined) {
 	}
 }
 
-// takeAll is take for the first attempt of all: on one view, in one proposal, with one proof for
-// those that change nothing.
+// takeAll makes the first attempt for a batch. The transactions share one view, one proposal and, if read-only, one
+// leadership confirmation.
 func (s *Shard) takeAll(ctx context.Context, r *Replica, decisions []*joined) {
 	view, proof, err := r.firstView(ctx)
 	if err != nil {
 		for _, d := range decisions {
-			d.answer.Err = ErrAgain // alone it is as patient as a write is
+			d.answer.Err = ErrAgain // retry individually, with a write's timeout
 		}
 		return
 	}

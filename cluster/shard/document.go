@@ -10,11 +10,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// DocumentID is a record's id in the search index of a node: its table, its
-// subject and the rest of its key.
+// DocumentID returns a record's ID in the search index, made of its table, its subject and the rest of its key.
 func DocumentID(k record.Key) string {
 	head := string([]byte{byte(k.Table)}) + string(k.Subject)
-	// Bleve's dictionary of ids costs by their length, so a UUID takes its sixteen bytes.
+	// Bleve's ID dictionary grows with the length of the IDs, so store a UUID in binary.
 	if id, err := uuid.Parse(k.Rest); err == nil && id.String() == k.Rest {
 		return head + "\x00u" + string(id[:])
 	}
@@ -38,15 +37,15 @@ func DocumentKey(id string) (record.Key, bool) {
 	return record.Key{Table: record.Table(id[0]), Subject: record.Subject(strings.Clone(subject)), Rest: strings.Clone(rest)}, ok
 }
 
-// Recalled says how the records of tables that are recalled (record.Table.IsRecalled) are found. Their documents are neither in
-// the log nor in the state: each node makes them when it indexes or checks one.
+// Recalled describes how to index the tables for which record.Table.IsRecalled is true. Their documents are neither
+// logged nor stored: each node derives one from the record when it indexes or checks it.
 type Recalled struct {
 	Profile *index.Profile
-	// Documents are pure. A record without a document is not found.
+	// Documents holds a pure function for each table. A record with an empty document is not indexed.
 	Documents map[record.Table]func(record.Record) index.Document
 }
 
-// documentOf returns a record's document in a view: the stored one, unless there is a function that makes it.
+// documentOf returns a record's document, derived by made if that is not nil and read from the view otherwise.
 func documentOf(view *storage.View, key record.Key, made func(record.Record) index.Document) (index.Document, error) {
 	if made == nil {
 		return view.Document(key)

@@ -6,19 +6,19 @@ import (
 	"sync"
 )
 
-// Drains are the callers that wait until a loop of a shard's leader has reached a time or a log index.
+// Drains tracks the callers waiting for a leader's background loop to reach a time or log index.
 type Drains struct {
 	mu      sync.Mutex
 	waiting []*Drain
 }
 
-// Drain is told when the loop has come up to it, or that this node cannot say.
+// Drain is one waiting caller.
 type Drain struct {
 	to   int64
 	over chan error
 }
 
-// Wait returns what the loop says. wake has it look.
+// Wait calls wake and blocks until the loop reaches to or reports an error. It returns ErrNotLeader if life ends first.
 func (d *Drains) Wait(ctx, life context.Context, to int64, wake func()) error {
 	one := &Drain{to: to, over: make(chan error, 1)}
 	d.mu.Lock()
@@ -36,14 +36,14 @@ func (d *Drains) Wait(ctx, life context.Context, to int64, wake func()) error {
 	}
 }
 
-// Asked returns the callers that wait now. What they have seen is seen by a look that begins after.
+// Asked returns the current waiters. A pass of the loop that starts afterwards sees everything that they have seen.
 func (d *Drains) Asked() []*Drain {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Clone(d.waiting)
 }
 
-// Settle answers the callers that wait for no more than the loop has reached.
+// Settle releases the waiters in asked whose target is at or below at.
 func (d *Drains) Settle(asked []*Drain, at int64) {
 	var over []*Drain
 	for _, one := range asked {
@@ -54,7 +54,7 @@ func (d *Drains) Settle(asked []*Drain, at int64) {
 	d.Answer(over, nil)
 }
 
-// Answer gives a verdict to some, and forgets them.
+// Answer releases the given waiters with verdict as their result.
 func (d *Drains) Answer(some []*Drain, verdict error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,31 +6,28 @@ import (
 	"time"
 )
 
-// The errors of this package. Each is turned into an answer in one place, the
-// table of package api.
+// Errors returned by this package. One table in the API server maps them to responses.
 var (
-	// ErrUnavailable: the shard has no leader that can be proved now. Nothing was changed.
+	// ErrUnavailable means that the shard has no confirmed leader. Nothing was changed.
 	ErrUnavailable = errors.New("cluster: shard unavailable")
-	// ErrOverloaded: a bounded queue is full. Nothing was changed.
+	// ErrOverloaded means that a queue is full. Nothing was changed.
 	ErrOverloaded = errors.New("cluster: overloaded")
-	// ErrReadOnly: there is no room on the disks of those that could take the write. Nothing
-	// was changed.
+	// ErrReadOnly means that every node that could accept the write is short of disk space. Nothing was changed.
 	ErrReadOnly = errors.New("cluster: read-only, the disk is full")
-	// ErrOutcomeUnknown: the change was proposed and nobody can say yet whether it was made.
-	// Retry with the same request id. Never treat it as a failure.
+	// ErrOutcomeUnknown means that the change was proposed and may or may not commit. Retry with the same request ID,
+	// and never treat it as a failure.
 	ErrOutcomeUnknown = errors.New("cluster: outcome unknown")
-	// ErrContended: other writers changed what the decision read, several times in a row.
-	// Nothing was changed.
+	// ErrContended means that the transaction repeatedly conflicted with other writers. Nothing was changed.
 	ErrContended = errors.New("cluster: too many conflicting writers")
-	// ErrStale: no replica that can be reached is as fresh as was asked for.
+	// ErrStale means that no reachable replica is fresh enough.
 	ErrStale = errors.New("cluster: no replica is fresh enough")
-	// ErrBadPosition: a position that this cluster did not hand out.
+	// ErrBadPosition means that a position is malformed or was not issued by this cluster.
 	ErrBadPosition = errors.New("cluster: malformed position")
-	// ErrTooBroad: a search would have to look at more candidates than is allowed.
+	// ErrTooBroad means that a search exceeded its limit of candidates.
 	ErrTooBroad = errors.New("cluster: search too broad")
-	// ErrNoSuchNode: no node of that id.
+	// ErrNoSuchNode means that no node has the given ID.
 	ErrNoSuchNode = errors.New("no such node")
-	// ErrClosed: the node is shutting down.
+	// ErrClosed means that the node is shutting down.
 	ErrClosed = errors.New("cluster: node closed")
 )
 

@@ -10,15 +10,14 @@ import (
 	"vertebra/consensus/transport"
 )
 
-// fills is what the members of a shard need of the log that are given its state, while
-// this node leads it: what was written since their snapshot was named. Without it a shard
-// that is written faster than it is copied would be copied for ever.
+// fills tracks the followers to which this leader has offered a snapshot, so that it retains the log that follows.
+// Otherwise a busy shard could compact that log during each transfer, and the follower would never catch up.
 type fills struct {
 	mu sync.Mutex
-	of map[raft.ServerID]uint64 // the log index of the snapshot that it was offered
+	of map[raft.ServerID]uint64 // log index of the offered snapshot
 }
 
-// begin notes that a member is given the state as of a log index.
+// begin records that a member was offered a snapshot at a log index.
 func (f *fills) begin(member raft.ServerID, at uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,9 +27,9 @@ func (f *fills) begin(member raft.ServerID, at uint64) {
 	f.of[member] = at
 }
 
-// keepLogFrom is the lowest log index that a member needs which does not have all, 0 when there
-// is none: what it was offered a state of, or how far it has come with the log. Of those
-// that answer, so that one which has gone holds nothing up.
+// keepLogFrom returns the lowest log index that a lagging member needs, or 0 if there is none. A member needs the log
+// from its match index or its snapshot, whichever is later. Unreachable members are ignored so that they cannot block
+// compaction.
 func (r *Replica) keepLogFrom() (from uint64) {
 	term, _, leading := r.Tenure()
 	if !leading || r.Host.Disk.IsReadOnly() {
@@ -41,19 +40,19 @@ func (r *Replica) keepLogFrom() (from uint64) {
 	for _, member := range r.Group().Members().Servers {
 		snapshot, has := r.fills.of[member.ID], r.Matches.In(term, member.ID)
 		if has >= r.Visible.Load() {
-			delete(r.fills.of, member.ID) // it has all
+			delete(r.fills.of, member.ID) // caught up
 			continue
 		}
 		has = max(has, snapshot)
 		at, err := placement.ParseServer(string(member.ID))
 		if has > 0 && err == nil && r.Host.Peers.Alive(at) && string(member.ID) != r.Server && (from == 0 || has < from) {
-			from = has // and not the one behind it: raft compares the entry before
+			from = has // not has+1: raft's consistency check needs the previous entry
 		}
 	}
 	return from
 }
 
-// link is a replica's end of the transport. It notes who is given a state.
+// link wraps a replica's raft transport to record snapshot offers.
 type link struct {
 	*transport.Group
 	fills *fills

@@ -2,22 +2,21 @@ package shard
 
 import "time"
 
-// Level says how fresh a read has to be.
+// Level is the consistency level of a read.
 type Level uint8
 
-// The levels of freshness.
+// The consistency levels.
 const (
-	// Linearizable: every write acknowledged before the read began is seen. The default.
+	// Linearizable reads see every write acknowledged before they began. This is the default.
 	Linearizable Level = iota
-	// Bounded: what was visible at most Freshness.MaxAge ago.
+	// Bounded reads are at most Freshness.MaxAge out of date.
 	Bounded
-	// Positioned: at least Freshness.Position, and nothing more is promised.
+	// Positioned reads see at least Freshness.Position, with no bound on staleness.
 	Positioned
 )
 
-// Freshness is what a reader asks for. The zero value is linearizable. A
-// Position holds at every level: a Bounded read with one is at least that
-// position and at most MaxAge old.
+// Freshness is a read's consistency requirement. The zero value is linearizable. Position applies at every level, so a
+// Bounded read must satisfy both Position and MaxAge.
 type Freshness struct {
 	Level    Level
 	MaxAge   time.Duration

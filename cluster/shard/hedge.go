@@ -6,27 +6,25 @@ import (
 	"time"
 )
 
-// hedge asks a second replica when the first is slow. What it costs is bounded: one such
-// call for hedgeEvery others, and hedgeBurst at once; else a whole data centre that is
-// slow would be asked everything twice.
+// hedge sends a duplicate request to a second replica when the first is slow. It allows one duplicate per hedgeEvery
+// requests, in bursts of up to hedgeBurst, so that it does not double the load on a slow data centre.
 type hedge struct {
 	Host *Host
 
 	mu     sync.Mutex
-	credit int // hedgeEvery of it is one call
+	credit int // one per request; a duplicate costs hedgeEvery
 }
 
 const (
 	hedgeEvery = 20
 	hedgeBurst = 16
-	// hedgeLeast is how long a replica is never called slow.
+	// hedgeLeast is the minimum delay before hedging.
 	hedgeLeast = 10 * time.Millisecond
-	// hedgeTrips is how many round trips an answer may take: one for the question, one for
-	// what the replica has to ask its leader, and as much again.
+	// hedgeTrips is the hedging delay in round trips: one to the replica and one from there to its leader, doubled.
 	hedgeTrips = 4
 )
 
-// earn counts a call; spend takes the credit of one more.
+// earn adds the credit for one request.
 func (h *hedge) earn() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -43,15 +41,15 @@ func (h *hedge) spend() bool {
 	return true
 }
 
-// answered is what a replica said.
+// answered is one replica's response.
 type answered struct {
 	body   []byte
 	server string
 	err    error
 }
 
-// call asks a replica and, when it is slow and there is another, that one too. The first
-// answer counts. Only readings may be asked so: a question is answered twice.
+// call sends a request to first and, if that is slow, to also, which may be nil. It returns the first success. The
+// request must be read-only, since it may run twice.
 func (h *hedge) call(ctx context.Context, first standing, also *standing, kind byte, question []byte) ([]byte, string, error) {
 	h.earn()
 	if also == nil {
@@ -78,6 +76,7 @@ func (h *hedge) call(ctx context.Context, first standing, also *standing, kind b
 		return a.body, a.server, a.err
 	}
 	h.Host.Counts.hedged.Inc()
+	h.Host.Counts.hedgedTotal.Inc()
 	go ask(also.server)
 	a := <-answers
 	if a.err != nil {

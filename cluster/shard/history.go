@@ -8,26 +8,26 @@ import (
 	"vertebra/consensus"
 )
 
-// meeting is a leader in its term.
+// meeting identifies a leader and its term.
 type meeting struct {
 	leader string
 	term   uint64
 }
 
-// HistoryRequest asks a shard's leader for the end of its log, or for what is there below a follower's; or a Candidate, which
-// does not lead yet.
+// HistoryRequest requests the tail of a leader's log, or the part that ends at a follower's last index UpTo. If
+// Candidate is set, the recipient need not be the leader yet.
 type HistoryRequest struct {
 	Shard     ShardID `json:"shard"`
 	UpTo      uint64  `json:"upTo"`
 	Candidate bool    `json:"candidate,omitempty"`
 }
 
-// CandidatePatience is how long a candidate has to say what its log ends with. One that cannot should not lead.
+// CandidatePatience is the timeout for a candidate to report its log tail. A candidate that cannot should not be
+// elected.
 const CandidatePatience = 500 * time.Millisecond
 
-// meet compares this replica with a leader that it has not met in this term, and has the replica replaced where the shard
-// has another history. Raft itself compares terms, which tell two histories apart as long as no term is used twice: a
-// group whose disks went back may do that.
+// meet compares this replica's log with the leader's, once per leader and term, and has the replica rebuilt if they
+// have diverged. Raft's own check assumes that no term is used twice, which can be false after disks are rolled back.
 func (r *Replica) meet(ctx context.Context, leader string) error {
 	g := r.Group()
 	now := meeting{leader, g.Term()}
@@ -39,7 +39,7 @@ func (r *Replica) meet(ctx context.Context, leader string) error {
 	if err != nil {
 		return err
 	}
-	now.term = g.Term() // nothing that is here is of a later one
+	now.term = g.Term() // read after the extent, so no local entry has a later term
 	tail, err := r.Shard.AskHistory(ctx, leader, HistoryRequest{Shard: r.ID, UpTo: own.Last})
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (r *Replica) meet(ctx context.Context, leader string) error {
 	}
 	if err := g.Meet(own, tail); errors.As(err, new(*consensus.DivergedError)) {
 		select {
-		case <-r.Ctx.Done(): // it is being replaced, and others answer
+		case <-r.Ctx.Done(): // the replica is being rebuilt; others serve the read
 		case <-ctx.Done():
 		}
 		return ErrNotHeld
@@ -60,16 +60,17 @@ func (r *Replica) meet(ctx context.Context, leader string) error {
 	return nil
 }
 
-// AskHistory asks a server what its log of the shard ends with.
+// AskHistory fetches the tail of a server's log for the shard.
 func (s *Shard) AskHistory(ctx context.Context, server string, q HistoryRequest) (tail consensus.Tail, err error) {
 	err = s.Host.Ask(ctx, server, CallHistory, q, &tail)
 	return tail, err
 }
 
-// LeaderEnd returns where the log of the shard's leader ends. The replica here is closed by then, and acknowledges nothing more.
+// LeaderEnd returns the end of the leader's log. The local replica must already be closed, so that it acknowledges
+// nothing further.
 func (s *Shard) LeaderEnd(ctx context.Context) (end consensus.LogEnd, err error) {
 	if s.Host.Places.Version() < VersionHistory {
-		return end, nil // an older build cannot say, and nearly always it leads in a later term
+		return end, nil // unsupported by older releases; the leader's term is nearly always later anyway
 	}
 	err = s.AtLeader(ctx, func(*Replica) error { return ErrNotLeader }, func(leader string) error {
 		tail, err := s.AskHistory(ctx, leader, HistoryRequest{Shard: s.ID})

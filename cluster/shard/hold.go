@@ -5,21 +5,24 @@ import (
 	"time"
 )
 
-// What backups ask of a shard: that its leader stops raising V for a moment, so that the V of all shards are of one moment,
-// and that replicas keep their log until an archive has it.
+// Backups need two things from a shard. The leader briefly holds its visible index, so that the indexes of all shards
+// form a consistent snapshot, and replicas retain their log until it is archived.
 
-// HoldMost is how long a hold lasts when no release comes.
+// HoldMost is the time after which an unreleased hold expires.
 const HoldMost = 500 * time.Millisecond
 
-// Source is a replica as backups are taken from it.
+// Source exposes the backup operations of a replica.
 type Source struct{ *Replica }
 
-// hold is a leader's promise not to raise V. It is guarded by leaseGrants.Mu; the zero value is none.
+// hold is a leader's promise not to advance the visible index. It is guarded by leaseGrants.Mu. The zero value means no
+// hold.
 type hold struct{ id, term uint64 }
 
-// Hold has the leader stop raising V until Release, or for HoldMost. Appends, applies and reads go on; acknowledgements wait.
-// It returns the term and V, whose entry is of that term, and ErrNotLeader on a replica that does not lead or does not yet show
-// all that earlier leaders did. id is not 0; a hold takes the place of an earlier one.
+// Hold stops the leader's visible index from advancing until Release is called or HoldMost has passed. Appends, applies
+// and reads continue, but writes are not acknowledged. id must not be 0, and a new hold replaces any earlier one.
+//
+// Hold returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
+// replica is the leader and all entries of earlier terms are visible.
 func (r Source) Hold(id uint64) (term, visible uint64, err error) {
 	term, marker, leading := r.Tenure()
 	g := &r.Grants
@@ -42,7 +45,7 @@ func (r Source) Hold(id uint64) (term, visible uint64, err error) {
 	return term, visible, nil
 }
 
-// endHold returns the term of the hold, or 0 if it had ended before.
+// endHold ends a hold and returns its term, or 0 if it had already ended.
 func (r Source) endHold(id uint64) (term uint64) {
 	g := &r.Grants
 	g.Mu.Lock()
@@ -56,8 +59,8 @@ func (r Source) endHold(id uint64) (term uint64) {
 	return term
 }
 
-// Release ends a hold at once. The function that it returns reports nil if the hold had lasted and the replica proves that it
-// still leads in the same term: then no other leader has shown more in the meantime.
+// Release ends a hold immediately. The returned function returns nil if the hold had not expired and the replica
+// confirms that it still leads the same term, which shows that no other leader made anything visible during the hold.
 func (r Source) Release(id uint64) (prove func(context.Context) error) {
 	held := r.endHold(id)
 	return func(ctx context.Context) error {
@@ -72,13 +75,14 @@ func (r Source) Release(id uint64) (prove func(context.Context) error) {
 	}
 }
 
-// LogClaim asks a replica to keep its log from an index, until a time of the machine's clock.
+// LogClaim requires a replica to retain its log from index From until the local time Until.
 type LogClaim struct {
 	From  uint64
 	Until time.Time
 }
 
-// keepForArchive is the lowest log index that an archive still needs, 0 for none. Room for writes comes first.
+// keepForArchive returns the lowest log index that the archive still needs, or 0 if there is none or the disk is short
+// of space.
 func (r Source) keepForArchive() uint64 {
 	claim := r.Shard.Unarchived.Load()
 	if claim == nil || r.Clock.Base.Now().After(claim.Until) || r.Host.Disk.IsReadOnly() {

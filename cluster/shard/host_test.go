@@ -16,8 +16,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// lonely stands in for everything that a host brings from outside of its shards: there are no others, the disk is well,
-// and there are no jobs.
+// lonely is a fake environment with no peers, a healthy disk and no jobs.
 type lonely struct {
 	Peers
 	Map
@@ -43,7 +42,7 @@ func (*lonely) IsWhole(context.Context) bool                               { ret
 func (*lonely) ShowsBackfilled(*storage.View, string) (bool, error)        { return true, nil }
 func (*lonely) IsMade(context.Context) bool                                { return true }
 
-// A shard needs no Node to take decisions and to be read.
+// A shard serves transactions and reads without a Node.
 func TestAShardRunsOnAHostAlone(t *testing.T) {
 	store, err := storage.Open("alone", storage.Options{FS: storage.NewMemFS(), CacheBytes: 8 << 20})
 	if err != nil {

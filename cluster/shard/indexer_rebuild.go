@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// walk is how far the rebuild of a shard's documents has come.
+// walk tracks the progress of an index rebuild.
 type walk struct {
 	generation uint32
 	next       record.Slot
@@ -21,8 +21,8 @@ type walk struct {
 // rebuildBytes is what indexing a document counts for with the node's throttle: it takes about as long as copying a person's records.
 const rebuildBytes = 2 << 10
 
-// rebuild takes the next step of indexing a shard from its state. It returns how many documents that was, and whether there is
-// a next step that can be taken now.
+// rebuild performs one step of reindexing a shard from its records. It returns the number of documents indexed and
+// whether another step can run now.
 func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more bool, err error) {
 	w, documents, more, err := x.walkOn(r)
 	if w == nil {
@@ -41,8 +41,8 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 	return documents, true, errors.Join(r.State.SetQueueContinues(x.host.Index.Name(), w.generation), x.recall(r))
 }
 
-// walkOn gives the engine the documents of the next slots as they are visible. It returns the walk when that has come to its end.
-// The queue is followed meanwhile, so a record that changes later is given again.
+// walkOn indexes the visible documents of the next few slots, and returns the walk once it is complete. The queue is
+// processed concurrently, so later changes are not missed.
 func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -52,7 +52,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	}
 	view, err := r.State.View(at)
 	if errors.Is(err, storage.ErrCollected) {
-		return nil, 0, false, nil // V is about to rise, which wakes the loop
+		return nil, 0, false, nil // the visible index is about to advance and wake the loop
 	} else if err != nil {
 		return nil, 0, false, err
 	}
@@ -88,7 +88,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	return ended, len(updates), true, nil
 }
 
-// Documents returns what the index ought to have of a slot.
+// Documents returns the documents that the index should contain for a slot.
 func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []index.Update, err error) {
 	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.host.Profiles)), maps.Keys(x.host.Recalled.Documents))
 	slices.Sort(tables)
@@ -112,7 +112,8 @@ func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []ind
 	return updates, nil
 }
 
-// Discard removes a replica's documents, and leaves the replica alone until Resume: its state is about to be another one.
+// Discard removes a replica's documents and pauses its indexing until Resume. Call it before replacing the replica's
+// state.
 func (x *Indexer) Discard(r *Replica) error {
 	if r.settings != nil {
 		return nil
@@ -125,7 +126,7 @@ func (x *Indexer) Discard(r *Replica) error {
 	return errors.Join(err, x.recall(r))
 }
 
-// Resume has the shard indexed anew.
+// Resume restarts indexing after Discard, beginning with a rebuild.
 func (x *Indexer) Resume(r *Replica) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -133,7 +134,7 @@ func (x *Indexer) Resume(r *Replica) {
 	x.wake()
 }
 
-// Erase removes the documents of a state that is about to leave the node, and returns when that is on disk.
+// Erase durably removes the documents of a shard that is leaving the node.
 func (x *Indexer) Erase(ctx context.Context, state *storage.Shard) error {
 	if err := x.discard(state); err != nil {
 		return err
@@ -141,7 +142,8 @@ func (x *Indexer) Erase(ctx context.Context, state *storage.Shard) error {
 	return FromIndex(x.host.Index.Flush(ctx))
 }
 
-// discard makes the note durable before any document goes: a crash must not leave a shard that seems to be indexed.
+// discard durably marks the shard as unindexed before it removes the documents, so that a crash cannot leave a partial
+// index that appears complete.
 func (x *Indexer) discard(state *storage.Shard) error {
 	b := state.Bounds()
 	if err := errors.Join(state.SetQueueContinues("", b.Generation), state.Flush()); err != nil {

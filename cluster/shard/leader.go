@@ -11,32 +11,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrNotLeader: the node that was asked does not lead the shard. Nothing was done.
+// ErrNotLeader means that the node does not lead the shard. Nothing was changed.
 var ErrNotLeader = errors.New("cluster: not the shard's leader")
 
-// errSilent: the node that was asked did not answer. What it was asked may be asked again.
+// errSilent means that the presumed leader did not respond. The request is safe to retry.
 var errSilent = fmt.Errorf("%w: no answer", ErrNotLeader)
 
 const (
-	// LeaderPatience is how long a request waits for a shard to have a leader: long enough
-	// for an election with a candidate that fails, and within every client's deadline.
+	// LeaderPatience is how long a request waits for a leader. It allows for one failed election round and fits within
+	// clients' deadlines.
 	LeaderPatience = 4 * time.Second
-	// ProofPatience is how long a read waits for a proof of leadership. An election takes
-	// half of it; a node that is cut off says so when it is over, and its client asks another.
+	// ProofPatience is how long a read waits for a leadership confirmation. It is twice the length of an election.
+	// After it, a partitioned node fails the read so that the client can try another node.
 	ProofPatience = 2500 * time.Millisecond
-	// LeaderPoll is how often it looks, after a transfer of leadership at first; leaderSoon
-	// is how soon for the first time, since that is over in a moment.
+	// LeaderPoll is the maximum interval between attempts to find the leader. The interval starts at leaderSoon,
+	// because a leadership transfer is quick.
 	LeaderPoll = 15 * time.Millisecond
 	leaderSoon = time.Millisecond
-	// readOnlyRetry is the answer to a write that no node can take.
+	// readOnlyRetry is the retry delay returned with ErrReadOnly.
 	readOnlyRetry = 5 * time.Second
-	// leaderHints is how many nodes in a row are believed that say who leads instead.
+	// leaderHints is the number of consecutive leader redirects that are followed without a pause.
 	leaderHints = 3
 )
 
-// AtLeader does something where the shard is led: here if this node leads it, and
-// else there. While nobody leads, or the leader has just changed, it waits and tries
-// again, within LeaderPatience and the context.
+// AtLeader calls here if this node leads the shard, and otherwise calls there with the presumed leader. It retries on
+// ErrNotLeader until LeaderPatience has passed or ctx is done.
 func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there func(leader string) error) error {
 	var patience <-chan time.Time
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
@@ -49,7 +48,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 			leader = s.leaderAt(attempt)
 		}
 		if leader == silent && !s.Follows(leader) {
-			leader = "" // it would take as long again; by now others elect another
+			leader = "" // avoid a second timeout while a new leader is being elected
 		}
 		if r := s.Leads(); r != nil {
 			err, leader = here(r), ""
@@ -64,10 +63,10 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		}
 		if hint = s.hint(leader); hint != "" && hints < leaderHints {
 			hints++
-			continue // it was said who leads
+			continue // follow the redirect
 		}
 		hint, hints = "", 0
-		if patience == nil { // only now: a timer for each read would be its dearest part
+		if patience == nil { // created lazily, as a timer would dominate the cost of a read
 			patience = s.Host.Clock.Base.After(LeaderPatience)
 		}
 		select {
@@ -81,8 +80,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 	}
 }
 
-// hint returns who was last said to lead, when that is neither this node nor who was just
-// asked.
+// hint returns the leader named by the last redirect, unless it is this node or the server just tried.
 func (s *Shard) hint(asked string) string {
 	told := s.told.Load()
 	if asked == "" || told == nil || *told == asked || *told == s.Host.Server {
@@ -91,8 +89,8 @@ func (s *Shard) hint(asked string) string {
 	return *told
 }
 
-// Ready returns nil when the shard has a leader that serves and this node's replica, if
-// it has one that is not still getting its state, shows what it showed.
+// Ready returns nil once the shard has a confirmed leader and the local replica has caught up with it. A replica that
+// is still receiving a snapshot need not catch up.
 func (s *Shard) Ready(ctx context.Context) error {
 	r := s.Held.Load()
 	if r == nil || r.Group() == nil || r.restoring.Load() {
@@ -106,12 +104,11 @@ func (s *Shard) Ready(ctx context.Context) error {
 	return r.Gone(r.Prove(ctx))
 }
 
-// Prove returns when everything acknowledged before the call is visible here: the
-// shard's leader has proved that it leads, at a moment after the call began, and this
-// replica shows at least what the leader showed then. It takes ProofPatience at most.
+// Prove is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
+// confirms the leader's term and waits for the leader's visible index, for at most ProofPatience.
 func (r *Replica) Prove(ctx context.Context) error {
 	began := r.Clock.Base.Now()
-	if r.Established() && !r.Pace.IsStuck.Load() { // the way of nearly every read, without a closure
+	if r.Established() && !r.Pace.IsStuck.Load() { // fast path, which allocates no closure
 		if _, err := r.ProveHere(ctx); !errors.Is(err, ErrNotLeader) {
 			return err
 		}
@@ -126,7 +123,7 @@ func (r *Replica) Prove(ctx context.Context) error {
 		func(leader string) error { return r.proveThere(patient, leader) })
 }
 
-// proveThere proves and catches up with who leads elsewhere.
+// proveThere is the read barrier on a follower.
 func (r *Replica) proveThere(ctx context.Context, leader string) error {
 	ctx, hop := r.Shard.Hop(ctx, hopProof)
 	if hop.On() {
@@ -137,8 +134,8 @@ func (r *Replica) proveThere(ctx context.Context, leader string) error {
 	return err
 }
 
-// ProveHere returns the term that this node has proved to lead, when everything is visible that
-// was acknowledged before the call.
+// ProveHere is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
+// all previously acknowledged writes are visible.
 func (r *Replica) ProveHere(ctx context.Context) (uint64, error) {
 	if held := r.Lease.Held.Load(); held.Lasts(r.Clock.Base.Now()) && r.leads(held) {
 		return held.term, nil
@@ -146,14 +143,14 @@ func (r *Replica) ProveHere(ctx context.Context) (uint64, error) {
 	return r.proveAnew(ctx)
 }
 
-// proveAnew is ProveHere that asks the other nodes, whatever this one has heard of them lately.
+// proveAnew is like ProveHere but always contacts a quorum.
 func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
 	ctx, hop := r.Shard.Hop(ctx, hopProof)
 	asked := r.Clock.Base.Now()
 	term, err := r.Group().ProveLeader(ctx)
 	if err == nil {
-		// All that earlier leaders acknowledged has to be visible. OnLeadership sees to that before the first proof in
-		// a term, unless an earlier leader's read leases hold it up.
+		// Writes acknowledged by earlier leaders must be visible. OnLeadership normally ensures this before the term's
+		// first confirmation, but an earlier leader's read leases can delay it.
 		if now, marker, leading := r.Tenure(); !leading || now != term {
 			err = consensus.ErrNotLeader
 		} else if r.Visible.Load() < marker && r.Visible.Wait(ctx, marker) != nil {
@@ -169,8 +166,8 @@ func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
 	return term, err
 }
 
-// Propose has a command replicated and returns its result once that is visible
-// where the shard is led. A turn ends with it, also one at a node that leads no longer.
+// Propose replicates a command and returns its result once it is visible on the leader. It releases t, even if t was
+// granted by a former leader.
 func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (result record.Result, err error) {
 	err = s.AtLeader(ctx,
 		func(r *Replica) error {
@@ -181,7 +178,7 @@ func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (re
 		func(leader string) error {
 			result, err = s.proposeThere(ctx, leader, command, t.at(leader))
 			if err == nil && t.Server == leader {
-				t = Turn{} // it has ended
+				t = Turn{} // the leader released it
 			}
 			return err
 		})
@@ -189,14 +186,14 @@ func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (re
 	return result, err
 }
 
-// proposed is what became of a command: its result once that is visible where the shard is led.
+// proposed is the result of proposing one command.
 type proposed struct {
 	result record.Result
 	err    error
 }
 
-// proposeAll has commands that are proposed together replicated, where the shard is thought to be
-// led. If another node leads by now, the error is ErrNotLeader, and nothing was done.
+// proposeAll proposes a batch to the presumed leader, without retrying. If that node is not the leader, the commands
+// fail with ErrNotLeader and have no effect.
 func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposed {
 	if r := s.Leads(); r != nil {
 		return r.proposeHere(ctx, commands, s.Host.DataCentre)
@@ -207,7 +204,7 @@ func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []pro
 	return failing(len(commands), ErrNotLeader)
 }
 
-// failing is the same error for n commands.
+// failing returns n results with the same error.
 func failing(n int, err error) []proposed {
 	all := make([]proposed, n)
 	for i := range all {
@@ -216,8 +213,7 @@ func failing(n int, err error) []proposed {
 	return all
 }
 
-// proposeHere stamps commands that came from a data centre with the cluster's time and
-// replicates them.
+// proposeHere stamps commands with the cluster time and replicates them. from is their data centre of origin.
 func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, from string) []proposed {
 	ctx, hop := r.Shard.Hop(ctx, HopPropose)
 	r.Origins.Count(from, len(commands), r.Clock.Base.Now())
@@ -246,7 +242,7 @@ func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, fr
 	return made
 }
 
-// proposal is a command as it is proposed.
+// proposal validates, timestamps and encodes a command.
 func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err error) {
 	if err := r.mayTake(command.Kind); err != nil {
 		return p, err
@@ -259,7 +255,7 @@ func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err e
 			if hasMoved(r.State.Bounds(), command.Mutation.Subject.Slot()) {
 				return p, ErrMoved
 			}
-			return p, err // apply would stop for good
+			return p, err // applying it would halt every replica
 		}
 		p.Footprint = command.Mutation.Footprint()
 	}
@@ -268,7 +264,7 @@ func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err e
 	return p, err
 }
 
-// shown is what became of a proposal, once that is visible.
+// shown waits until a proposal is visible and returns its result.
 func (r *Replica) shown(ctx context.Context, answer consensus.Answer) proposed {
 	if answer.Err != nil {
 		return proposed{err: r.elsewhere(fromConsensus(answer.Err))}
@@ -281,16 +277,16 @@ func (r *Replica) shown(ctx context.Context, answer consensus.Answer) proposed {
 	return proposed{result: result}
 }
 
-// mayTake says whether this leader takes a command. Before it knows the time it takes no mutation:
-// that is over in a moment, and the caller tries again. Without room it takes none either, and
-// another takes it, if there is one that has room: the caller looks for it. The control
-// group goes on, since repairs are recorded in it, and so does what makes room.
+// mayTake returns an error if this leader cannot accept a command now. It rejects mutations until it has checked its
+// clock against a peer's. It also rejects them while short of disk space, with ErrNotLeader if another voter can take
+// over. The space check exempts the control group, which records repairs, and other kinds of command, which can free
+// space.
 func (r *Replica) mayTake(kind record.Kind) error {
 	switch {
 	case kind != record.KindMutation:
 		return nil
 	case r.Clock.Others.Load() == nil && !r.Group().IsAlone():
-		return ErrNotLeader // until another node has said what time it is, this machine's clock may show anything
+		return ErrNotLeader // the local clock is unverified; the caller retries
 	case r.ID == 0, !r.Host.Disk.IsReadOnly():
 		return nil
 	case r.Successor().ID == "":
@@ -299,8 +295,8 @@ func (r *Replica) mayTake(kind record.Kind) error {
 	return ErrNotLeader
 }
 
-// elsewhere turns the error of a proposal that was taken back when the replica got stuck
-// into the one that has it made where somebody leads.
+// elsewhere converts the error of a proposal that was withdrawn from a stuck or closed replica to ErrNotLeader, so that
+// the caller retries at another leader.
 func (r *Replica) elsewhere(err error) error {
 	if errors.Is(r.Gone(err), ErrNotHeld) && !errors.Is(err, ErrOutcomeUnknown) {
 		return ErrNotLeader

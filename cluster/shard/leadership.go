@@ -12,24 +12,21 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// transfers is what a replica remembers of handing leadership over in vain.
+// transfers records failed leadership transfers by target.
 type transfers struct {
 	mu     sync.Mutex
 	failed map[string]time.Time
 }
 
-// transferRest is how long nobody is asked again who did not take leadership over.
+// transferRest is how long a target is avoided after a failed leadership transfer.
 const transferRest = 45 * time.Second
 
-// Transfer hands the shard's leadership to a voter, or with "" to the one that has most of
-// the log. It refuses one that does not answer or lacks entries, and one that has just
-// failed to take over.
+// Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. It rejects a target that is
+// unreachable, is lagging or has recently failed to take over.
 //
-// Raft 1.8 must not be asked for those. It gives word to the goroutine that sends to the
-// voter, through a channel that holds one; while that goroutine waits for a peer that is
-// away the word stays there, and the second transfer waits to give its own for ever, with
-// every proposal refused meanwhile, in later terms of the node too (raft.go,
-// leadershipTransfer). Found by the fault harness.
+// Such targets can deadlock hashicorp/raft 1.8. Its leadershipTransfer signals the target's replication goroutine
+// through a channel of capacity one. While that goroutine is waiting for an unreachable peer, the channel stays full,
+// and a second transfer blocks forever. The node then rejects every proposal, even in later terms.
 func (r *Replica) Transfer(ctx context.Context, to string) error {
 	if to == "" {
 		to = string(r.Successor().ID)
@@ -71,17 +68,15 @@ func (t *transfers) Note(to string, now time.Time) {
 	t.failed[to] = now
 }
 
-// ErrStep: raft did not do a step of a move. It is tried again.
+// ErrStep means that a step of a move failed and can be retried.
 var ErrStep = errors.New("cluster: a step was not done")
 
-// CaughtUpBy is how many entries a learner may lack to be called caught up: what it gets
-// with the next message.
+// CaughtUpBy is how many entries a replica may lack and still count as caught up. They fit in one append.
 const CaughtUpBy = 64
 
-// Successor is the voter to whom leadership is best handed over: one that answers and
-// is neither slow nor full, and of those the one that has most of the log. A slow one will do where
-// there is no other and this node can write nothing: the shard would take no writes for as long as the
-// others are in quarantine. It has no id when there is nobody.
+// Successor returns the best target for a leadership transfer, or the zero Server if there is none. It picks the most
+// up-to-date voter that is reachable and neither slow nor short of disk space. If this node cannot write at all, it
+// falls back to a slow voter, since the shard would otherwise reject writes until that voter's quarantine ends.
 func (r *Replica) Successor() (best raft.Server) {
 	loads := r.Host.Peers.Loads()
 	term := r.Group().Term()
@@ -104,14 +99,13 @@ func (r *Replica) Successor() (best raft.Server) {
 	return best
 }
 
-// AddLearner adds a replica that has nothing yet. The log is compacted first: what is
-// longer than slow followers need would all be sent, applied and indexed entry by entry,
-// where the state of the same shard is a few tables.
+// AddLearner adds an empty replica to the group. It compacts the log first, because installing a snapshot is much
+// cheaper than sending, applying and indexing a long log.
 func (r *Replica) AddLearner(ctx context.Context, server, address string, at uint64) error {
 	if err := r.Group().Snapshot(); err != nil {
 		r.Host.Log.Info("the log was not compacted for a new replica, which gets it whole", "shard", r.ID, "error", err)
 	}
-	// The node may have had another one a moment ago. With what that had it would get a vote at once.
+	// Progress left over from an earlier replica on the same server would get the empty one promoted immediately.
 	r.Matches.forget(raft.ServerID(server))
 	r.Reports.forget(server)
 	return r.Group().AddNonvoter(ctx, server, address, at)

@@ -9,47 +9,49 @@ import (
 	"vertebra/storage/record"
 )
 
-// LeaseSetting says when the replicas of a node take read leases. With neither field set they never do.
+// LeaseSetting controls when a node's replicas request read leases. The zero value disables them.
 type LeaseSetting struct {
-	// Always: whenever they are read. Auto: in a cluster of several data centres, while reads outweigh writes.
+	// Always requests leases for every replica that is being read. Auto requests them only in a cluster with several
+	// data centres, while reads outweigh writes.
 	Always, Auto bool
-	// Begun: the node heeds leases and tells the control group so. It stays set until the node ends.
+	// Begun means that the node honours leases and advertises this to the control group. It is never cleared.
 	Begun atomic.Bool
 }
 
-// leaseDemand weighs the linearizable reads of a replica against the writes of its shard. A lease saves each of these reads a round
-// trip to the leader, and costs each write one at most, so it pays while the reads are more.
+// leaseDemand weighs a replica's linearizable reads against its shard's writes. A lease saves each read a round trip to
+// the leader and costs each write at most one, so it is worthwhile while reads dominate.
 //
-// Reads and writes only count themselves. The counts go into a balance at most once in LeaseRenewed, so that an entry with
-// hundreds of writes is weighed together with the reads around it. The balance is bounded, so that a change of the load shows after a
-// few operations, and it fades, so that a replica that is no longer read gives its lease up.
+// Reads and writes only increment counters. These are folded into a balance at most once per LeaseRenewed, so that an
+// entry with hundreds of writes is weighed against the reads around it. The balance is clamped so that it reacts
+// quickly to a new workload, and decays so that an idle replica drops its lease.
 type leaseDemand struct {
-	reads, writes atomic.Int64 // since the balance was set
+	reads, writes atomic.Int64 // since the last update of balance
 
 	mu      sync.Mutex
 	balance float64       // in reads
-	set     time.Duration // the uptime
+	set     time.Duration // uptime of the last update
 }
 
 const (
 	// demandMost bounds the balance in both directions.
 	demandMost = 8
-	// demandWrite is what a write weighs in reads: a client that reads each record to change it gets no lease.
+	// demandWrite is the weight of a write, in reads. It exceeds 1 so that a read-modify-write workload gets no lease.
 	demandWrite = 1.25
-	// demandLeast is the balance above which a lease pays. After one read the balance stays there for one demandHalfLife,
-	// after many for four.
+	// demandLeast is the balance above which a lease is worthwhile. One read keeps the balance above it for one
+	// demandHalfLife, and many reads for four.
 	demandLeast    = 0.5
 	demandHalfLife = 5 * time.Second
 )
 
-// countWrite counts a mutation that was applied. Those of the audit log do not count: reads cause them, and no client waits for them.
+// countWrite counts an applied mutation. It ignores audit writes, which are caused by reads and delay no client.
 func (d *leaseDemand) countWrite(m *record.Mutation) {
 	if len(m.Writes) == 0 || m.Writes[0].Key.Table != record.AuditBlocks && m.Writes[0].Key.Table != record.AuditIndexes {
 		d.writes.Add(1)
 	}
 }
 
-// pays reports whether a lease is worth its price at an uptime. That of the leader is free: no write waits for it.
+// pays reports whether a lease is worthwhile at the given uptime. A leader's own lease delays no writes, so it ignores
+// them.
 func (d *leaseDemand) pays(uptime time.Duration, leads bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

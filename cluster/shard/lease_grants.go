@@ -11,78 +11,77 @@ import (
 	"vertebra/consensus"
 )
 
-// leaseGrants is what read leases ask of the leader of a shard: nothing becomes visible before
-// every possible holder has it in the log.
+// leaseGrants is the leader's side of read leases. It ensures that no entry becomes visible until every possible lease
+// holder has it in its log.
 type leaseGrants struct {
-	// Mu is held while V is raised and while a lease is given: in between there is no moment at
-	// which one does not know of the other.
+	// Mu serialises advancing the visible index with granting leases.
 	Mu sync.Mutex
-	// term is what the rest is of.
+	// term is the term to which the other fields apply.
 	term uint64
-	// earlier is until when leases may last that earlier leaders gave; zero is that none do.
+	// earlier is the latest expiry of any lease from a previous leader, or zero if there is none.
 	earlier time.Time
 	Given   map[raft.ServerID]*LeaseGrant
-	// Blocked: what is applied waits for others to have it, and is looked at again when they do.
+	// Blocked means that applied entries are waiting for lease holders, so each acknowledgement must retry advancing
+	// the visible index.
 	Blocked atomic.Bool
-	// timing: an entry is being timed on its way to a server in Given, so acknowledgements are looked at.
+	// timing means that the latency of an entry is being measured, so acknowledgements must be inspected.
 	timing atomic.Bool
-	// waking: a timer looks again when the next lease ends.
+	// waking means that a timer is set for the next lease expiry.
 	waking bool
-	// hold keeps V where it is while a cut is made.
+	// hold freezes the visible index while a cluster-wide snapshot is taken.
 	hold hold
 }
 
-// LeaseGrant is a lease, and how well its holder keeps up.
+// LeaseGrant tracks one server's lease and replication progress.
 type LeaseGrant struct {
 	Until time.Time
-	has   uint64    // of the log
-	moved time.Time // when that last was all, or more than before
-	// shunned is until when it gets no lease, and shun for how long the next time.
+	has   uint64    // match index
+	moved time.Time // when the server last advanced or was up to date
+	// shunned is the end of the server's suspension from leases. Shun is the length of the next suspension.
 	shunned time.Time
 	Shun    time.Duration
-	// asked is when it last asked for a lease. For leaseShun after that it is timed, with a lease or without.
+	// asked is the time of the last lease request. The server's latency is measured for leaseShun afterwards, whether
+	// or not it got a lease.
 	asked    time.Time
 	lateness lateness
 }
 
 const (
-	// leaseSlow is how long a holder may lack entries without getting any before it loses its
-	// lease, and leaseBehind how many: writes wait for it.
+	// leaseSlow is how long a lagging holder may make no progress, and so delay writes, before it is suspended.
 	leaseSlow = 200 * time.Millisecond
 	// leaseBehind is how many entries a holder may lack.
 	leaseBehind = 1024
-	// leaseShun is for how long it gets none then; each time twice as long, up to leaseShunMost.
+	// leaseShun is the length of the first suspension. Each repeat doubles it, up to leaseShunMost.
 	leaseShun     = 10 * time.Second
 	leaseShunMost = 5 * time.Minute
 )
 
-// RaiseAs makes visible what the leader of a term has applied, as far as the holders of leases have
-// it. first: it is the first time that this reaches the marker of the term.
+// RaiseAs advances the leader's visible index towards applied, as far as all lease holders have the log. first reports
+// whether this call made the term's marker visible.
 func (r *Replica) RaiseAs(term, marker, applied uint64) (visible uint64, raised, first bool) {
 	g := &r.Grants
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
 	before := r.Visible.Load()
 	if !g.begin(r, term) {
-		return before, false, false // it led again meanwhile, and has exposed as that leader
+		return before, false, false // this node already leads a later term
 	}
 	if g.hold.term == term {
-		return before, false, false // the release exposes again
+		return before, false, false // releasing the hold retries
 	}
 	raised = r.Visible.raise(g.free(r, applied))
 	visible = r.Visible.Load()
 	return visible, raised, before < marker && visible >= marker
 }
 
-// begin starts anew with a later term, and returns false for one that is over. Leases of earlier
-// ones last for LeaseGiven at most from now: a majority had not heard of this term when they were
-// asked for.
+// begin resets the state for a new term, and returns false for a stale one. Leases from earlier terms expire within
+// LeaseGiven, because they were requested before a quorum entered this term.
 func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 	if g.term >= term {
 		return g.term == term
 	}
 	g.term, g.Given, g.earlier = term, nil, time.Time{}
-	// Term 1 has no leader. So the first leader of a shard that a split has made, for which requests wait, has no predecessor.
+	// Term 1 has no leader, so the first leader after a split has no predecessor and need not keep requests waiting.
 	if term == 2 && r.State.Bounds().Generation > 0 {
 		return true
 	}
@@ -92,12 +91,12 @@ func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 	return true
 }
 
-// free is how far V may rise, up to an index.
+// free returns the highest index, up to to, that the leases allow to become visible.
 func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	if g.earlier.IsZero() && len(g.Given) == 0 {
 		return to
 	}
-	// First, and then what the others have: a report that comes a moment later sees that it matters.
+	// Set the flag before reading the match indexes, so that a concurrent acknowledgement is not missed.
 	g.Blocked.Store(true)
 	now := r.Clock.Base.Now()
 	free, next := to, time.Duration(LeaseGiven)
@@ -111,7 +110,7 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	} else {
 		g.earlier = time.Time{}
 	}
-	g.timing.Store(true) // first, as Blocked
+	g.timing.Store(true) // set first, for the same reason
 	timing := false
 	for server, given := range g.Given {
 		has := r.Matches.In(g.term, server)
@@ -122,15 +121,15 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	}
 	g.timing.Store(timing)
 	if free == to {
-		g.Blocked.Store(to < r.Fed.Load()) // a call with more may have been here first, and waits
+		g.Blocked.Store(to < r.Fed.Load()) // a call with a higher index may already be blocked
 	} else {
 		g.lookAgain(r, next)
 	}
 	return free
 }
 
-// hadByAll is how much of the log all servers of the group have. A holder of an earlier leader's lease
-// is among them, unless it was removed: that must have been long enough ago.
+// hadByAll returns the lowest match index in the group, which covers every holder of a previous leader's lease. It
+// returns 0 if a server was removed so recently that it could still hold one.
 func (r *Replica) hadByAll(now time.Time) uint64 {
 	members := r.Group().Members()
 	if now.Sub(members.Removed) < LeaseGiven {
@@ -145,7 +144,7 @@ func (r *Replica) hadByAll(now time.Time) uint64 {
 	return had
 }
 
-// lookAgain exposes after a while, when a lease has ended; g.mu is held.
+// lookAgain schedules another attempt to advance the visible index. The caller must hold g.Mu.
 func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 	if g.waking {
 		return
@@ -162,8 +161,8 @@ func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 	})
 }
 
-// grant gives a server a read lease, if it keeps up. What is visible must be looked up after
-// that: the holder has to have as much.
+// grant gives a read lease to a server that is keeping up. The caller must read the visible index afterwards, since the
+// holder has to reach that index first.
 func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members) bool {
 	if !r.MayBeLeased(members) || !hasServer(members.Servers, string(to)) || r.Host.Retiring.Load() {
 		return false
@@ -181,7 +180,7 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	now := r.Clock.Base.Now()
 	at := g.of(to)
 	at.asked, at.lateness.allowed = now, roundTrip+lateSlack
-	g.timing.Store(true) // until V is raised next
+	g.timing.Store(true) // until the visible index next advances
 	has, all, shunned := r.Matches.In(term, to), r.Fed.Load(), at.shunned
 	at.time(has, all, now)
 	if !at.keepsUp(has, all, now) {
@@ -197,17 +196,18 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	return true
 }
 
-// time begins to time an applied entry that the server lacks, unless another is being timed, and reports whether one is.
+// time starts timing an applied entry that the server lacks, unless one is already being timed. It reports whether a
+// measurement is in progress.
 func (at *LeaseGrant) time(has, applied uint64, now time.Time) bool {
 	if now.Sub(at.asked) > leaseShun {
 		at.lateness.index = 0
 	} else if at.lateness.begin(has, applied, now) {
-		at.moved = now // it lacks nothing that was timed before, however long ago it asked
+		at.moved = now // it has every entry timed so far, so it is not stuck
 	}
 	return at.lateness.index != 0
 }
 
-// acknowledged is told how much of the log of a term a server has.
+// acknowledged completes a latency measurement when a server's match index advances.
 func (g *leaseGrants) acknowledged(r *Replica, server raft.ServerID, term, has uint64) {
 	if !g.timing.Load() {
 		return
@@ -222,7 +222,7 @@ func (g *leaseGrants) acknowledged(r *Replica, server raft.ServerID, term, has u
 	}
 }
 
-// of is what is known of a server; g.mu is held.
+// of returns a server's entry, creating it if necessary. The caller must hold g.Mu.
 func (g *leaseGrants) of(server raft.ServerID) *LeaseGrant {
 	at := g.Given[server]
 	if at == nil {
@@ -235,7 +235,7 @@ func (g *leaseGrants) of(server raft.ServerID) *LeaseGrant {
 	return at
 }
 
-// EndLease gives a server no more leases for a while, and returns when the last has ended.
+// EndLease suspends a server from leases and waits for its current lease to expire.
 func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
 	g, now := &r.Grants, r.Clock.Base.Now()
 	g.Mu.Lock()
@@ -251,7 +251,7 @@ func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
 	}
 }
 
-// Count is how many leases last.
+// Count returns the number of unexpired leases.
 func (g *leaseGrants) Count(now time.Time) (lasting int) {
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
@@ -263,7 +263,8 @@ func (g *leaseGrants) Count(now time.Time) (lasting int) {
 	return lasting
 }
 
-// keepsUp reports whether a holder that has so much of the log may hold a lease.
+// keepsUp reports whether a server with match index has may hold a lease, given the leader's index all. It suspends a
+// holder that is stuck.
 func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 	if has >= all || has > at.has || !now.Before(at.Until) {
 		at.has, at.moved = has, now
@@ -272,9 +273,9 @@ func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 	case now.Before(at.shunned):
 		return false
 	case has == 0 || has+leaseBehind < all:
-		return false // it will come
+		return false // still catching up, so no penalty
 	case now.Sub(at.moved) > leaseSlow:
-		if now.Sub(at.shunned) > leaseShunMost { // the last time was long ago
+		if now.Sub(at.shunned) > leaseShunMost { // the last suspension was long ago
 			at.Shun = leaseShun
 		}
 		at.shunned = now.Add(at.Shun)
@@ -284,15 +285,16 @@ func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 	return true
 }
 
-// lateness finds a server that gets its entries, but later than its distance explains: its disk is slow, or it has no core. One entry
-// at a time is timed, from when the leader has applied it until the server acknowledges it. A server that is slow gets no lease and is
-// timed on, so writes do not wait for it again to find out whether it has recovered.
+// lateness detects a server that acknowledges entries later than its round-trip time explains, as with a slow disk or a
+// busy CPU. It times one entry at a time, from the leader's apply to the acknowledgement. A slow server gets no lease
+// but is still timed, so its recovery is detected without delaying writes.
 type lateness struct {
 	allowed time.Duration
-	// index is the entry that is being timed, 0 for none, and since when; last is the newest that was judged or is being timed.
+	// index is the entry being timed, or 0, and since is the start time. last is the newest entry sampled.
 	index, last uint64
 	since       time.Time
-	// count rises with each late entry and falls with each other. The server is slow from lateMost until it is 0 again.
+	// count rises with each late entry and falls with each timely one. The server becomes slow at lateMost and recovers
+	// at 0.
 	count  int
 	slow   bool
 	lateAt time.Time
@@ -304,7 +306,7 @@ const (
 	lateMost  = 4
 )
 
-// begin is told what the leader has applied and what the server has, and reports whether it begins to time an entry.
+// begin starts timing the entry at applied if the server lacks it, and reports whether it did.
 func (l *lateness) begin(has, applied uint64, now time.Time) bool {
 	if l.index != 0 || applied <= l.last {
 		return false
@@ -318,7 +320,7 @@ func (l *lateness) begin(has, applied uint64, now time.Time) bool {
 	return true
 }
 
-// end is told what the server has acknowledged, and reports whether that makes it slow.
+// end records an acknowledgement and reports whether the server has just become slow.
 func (l *lateness) end(has uint64, now time.Time) bool {
 	if l.index == 0 || has < l.index {
 		return false
@@ -338,5 +340,6 @@ func (l *lateness) judge(late bool, now time.Time) {
 	l.slow = l.count == lateMost || l.slow && l.count > 0
 }
 
-// isSlow reports whether the server is to get no lease. Where nothing is written to judge it by, that ends after leaseShun.
+// isSlow reports whether the server is too slow for a lease. Without new writes to measure, the status expires after
+// leaseShun.
 func (l *lateness) isSlow(now time.Time) bool { return l.slow && now.Sub(l.lateAt) < leaseShun }

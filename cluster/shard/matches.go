@@ -9,18 +9,16 @@ import (
 	"vertebra/consensus/transport"
 )
 
-// matches is how far each peer has this node's log, as its leader knows it from
-// what the peer acknowledged. It is what a nudge may lean on.
+// matches tracks each follower's match index, as observed from its acknowledgements.
 type matches struct {
 	mu sync.Mutex
 	at map[raft.ServerID]match
 }
 
-// match: the peer has the log of the leader of a term through an index.
+// match records that a peer's log matches the log of the term's leader up to index.
 type match struct{ term, index uint64 }
 
-// Note takes over what a peer has acknowledged and returns the index that was known
-// of it before; 0 when that was of another term.
+// Note records an acknowledgement and returns the peer's previous match index, or 0 if that was from another term.
 func (m *matches) Note(peer raft.ServerID, term, index uint64) (before uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -37,8 +35,7 @@ func (m *matches) Note(peer raft.ServerID, term, index uint64) (before uint64) {
 	return have.index
 }
 
-// In returns through which index the peer has the log of the leader of a term; 0
-// when nothing of that term is known.
+// In returns the peer's match index in a term, or 0 if unknown.
 func (m *matches) In(term uint64, peer raft.ServerID) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,16 +45,15 @@ func (m *matches) In(term uint64, peer raft.ServerID) uint64 {
 	return 0
 }
 
-// forget is told that a peer begins with an empty log.
+// forget resets a peer that is starting with an empty log.
 func (m *matches) forget(peer raft.ServerID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.at, peer)
 }
 
-// Matched notes how far a peer has this node's log. A majority can make an entry
-// visible before the last peer has acknowledged it: that peer is told again, now that
-// a nudge can lean on the entry, or it would learn of the commit a commit timeout late.
+// Matched records a peer's acknowledgement. If the entry became visible before this peer had it, the visible index is
+// sent again; otherwise the peer would learn of the commit only after raft's commit timeout.
 func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
 	before := r.Matches.Note(peer, term, index)
 	leads, marker, leading := r.Tenure()
@@ -70,10 +66,10 @@ func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
 	}
 }
 
-// spread tells the other replicas what became visible of a shard that this node leads.
+// spread sends the leader's visible index to all other replicas.
 func (r *Replica) spread(term, marker, visible uint64) {
 	if r.Link.Load() == nil {
-		return // this node stands alone
+		return // standalone node
 	}
 	for _, server := range r.Group().Members().Servers {
 		if string(server.ID) != r.Server {
@@ -82,26 +78,26 @@ func (r *Replica) spread(term, marker, visible uint64) {
 	}
 }
 
-// spreadTo tells one. From the marker on what is visible ends in an entry of the term
-// itself, so that a nudge can lean on it: raft compares index and term where it arrives,
-// and a replica without the entry is nudged again when it has it; see matched.
+// spreadTo sends the visible index to one peer. From the marker on, the visible entry belongs to the current term, so
+// the message can also advance the peer's commit index after raft's usual check of index and term. A peer that lacks
+// the entry is notified again by [Replica.Matched].
 func (r *Replica) spreadTo(peer raft.ServerID, term, marker, visible uint64) {
 	v := transport.Visible{Group: uint32(r.ID), Term: term, Index: visible}
 	if visible >= marker {
 		v.PrevIndex, v.PrevTerm = visible, term
 	}
-	_ = r.Host.Peers.Spread(peer, v) // a replica that misses it asks: see pullLoop
+	_ = r.Host.Peers.Spread(peer, v) // best effort: followers also poll
 }
 
-// Lacks reports whether the log here ends so far in front of an entry that a nudge with it
-// is in vain. Raft wrote a line for each of them while a new replica was catching up.
+// Lacks reports whether the local log is so far behind entry that a commit notification would fail. Raft logs each such
+// failure, which is noisy while a replica catches up.
 func (r *Replica) Lacks(entry uint64) bool {
-	const underWay = 256 // entries that may wait for raft in front of the nudge
+	const underWay = 256 // entries that may be queued ahead of the notification
 	g := r.Group()
 	return g != nil && g.LastIndex()+underWay < entry
 }
 
-// EachLag tells how far each follower of this leader is behind its log. A replica that does not lead has 0 for each.
+// EachLag calls tell with the number of entries by which each peer lags. The lag is 0 if r is not the leader.
 func EachLag(r *Replica, tell func(peer string, entries uint64)) {
 	leads := r.Established()
 	term, last := r.Group().Term(), r.Group().LastIndex()

@@ -15,19 +15,20 @@ import (
 	"vertebra/storage/record"
 )
 
-// Merger is a replica's part in a merge. The leaders of both shards take the steps (package jobs), and storage carries them out.
+// Merger exposes the merge operations of a replica. The leaders of both shards drive a merge from package jobs, and
+// storage applies it.
 type Merger struct{ *Replica }
 
-// PlannedMerge is what the placement says of the merge that is to end a shard; the zero value is that none is.
+// PlannedMerge is the placement's plan to absorb a shard. The zero value means that there is none.
 type PlannedMerge struct {
-	// Generation is the shard's, and IntoGeneration that of the shard Into, which goes on.
+	// Generation belongs to the absorbed shard, and IntoGeneration to the surviving shard Into.
 	Generation, IntoGeneration uint32
 	Into                       ShardID
-	// Moving: a replica of either is being moved.
+	// Moving means that a replica of either shard is being moved.
 	Moving bool
 }
 
-// MaxLogGap is the most that RaiseLog is asked to make up; beyond it the placement turns the merge round.
+// MaxLogGap is the largest gap that RaiseLog has to fill. For a larger one, the placement reverses the merge.
 const MaxLogGap = placement.MaxLogGap
 
 // MergeRequest asks a node whether it is ready for the next step of the merge of Shard into another.
@@ -36,16 +37,16 @@ type MergeRequest struct {
 	Into  ShardID `json:"into"`
 	// Frozen is the log index at which Shard was frozen; 0 asks whether it may be.
 	Frozen uint64 `json:"frozen,omitempty"`
-	// Generation and IntoGeneration are those that the shards must have to be frozen. The leader of Into also takes its log to
-	// the index Above.
+	// Generation and IntoGeneration are the generations required for the freeze. The leader of Into also extends its
+	// log to index Above.
 	Generation     uint32 `json:"generation,omitempty"`
 	IntoGeneration uint32 `json:"intoGeneration,omitempty"`
 	Above          uint64 `json:"above,omitempty"`
 }
 
-// AnswerMerge answers a MergeRequest. Before the freeze a node is ready when both replicas have nothing left to do of earlier
-// splits and merges and compactions keep up, and after it when the frozen state is on disk. It flushes both times: the first leaves
-// little to the second, for which requests wait.
+// AnswerMerge handles a MergeRequest. Before the freeze, a node is ready if both replicas have finished any earlier
+// split or merge and compaction is keeping up. After the freeze, it is ready once the frozen state is durable. It
+// flushes in both phases so that the second flush, which blocks requests, is short.
 func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, err error) {
 	var both [2]*Replica
 	for i, id := range []ShardID{q.Shard, q.Into} {
@@ -80,10 +81,10 @@ func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, er
 	return true, t.Host.Store.Flush()
 }
 
-// markersAtOnce bounds the entries that RaiseLog has under way.
+// markersAtOnce limits the entries that RaiseLog has in flight.
 const markersAtOnce = 512
 
-// RaiseLog has the leader append markers until a log index is visible.
+// RaiseLog appends no-op markers until the visible index reaches to.
 func (r Merger) RaiseLog(ctx context.Context, to uint64) error {
 	payload, err := (&record.Command{Kind: record.KindMarker}).AppendBinary(nil)
 	for at := r.State.AppliedIndex(); at < to && err == nil && ctx.Err() == nil; at = r.State.AppliedIndex() {
@@ -95,12 +96,13 @@ func (r Merger) RaiseLog(ctx context.Context, to uint64) error {
 	return r.Visible.Wait(ctx, to)
 }
 
-// stragglerPatience is how long a frozen shard waits for a replica that no majority needs. One that takes longer may need a copy
+// stragglerPatience is how long a frozen shard waits for replicas beyond a quorum. A slower replica may need a snapshot
 // of the merged shard.
 const stragglerPatience = 500 * time.Millisecond
 
-// Ready returns nil when servers are ready for the next step of a merge. Before the freeze that is all that answer. After it, it
-// is this one and a majority of the voters: each of them can apply the merge, so no minority's loss keeps it from all the others.
+// Ready returns nil if the servers are ready for the next step of a merge. Before the freeze, all reachable servers
+// must be ready. Afterwards, a quorum that includes this server is enough: each of them can apply the merge, so it
+// survives the loss of any minority.
 func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -155,9 +157,9 @@ func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest
 	return nil
 }
 
-// absorb applies an entry that absorbs another shard. Where the frozen state is not on this node, the replica gets a copy.
+// absorb applies an entry that absorbs another shard. If the frozen state is not on this node, it requests a snapshot.
 func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error) {
-	if merge.Generation == r.State.Bounds().Generation { // or it is refused
+	if merge.Generation == r.State.Bounds().Generation { // otherwise storage rejects the entry
 		r.awaitFrozen(merge)
 	}
 	answers, err := Machine(r).apply([]storage.Entry{entry})
@@ -167,10 +169,10 @@ func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error)
 	return answers, err
 }
 
-// freezePatience is how long a replica that has come to a merge waits for its neighbour to come to the freeze.
+// freezePatience is how long applying a merge waits for the neighbouring replica to apply its freeze.
 const freezePatience = 2 * time.Second
 
-// awaitFrozen returns when the replica here of the shard that is absorbed is frozen, or there is none, or it stays behind.
+// awaitFrozen waits up to freezePatience for the local replica of the absorbed shard, if any, to freeze.
 func (r Merger) awaitFrozen(merge record.Merge) {
 	other := r.Shard.table.Numbered(ShardID(merge.With))
 	for late := r.Clock.Base.Now().Add(freezePatience); other != nil && !r.Clock.Base.Now().After(late); {
@@ -185,7 +187,7 @@ func (r Merger) awaitFrozen(merge record.Merge) {
 	}
 }
 
-// showFrozen wakes the jobs of the shard that is to absorb this one, once the freeze is visible.
+// showFrozen wakes the jobs of the surviving shard once this shard's freeze is visible.
 func (r Merger) showFrozen(visible uint64) {
 	b := r.State.Bounds()
 	if b.Into == 0 || visible < b.Frozen || r.Shard.table == nil || r.shownFrozen.Swap(true) {
@@ -198,8 +200,8 @@ func (r Merger) showFrozen(visible uint64) {
 	}
 }
 
-// FrozenNeighbour returns the replica here of a shard that this one is to absorb, nil if there is none. Its freeze is visible,
-// so each linearizable read of that shard that begins now meets it, by a proof or by a read lease.
+// FrozenNeighbour returns the local replica that this shard is about to absorb, or nil. Its freeze is visible, so every
+// later linearizable read of it observes the freeze, with or without a lease.
 func (r Merger) FrozenNeighbour() *Replica {
 	if r.Shard.table == nil {
 		return nil
@@ -214,8 +216,9 @@ func (r Merger) FrozenNeighbour() *Replica {
 	return nil
 }
 
-// learn has the routes learn the replica's last merge, if they have both shards as they were right before it. Otherwise the merged
-// claim could hide a shard that lives on with other slots; the placement then brings all claims at once.
+// learn adds the replica's last merge to the routes, but only if they have both shards exactly as they were before it.
+// Otherwise the merged claim could hide a shard that still owns other slots, so the update is left to the placement,
+// which delivers all claims together.
 func (r Merger) learn(b *storage.Bounds) {
 	routes := r.Shard.table.routes.Load()
 	own, took := routes.claim(r.ID), routes.claim(ShardID(b.Took))
@@ -225,7 +228,7 @@ func (r Merger) learn(b *storage.Bounds) {
 	}
 }
 
-// Awaits reports whether the replica is yet to absorb a frozen state on this node by its own log.
+// Awaits reports whether the replica still needs the frozen state in order to apply a merge from its log.
 func (r Merger) Awaits(frozen *storage.Shard) bool {
 	return ShardID(frozen.Bounds().Into) == r.ID && !r.wantsCopy.Load() && !r.Shard.IsRetired()
 }

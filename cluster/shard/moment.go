@@ -13,14 +13,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// A moment (record.Moment) is read like any position, at any replica that shows it. Its versions stay for as long as the control
-// group has it in record.KeptMoments: collections stop short of it, and merges wait. Versions that were replaced stay for a minute
-// anyway, which is the time that a caller has between the cut and that record.
+// A record.Moment is a cluster-wide snapshot, readable on any replica that has reached it. While it is listed in the
+// control group's record.KeptMoments, garbage collection preserves its versions and merges wait. Superseded versions
+// always survive for a minute, so a caller has that long to list a new snapshot.
 
-// pageSubjects is how many subjects one call of Walk visits: about two milliseconds of an extract.
+// pageSubjects is the number of subjects per call to Walk, about two milliseconds of export work.
 const pageSubjects = 64
 
-// LookAt runs look on a subject's shard as it was at a moment. It returns record.ErrMomentGone where that is collected here.
+// LookAt calls look with a reader of the subject's shard at snapshot m. It returns record.ErrMomentGone if the local
+// replica has collected that snapshot.
 func (t *Table) LookAt(ctx context.Context, m record.Moment, subject record.Subject, look func(record.Reader) error) error {
 	s, at := t.ShardOf(subject), m.Of(subject.Slot()).Index
 	state, err := s.stateAt(ctx, at, subject.Slot())
@@ -33,8 +34,8 @@ func (t *Table) LookAt(ctx context.Context, m record.Moment, subject record.Subj
 	return look(&View{Reading: state})
 }
 
-// Walk visits the next subjects that may have had records in some tables at a moment, each with a reader of that moment, and
-// returns where to go on. It reads the replica here, or else the nearest.
+// Walk visits the next page of subjects that may have records in the tables at snapshot m, and returns the cursor for
+// the following page. It reads the local replica if there is one, and otherwise the nearest.
 func (t *Table) Walk(ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table, visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
 	span := m.Of(from.Slot)
 	at := slices.IndexFunc(t.Shards(), func(s *Shard) bool { c := s.Claim(); return c.Low <= from.Slot && from.Slot <= c.High })
@@ -56,7 +57,7 @@ func (t *Table) Walk(ctx context.Context, m record.Moment, from record.Cursor, t
 	return next, err
 }
 
-// stateAt opens the replica here at a log index, for a slot.
+// stateAt opens the local replica at a log index and checks that it owns slot.
 func (s *Shard) stateAt(ctx context.Context, at uint64, slot record.Slot) (*storage.View, error) {
 	r := s.Serving()
 	if r == nil {
@@ -76,7 +77,7 @@ func (s *Shard) stateAt(ctx context.Context, at uint64, slot record.Slot) (*stor
 	return state, nil
 }
 
-// fromMoment turns an error of reading at a moment into one for callers.
+// fromMoment translates an error from a snapshot read for the caller.
 func fromMoment(err error) error {
 	switch {
 	case errors.Is(err, storage.ErrCollected):
@@ -89,14 +90,15 @@ func fromMoment(err error) error {
 	return err
 }
 
-// walkQuestion is that of CallWalk.
+// walkQuestion is the request of CallWalk.
 type walkQuestion struct {
 	Span   record.Span    `json:"span"`
 	From   record.Cursor  `json:"from"`
 	Tables []record.Table `json:"tables"`
 }
 
-// walkAway is Walk on another node. Each subject comes with its records of the tables; all else is a call of its own.
+// walkAway implements Walk on a remote replica. Records of the requested tables are prefetched, and any other read
+// costs an RPC.
 func (s *Shard) walkAway(ctx context.Context, q walkQuestion, visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
 	question, err := json.Marshal(q)
 	if err != nil {
@@ -127,7 +129,7 @@ func (s *Shard) walkAway(ctx context.Context, q walkQuestion, visit func(record.
 	return next, c.end()
 }
 
-// AnswerWalk answers CallWalk.
+// AnswerWalk handles CallWalk.
 func (s *Shard) AnswerWalk(ctx context.Context, body []byte) ([]byte, error) {
 	var q walkQuestion
 	if json.Unmarshal(body, &q) != nil || len(q.Tables) > int(record.LastTable) {
@@ -138,7 +140,7 @@ func (s *Shard) AnswerWalk(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer state.Close()
-	subjects, next, err := state.Subjects(q.Tables, q.From, q.Span.High, 8*pageSubjects) // a round trip may be long
+	subjects, next, err := state.Subjects(q.Tables, q.From, q.Span.High, 8*pageSubjects) // larger pages amortise the round trip
 	if err != nil {
 		return nil, err
 	}
@@ -156,8 +158,8 @@ func (s *Shard) AnswerWalk(ctx context.Context, body []byte) ([]byte, error) {
 	return append(record.AppendBytes(binary.AppendUvarint(nil, uint64(next.Slot)), next.After), page...), nil
 }
 
-// Kept returns the lowest log index that a kept moment has of some slots, as the control group has them now; math.MaxUint64 if
-// none is kept.
+// Kept returns the lowest log index that any retained snapshot needs in the slot range, or math.MaxUint64 if there is
+// none. It reads the control group linearizably.
 func (t *Table) Kept(ctx context.Context, low, high record.Slot) (uint64, error) {
 	view, err := t.View(ctx, record.ControlPrefix, Freshness{})
 	if err != nil {

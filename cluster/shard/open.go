@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// OpenReplica opens what this node has of the shard; join makes the replica a part of its group. leading makes the jobs that
-// a leader has, and control is nil for all shards but the control group.
+// OpenReplica opens the shard's local state. Call [Replica.Join] next to start raft. leading creates the replica's
+// leader jobs, and control is nil except for the control group.
 func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Replica, error) {
 	h := s.Host
 	state, err := h.Store.Replica(storage.ShardID(s.ID), s.Claim().Bounds())
@@ -28,13 +28,13 @@ func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Rep
 		return r, control.RecallControl(state)
 	}
 	if h.ReadLeases.Always || h.ReadLeases.Auto {
-		r.Lease.Touched = newTouched(SlotRange{0, record.Slots - 1}) // a merge may bring any of them
+		r.Lease.Touched = newTouched(SlotRange{0, record.Slots - 1}) // a merge may add any slot
 	}
 	return r, h.Indexer.open(r)
 }
 
-// Join opens the replica's raft group. Without a log the servers are the first
-// configuration; none is that a leader will add this replica.
+// Join starts the replica's raft group. If there is no log, servers is the bootstrap configuration. With no servers,
+// the replica waits for a leader to add it.
 func (r *Replica) Join(servers []raft.Server) error {
 	h := r.Host
 	config := consensus.Config{
@@ -47,7 +47,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 		Observers:      h.Counts.observers(r.ID),
 		Compresses:     func() bool { return h.Places.Version() >= VersionCompressed },
 	}
-	if r.State.Bounds().Generation > 0 { // the log may begin before a split, with slots that another replica here has now
+	if r.State.Bounds().Generation > 0 { // the log may predate a split and write another local replica's slots
 		config.FirstState = binary.AppendUvarint(nil, 1)
 	}
 	group, err := h.Peers.Group(r.ID)
@@ -74,18 +74,17 @@ func (r *Replica) Join(servers []raft.Server) error {
 		Assert(r.Lease.Touched.all.Load() >= applied, "entries from before the start count as touching every slot")
 	}
 	r.raft.Store(opened)
-	r.Expose() // what was applied and established before the group could be seen
+	r.Expose() // catch up on events from before the group was published
 	r.Jobs.Begin()
 	return nil
 }
 
-// Empty: the replica has neither state nor log, so no vote that counts.
+// Empty reports whether the replica has neither state nor log, in which case its vote does not count.
 func (r *Replica) Empty() bool {
 	return r.State.AppliedIndex() == 0 && r.Group() != nil && r.Group().LastIndex() == 0
 }
 
-// Close ends the replica's part in its group. The transport goes first: raft waits for
-// what it is sending.
+// Close stops the replica. It closes the transport first, because raft's shutdown waits for pending sends.
 func (r *Replica) Close() error {
 	r.life.Lock()
 	r.end()
@@ -102,8 +101,8 @@ func (r *Replica) Close() error {
 	return err
 }
 
-// Gone turns an error of a replica that was closed meanwhile, while its node goes on, into
-// ErrNotHeld: another replica may answer.
+// Gone converts err to ErrNotHeld if the replica has closed while the node is still running, so that the caller tries
+// another replica.
 func (r *Replica) Gone(err error) error {
 	if err != nil && r.Ctx.Err() != nil && r.Host.Ctx.Err() == nil {
 		return ErrNotHeld

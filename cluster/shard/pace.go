@@ -10,25 +10,24 @@ import (
 	"vertebra/consensus"
 )
 
-// errStuck: the replica waits for its disk, or for the log, and others answer in its place.
+// errStuck means that the replica is waiting for its disk or for the log, and another replica should serve the request.
 var errStuck = errors.New("cluster: the replica is held up")
 
-// pace is what a replica is doing right now.
+// pace tracks a replica's operations in progress so that the watchdog can detect stalls.
 type pace struct {
-	// Appending and applying are when that began, since the node's start; 0: it is not.
+	// Appending and Applying hold the uptime at which the current operation began, or 0 if idle.
 	Appending, Applying atomic.Int64
 	IsStuck             atomic.Bool
-	// Noting is the storing of terms and votes, which raft's loop waits for too.
+	// Noting tracks term and vote writes and log truncations, which also block raft's loop.
 	Noting oldest
 	Loop   mainLoop
 
 	mu     sync.Mutex
-	moving context.Context // ends when the replica gets stuck
+	moving context.Context // cancelled when the replica gets stuck
 	end    context.CancelFunc
 }
 
-// Mark notes whether the replica is stuck: its raft loop, or its apply loop, waits for the
-// disk.
+// Mark records whether the replica's raft loop or apply loop is stuck on the disk.
 func (p *pace) Mark(stuck bool) {
 	if p.IsStuck.Load() == stuck {
 		return
@@ -44,8 +43,7 @@ func (p *pace) Mark(stuck bool) {
 	}
 }
 
-// WhileMoving returns a context that also ends when the replica gets stuck, so that
-// its callers get their answer elsewhere.
+// WhileMoving returns a context that is also cancelled when the replica gets stuck, so that callers can fail over.
 func (p *pace) WhileMoving(ctx context.Context) (context.Context, context.CancelFunc) {
 	p.mu.Lock()
 	if p.moving == nil {
@@ -61,34 +59,32 @@ func (p *pace) WhileMoving(ctx context.Context) (context.Context, context.Cancel
 	return bound, func() { stop(); cancel() }
 }
 
-// mainLoop is when raft's main loop of a replica was asked for a sign of life.
+// mainLoop tracks liveness probes of a replica's raft loop.
 type mainLoop struct {
-	Asked atomic.Int64  // since the node's start; 0: it has answered
-	Last  time.Duration // the same, answered or not; the watchdog's alone
+	Asked atomic.Int64  // uptime of the outstanding probe, or 0
+	Last  time.Duration // uptime of the last probe; owned by the watchdog
 }
 
 const (
-	// logPatience is how long a read waits for the log to come to a replica that lacks what
-	// its leader shows. It is a message away, unless the leader has stopped sending: raft
-	// waits up to twenty seconds before it tries a follower again that did not answer.
+	// logPatience is how long a read waits for a follower to reach the leader's visible index. That normally takes one
+	// message, but raft backs off for up to twenty seconds from a follower that was unreachable.
 	logPatience = 500 * time.Millisecond
-	// lagLasts is for how long others then answer, before a read tries the replica again.
+	// lagLasts is how long reads bypass the replica after such a timeout.
 	lagLasts = time.Second
 )
 
-// lag is that a read has waited for the log in vain.
+// lag records that a read timed out waiting for the log.
 type lag struct {
 	want  atomic.Uint64
 	until atomic.Int64
 }
 
-// holds reports whether others should answer in the place of a replica that shows so much.
+// holds reports whether reads should still bypass a replica with the given visible index.
 func (l *lag) holds(visible uint64, clock Clock) bool {
 	return l.want.Load() > visible && clock.Now().UnixNano() < l.until.Load()
 }
 
-// awaitLog waits until a replica shows what its leader does. It returns errStuck when
-// others can answer sooner.
+// awaitLog waits until an index is visible locally. It returns errStuck if another replica is likely to be faster.
 func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 	if r.Visible.Load() >= visible {
 		return nil
@@ -108,8 +104,8 @@ func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 	return errors.Join(errStuck, Retry(ErrUnavailable, time.Second))
 }
 
-// oldest is since when something has been under way without a break: of several at once
-// it does not tell which, and none is meant to last.
+// oldest measures how long at least one of several possibly overlapping operations has been running. All of them are
+// expected to be short.
 type oldest struct {
 	mu    sync.Mutex
 	count int
@@ -139,7 +135,7 @@ func (o *oldest) Since(now time.Time) time.Duration {
 	return now.Sub(o.began)
 }
 
-// WatchedLog tells the watchdog of each append, and waits while there is no room.
+// WatchedLog wraps a raft log to report operations to the watchdog, and to block appends while the disk is full.
 type WatchedLog struct {
 	consensus.Log
 	Replica *Replica
@@ -157,7 +153,7 @@ func (l WatchedLog) Append(first uint64, entries [][]byte) error {
 	return l.Log.Append(first, entries)
 }
 
-// SetStable implements consensus.Log. It does not wait for room: what is stable is small.
+// SetStable implements consensus.Log. Stable values are small, so it does not wait for disk space.
 func (l WatchedLog) SetStable(key string, value []byte) error {
 	l.Replica.Pace.Noting.begin(l.Replica.Host.Clock.Base.Now())
 	defer l.Replica.Pace.Noting.end()
@@ -171,7 +167,7 @@ func (l WatchedLog) SetStables(values map[string][]byte) error {
 	return l.Log.SetStables(values)
 }
 
-// DeleteRange implements consensus.Log. It makes room.
+// DeleteRange implements consensus.Log. It frees disk space, so it does not wait for any.
 func (l WatchedLog) DeleteRange(first, last uint64) error {
 	l.Replica.Pace.Noting.begin(l.Replica.Host.Clock.Base.Now())
 	defer l.Replica.Pace.Noting.end()

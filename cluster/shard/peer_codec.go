@@ -9,42 +9,34 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrPeerCodec: bytes of another node that are not an answer of this protocol.
+// ErrPeerCodec means that a peer sent a malformed message.
 var ErrPeerCodec = errors.New("cluster: malformed answer of a peer")
 
-// Verdict is how a leader answers a peer's call: what became of it, in one byte.
+// Verdict is the status byte that starts an RPC response. Its values are part of the wire format.
 type Verdict byte
 
 const (
-	// VerdictDone: it was done.
+	// VerdictDone means success.
 	VerdictDone Verdict = iota + 1
-	// VerdictNotLeader: nothing was done; another node leads, or none.
+	// VerdictNotLeader means that the node is not the leader and did nothing.
 	VerdictNotLeader
 	verdictOverloaded
-	// VerdictUnavailable: this node cannot answer now.
+	// VerdictUnavailable means that the node cannot serve the request now.
 	VerdictUnavailable
-	// VerdictUnknown: it was proposed and nobody can say what became of it.
+	// VerdictUnknown means that the command was proposed and may or may not commit.
 	VerdictUnknown
 	verdictTooLarge
-	// verdictStale: the replica is not as fresh as was asked for, and cannot become so.
 	verdictStale
-	// verdictBadPosition: a position that the shard has not handed out.
 	verdictBadPosition
-	// verdictMisplaced: a mutation that is not of this shard.
 	verdictMisplaced
-	// verdictTooBroad: a search over too many candidates.
 	verdictTooBroad
-	// verdictNotHeld: the node has no replica that could answer.
 	verdictNotHeld
-	// verdictReadOnly: nobody has room for the write.
 	verdictReadOnly
-	// verdictCollected: what was visible at that position is not kept any longer.
 	verdictCollected
-	// verdictMoved: a split has given the subject to another shard.
 	verdictMoved
 )
 
-// verdicts pairs each with the error that it stands for; the first that fits is told.
+// verdicts maps statuses to errors. An error is sent as the first status that matches.
 var verdicts = []struct {
 	verdict Verdict
 	err     error
@@ -63,7 +55,7 @@ var verdicts = []struct {
 	{verdictMoved, ErrMoved},
 }
 
-// verdictOf is what a peer is told of an error.
+// verdictOf returns the status for err.
 func verdictOf(err error) Verdict {
 	if err == nil {
 		return VerdictDone
@@ -76,7 +68,7 @@ func verdictOf(err error) Verdict {
 	return VerdictUnavailable
 }
 
-// err is the error that the peer's caller gets.
+// err returns the error for the status, or nil for success.
 func (v Verdict) err() error {
 	if v == VerdictDone {
 		return nil
@@ -102,7 +94,7 @@ func appendResult(b []byte, r record.Result) []byte {
 	b = binary.AppendUvarint(b, r.ReplayIndex)
 	switch {
 	case r.Conflict != nil:
-		// Which record it was does not matter to who asked: the decision is taken again.
+		// The conflicting key is omitted, since the caller just retries.
 		return binary.AppendUvarint(append(b, 'c'), r.Conflict.Have)
 	case r.Replay != nil:
 		return r.Replay.AppendBinary(append(b, 'r'))
@@ -148,54 +140,53 @@ func cutResult(b []byte) (r record.Result, err error) {
 	return r, nil
 }
 
-// The calls between nodes: a kind and bytes. The numbers are on the wire, between
-// builds too.
+// The kinds of RPC between nodes. The values are part of the wire format and must not change between releases.
 const (
-	// CallProve asks a shard's leader for what is visible behind a proof of its own.
+	// CallProve has a leader confirm its leadership and return its visible index.
 	CallProve byte = 1
-	// CallPropose has a shard's leader replicate a decision.
+	// CallPropose has a leader replicate a command.
 	CallPropose byte = 2
-	// CallSettle asks a node to come up to everything that is acknowledged, in every shard.
+	// CallSettle waits until a node has caught up with all acknowledged writes in every shard.
 	CallSettle byte = 3
-	// CallVisible asks what is visible of the shards that a node leads; see rounds.
+	// CallVisible fetches the visible indexes of the shards that a node leads; see roundsOf.
 	CallVisible byte = 4
-	// CallTurn and CallTurnEnd are of a subject's line at the leader; see turn.
+	// CallTurn and CallTurnEnd acquire and release a [Turn].
 	CallTurn    byte = 5
 	CallTurnEnd byte = 6
-	// CallView, CallRead and CallSearch read where a shard is held.
+	// CallView, CallRead and CallSearch read from a remote replica.
 	CallView   byte = 7
 	CallRead   byte = 8
 	CallSearch byte = 9
-	// CallDrain has a shard's leader answer when every timer has run that is due; see due_drain.
+	// CallDrain waits until a leader has run all due timers.
 	CallDrain byte = 10
-	// CallDeliver has a shard's leader answer when its events are delivered; see outbox_drain.
+	// CallDeliver waits until a leader has delivered its pending events.
 	CallDeliver byte = 11
-	// CallTold asks a node what it tells; see telling.
+	// CallTold fetches a node's payload for a periodic exchange.
 	CallTold byte = 12
-	// CallProposeAll is CallPropose for several decisions, which have no turn.
+	// CallProposeAll is the batch form of CallPropose. It carries no turns.
 	CallProposeAll byte = 13
-	// CallClock asks what the machine's clock shows; see OtherClocks.
+	// CallClock reads a node's wall clock; see OtherClocks.
 	CallClock byte = 14
-	// The rest is JSON, and of operators and placement.
+	// The following RPCs use JSON and serve administration and placement.
 	CallJoin     byte = 16
 	CallGroups   byte = 17
 	CallOpen     byte = 18
 	CallStep     byte = 19
 	CallChecksum byte = 20
 	CallOutbox   byte = 21
-	// CallHistory asks a shard's leader for the end of its log; see meet.
+	// CallHistory fetches the tail of a leader's log; see HistoryRequest.
 	CallHistory byte = 22
-	// CallSplit asks a node what it knows of splits, and whether a replica is ready for one.
+	// CallSplit fetches a node's claims and checks whether its replica is ready to split.
 	CallSplit byte = 23
 	// CallMerge asks a node whether its replicas are ready for the next step of a merge.
 	CallMerge byte = 24
-	// CallWalk asks a replica for the next subjects at a moment.
+	// CallWalk fetches the next page of subjects in a snapshot.
 	CallWalk byte = 25
-	// CallBackup is all that the node which takes backups asks of others; see package backup.
+	// CallBackup carries all requests from the backup coordinator; see package backup.
 	CallBackup byte = 30
 )
 
-// SayVerdict puts the verdict in front of an answer.
+// SayVerdict builds an RPC response: the status for err, followed by body if err is nil.
 func SayVerdict(body []byte, err error) ([]byte, error) {
 	if err != nil {
 		body = nil
@@ -203,5 +194,5 @@ func SayVerdict(body []byte, err error) ([]byte, error) {
 	return append([]byte{byte(verdictOf(err))}, body...), nil
 }
 
-// MaxCallBytes holds the largest record with what travels beside it.
+// MaxCallBytes limits an RPC message. It fits the largest record with its metadata.
 const MaxCallBytes = 2 << 20

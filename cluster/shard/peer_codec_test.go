@@ -7,8 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// FuzzPeerCodec: whatever another node says is read or refused, and of questions and results there is one spelling that
-// means the same.
+// The decoders accept or reject any input without panicking, and decoded requests and results survive a round trip.
 func FuzzPeerCodec(f *testing.F) {
 	const id = ShardID(1)
 	key := record.Key{Subject: "9000000009", Table: record.Demographics, Rest: "r"}

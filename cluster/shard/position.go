@@ -12,21 +12,20 @@ type ShardID uint16
 // maxPositionShards bounds what a client's header can make us allocate.
 const maxPositionShards = 1024
 
-// Place is a place in the log of one shard.
+// Place is a position in one shard's log.
 type Place struct {
 	Shard ShardID
-	// Generation rises with each split and merge of the shard. For each slot, log indexes go on rising through both.
+	// Generation increases with each split or merge of the shard. A slot's log index keeps increasing across both.
 	Generation uint32
 	// Index is a log index.
 	Index uint64
 }
 
-// Position is a place in the log of each of some shards: what a client gives
-// back to read its own writes. The zero value is before everything. Positions are
-// values: With returns a new one.
+// Position is a set of log positions, at most one per shard. A client passes it back to read its own writes. The zero
+// value precedes everything. A Position is immutable.
 type Position struct{ places []Place }
 
-// With returns the position moved up to at least the given place.
+// With returns p advanced to at least place.
 func (p Position) With(place Place) Position {
 	places := slices.Clone(p.places)
 	at, found := slices.BinarySearchFunc(places, place.Shard, func(q Place, s ShardID) int { return int(q.Shard) - int(s) })
@@ -39,7 +38,7 @@ func (p Position) With(place Place) Position {
 	return Position{places}
 }
 
-// Join returns the position that is at least p and at least q.
+// Join returns the least position that is at or after both p and q.
 func (p Position) Join(q Position) Position {
 	for _, place := range q.places {
 		p = p.With(place)
@@ -47,8 +46,7 @@ func (p Position) Join(q Position) Position {
 	return p
 }
 
-// Of returns the place within one shard; its index is 0 when the position says
-// nothing about that shard.
+// Of returns the position in one shard. The index is 0 if p does not mention the shard.
 func (p Position) Of(shard ShardID) Place {
 	for _, place := range p.places {
 		if place.Shard == shard {
@@ -58,10 +56,10 @@ func (p Position) Of(shard ShardID) Place {
 	return Place{Shard: shard}
 }
 
-// IsZero reports whether the position asks for nothing.
+// IsZero reports whether p is empty.
 func (p Position) IsZero() bool { return len(p.places) == 0 }
 
-// String is the opaque form that travels in the Vertebra-Position header.
+// String returns the opaque token used in the Vertebra-Position header.
 func (p Position) String() string {
 	if p.IsZero() {
 		return ""
@@ -78,7 +76,7 @@ func (p Position) String() string {
 
 const positionFormat = 1
 
-// ParsePosition reads what String wrote. Anything else is ErrBadPosition.
+// ParsePosition is the inverse of [Position.String]. It returns ErrBadPosition for any other input.
 func ParsePosition(s string) (Position, error) {
 	if s == "" {
 		return Position{}, nil
@@ -102,7 +100,7 @@ func ParsePosition(s string) (Position, error) {
 		}
 		p = p.With(Place{ShardID(n[0]), uint32(n[1]), n[2]})
 	}
-	if p.String() != s { // one position has one form: no line breaks, no shard twice
+	if p.String() != s { // accept only the canonical form: no line breaks or repeated shards
 		return Position{}, ErrBadPosition
 	}
 	return p, nil

@@ -10,9 +10,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// proposeThere sends a command to the leader's node. The decision travels, not the
-// call: it is as conditional there as here, so it costs the same one round trip, and
-// neither the caller's identity nor the request has to be sent or checked again.
+// proposeThere sends a command to a remote leader. The command carries its preconditions, so the leader needs neither
+// the original request nor the caller's identity.
 func (s *Shard) proposeThere(ctx context.Context, leader string, command record.Command, turn uint64) (record.Result, error) {
 	question := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), turn)
 	question, err := command.AppendBinary(question)
@@ -22,7 +21,7 @@ func (s *Shard) proposeThere(ctx context.Context, leader string, command record.
 	answer, err := s.Host.Peers.CallUnless(ctx, leader, CallPropose, question, func() bool { return s.succeeded(leader) })
 	if errors.Is(err, transport.ErrPeerDown) || errors.Is(err, transport.ErrPeerBusy) {
 		s.Tell("")
-		return record.Result{}, ErrNotLeader // nothing was sent: another may lead soon
+		return record.Result{}, ErrNotLeader // nothing was sent, so a retry is safe
 	}
 	if err != nil || len(answer) == 0 {
 		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
@@ -34,7 +33,7 @@ func (s *Shard) proposeThere(ctx context.Context, leader string, command record.
 	return made.result, made.err
 }
 
-// AnswerPropose proposes a mutation for another node.
+// AnswerPropose handles CallPropose.
 func (s *Shard) AnswerPropose(ctx context.Context, from string, body []byte) ([]byte, error) {
 	turn, size := binary.Uvarint(body)
 	if size <= 0 {
@@ -56,7 +55,7 @@ func (s *Shard) AnswerPropose(ctx context.Context, from string, body []byte) ([]
 	return SayVerdict(appendResult(nil, made.result), made.err)
 }
 
-// proposeAllThere is proposeThere for commands that are proposed together, in one message.
+// proposeAllThere sends a batch of commands to a remote leader, in one message if they fit.
 func (s *Shard) proposeAllThere(ctx context.Context, leader string, commands []record.Command) []proposed {
 	all := make([]proposed, len(commands))
 	sent := make([]*proposed, 0, len(commands))
@@ -68,7 +67,7 @@ func (s *Shard) proposeAllThere(ctx context.Context, leader string, commands []r
 			all[i].err = err
 			continue
 		}
-		if len(question)+len(encoded)+binary.MaxVarintLen64 > MaxCallBytes { // large ones: each half finds room
+		if len(question)+len(encoded)+binary.MaxVarintLen64 > MaxCallBytes { // send the rest separately
 			var rest []proposed
 			var sending sync.WaitGroup
 			sending.Go(func() { rest = s.proposeAllThere(ctx, leader, commands[i:]) })
@@ -84,7 +83,7 @@ func (s *Shard) proposeAllThere(ctx context.Context, leader string, commands []r
 	return all
 }
 
-// sendProposals asks a leader and notes what it says of each command.
+// sendProposals sends one CallProposeAll message and stores each command's result in sent.
 func (s *Shard) sendProposals(ctx context.Context, leader string, question []byte, sent []*proposed) {
 	if len(sent) == 0 {
 		return // none of the commands could be encoded
@@ -95,7 +94,7 @@ func (s *Shard) sendProposals(ctx context.Context, leader string, question []byt
 		s.Tell("")
 		err = ErrNotLeader // nothing was sent
 	case errors.Is(err, transport.ErrRemote):
-		err = ErrNotLeader // an older build, which does not know the call
+		err = ErrNotLeader // an older release without this RPC
 	case err != nil || len(answer) == 0:
 		err = errors.Join(ErrOutcomeUnknown, err)
 	default:
@@ -113,7 +112,7 @@ func (s *Shard) sendProposals(ctx context.Context, leader string, question []byt
 	}
 }
 
-// cutProposed reads what a leader says of one command.
+// cutProposed decodes the leader's result for one command.
 func cutProposed(b []byte) proposed {
 	if len(b) == 0 {
 		return proposed{err: ErrOutcomeUnknown}
@@ -128,7 +127,7 @@ func cutProposed(b []byte) proposed {
 	return proposed{result: result}
 }
 
-// AnswerProposeAll proposes mutations that another node has gathered.
+// AnswerProposeAll handles CallProposeAll.
 func (s *Shard) AnswerProposeAll(ctx context.Context, from string, body []byte) ([]byte, error) {
 	var commands []record.Command
 	for c := (record.Cutter{Rest: body}); len(c.Rest) > 0; {

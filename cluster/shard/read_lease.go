@@ -12,69 +12,67 @@ import (
 	"vertebra/storage/record"
 )
 
-// A read lease is a proof of leadership that lasts. Whoever has one answers linearizable reads
-// without asking anybody: while it lasts, nothing becomes visible anywhere that is not in the
-// log here. The leader that gave it sees to that (lease_grants.go), and so does every later one.
+// A read lease lets a replica serve linearizable reads without contacting other nodes. While the lease is valid, no
+// entry becomes visible anywhere until it is in the holder's log. The granting leader and all later leaders enforce
+// this (lease_grants.go).
 //
-// It is asked for with the question that a read asks anyway, and only where reads come, so that
-// writes wait for no replica that is not read; lease_demand.go says when it pays.
-// docs/operations.md says what it assumes of clocks.
+// Lease requests are piggybacked on requests for the visible index. Only replicas that are being read request one, so
+// writes never wait for an idle replica (lease_demand.go). docs/operations.md states the assumptions about clocks.
 
 const (
-	// LeaseHeld is how long a lease lasts for its holder, from when it asked; LeaseGiven for the
-	// leader that gave it, from when it answered, and for a new leader, which cannot know. Clocks may run
-	// at rates that differ by a half. Shorter ones would end between data centres before they are
-	// renewed; longer ones hold up writes for longer when a node is lost.
+	// LeaseHeld is how long the holder uses a lease, counted from its request. The margin to LeaseGiven tolerates clock
+	// rates that differ by 50%. A shorter lease would expire before it could be renewed between data centres, and a
+	// longer one would block writes for longer when a holder fails.
 	LeaseHeld = 320 * time.Millisecond
-	// LeaseGiven is for how long the leader heeds a lease.
+	// LeaseGiven is how long the leader honours a lease, counted from the grant. A new leader assumes that leases exist
+	// for this long.
 	LeaseGiven = 480 * time.Millisecond
-	// LeaseRenewed is the age at which a read has a lease renewed, beside itself.
+	// LeaseRenewed is the age at which a read triggers a background renewal.
 	LeaseRenewed = 100 * time.Millisecond
-	// leaseWanted is how soon a read must follow another for a lease to be worth its price.
+	// leaseWanted is the longest interval between reads that justifies a lease.
 	leaseWanted = time.Second
-	// leasePatience is how long a read waits for an entry in the log to become visible, before it
-	// asks the leader for what is.
+	// leasePatience is how long a leased read waits for a logged entry to become visible before it contacts the leader.
 	leasePatience = 50 * time.Millisecond
-	// leaseMargin is how long before its end a lease is to be renewed at the latest.
+	// leaseMargin is the minimum time between a renewal and the expiry.
 	leaseMargin = 50 * time.Millisecond
 )
 
 // lease is a replica's read lease.
 type lease struct {
-	// Touched is nil where no leases are taken.
+	// Touched is nil if leases are disabled.
 	Touched *Touched
 	Held    atomic.Pointer[HeldLease]
-	// asked is the uptime of the last linearizable read, and wanted until when a lease is, on a node that always takes them.
+	// With LeaseSetting.Always, asked is the uptime of the last linearizable read, and wanted is the uptime until which
+	// to request leases.
 	asked, wanted atomic.Int64
-	// demand decides on the other nodes.
+	// demand is used with LeaseSetting.Auto.
 	demand leaseDemand
 }
 
-// HeldLease is never changed.
+// HeldLease is the holder's record of a read lease. It is immutable.
 type HeldLease struct {
-	Since time.Time // the question was sent
-	// term is the one that this node leads, if it gave the lease to itself; 0 else.
+	Since time.Time // when the request was sent
+	// term is the leader's term if it granted the lease to itself, and 0 on a follower.
 	term uint64
 }
 
-// Lasts reports whether the lease is good at a time.
+// Lasts reports whether the lease is valid at now.
 func (h *HeldLease) Lasts(now time.Time) bool { return h != nil && passed(h.Since, now) < LeaseHeld }
 
-// hold takes a lease that somebody gave to a question sent at a time.
+// hold stores a lease that was requested at since, unless a newer one is held.
 func (l *lease) hold(since time.Time, term uint64) {
 	if have := l.Held.Load(); have == nil || have.Since.Before(since) {
 		l.Held.Store(&HeldLease{since, term})
 	}
 }
 
-// wholeShard is what a search reads, where a record is in one slot.
+// wholeShard is the pseudo-slot for a read of the entire shard, such as a search.
 const wholeShard record.Slot = record.ControlSlot
 
-// leased returns true when by a lease everything is visible here that was acknowledged before
-// the call, of a slot or of the whole shard.
+// leased reports whether a lease guarantees that every write to slot acknowledged before the call is visible locally.
 //
-// What is visible may rise after that: it only has to hold at one moment between question and
-// answer. So the lease may end, or the process stand still, before the state is read.
+// The guarantee only has to hold at one instant during the request. It is therefore safe for the lease to expire, or
+// for the process to pause, before the state is read.
 func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	if !r.Lease.isTaken(r.Host) {
 		return false
@@ -100,17 +98,17 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	return r.Visible.Wait(patient, need) == nil
 }
 
-// isTaken reports whether the replica takes a lease when it wants one.
+// isTaken reports whether leases are enabled for the replica.
 func (l *lease) isTaken(h *Host) bool { return l.Touched != nil && h.ReadLeases.Begun.Load() }
 
-// countRead notes that a linearizable read came.
+// countRead records a linearizable read.
 func (l *lease) countRead(h *Host, now time.Time) {
 	if !h.ReadLeases.Always {
 		l.demand.reads.Add(1)
 		return
 	}
 	uptime := h.Uptime(now)
-	if before := l.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // not by each: all cores write it
+	if before := l.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // limit cache-line contention
 		l.asked.Store(int64(uptime))
 		if before != 0 && uptime-time.Duration(before) < leaseWanted {
 			l.wanted.Store(int64(uptime + leaseWanted))
@@ -118,8 +116,9 @@ func (l *lease) countRead(h *Host, now time.Time) {
 	}
 }
 
-// awaitRenewal is called after a refresh that began at a time. If that brought a lease which would end before the answer to the node's
-// next regular pull, it waits until the lease is to be renewed and returns true. So a far replica keeps its lease between reads.
+// awaitRenewal follows a refresh that started at began. If that obtained a lease that would expire before the next
+// regular poll completes, it waits until renewal is due and returns true. This lets a distant replica keep its lease
+// between reads.
 func (l *lease) awaitRenewal(r *Replica, began time.Time) bool {
 	held := l.Held.Load()
 	if held == nil || held.Since.Before(began) {
@@ -137,22 +136,21 @@ func (l *lease) awaitRenewal(r *Replica, began time.Time) bool {
 	}
 }
 
-// leads reports whether this node decides what becomes visible, by a lease that it gave itself and
-// that lasted when the question came. Another that leads by now has not shown anything: it waits
-// until the lease has ended, or until this node has its log, and with that its term.
+// leads reports whether this node still leads the term of its own lease, which the caller has found valid. Any newer
+// leader cannot have made an entry visible: it must wait until the lease expires or this node has its log, and hence
+// its term.
 func (r *Replica) leads(held *HeldLease) bool {
 	term, _, leading := r.Tenure()
 	return leading && term == held.term
 }
 
-// covers reports whether whoever shows so much can answer any question at a time, and waits for
-// nothing.
+// covers reports whether the lease lets a replica at the given visible index serve any read without waiting.
 func (l *lease) covers(now time.Time, visible uint64) bool {
 	return l.Touched != nil && l.Held.Load().Lasts(now) && visible >= l.Touched.Last.Load()
 }
 
-// wantsLease reports whether to ask for one. A replica that was away is sent nothing for a while, since
-// raft tries it ever more rarely: with a lease it would hold up the next writes.
+// wantsLease reports whether to request a lease. A restarted replica waits until it has received entries, because raft
+// may still be backing off from it, and its lease would then block writes.
 func (r *Replica) wantsLease(now time.Time) bool {
 	if !r.Lease.isTaken(r.Host) || !r.Lease.Touched.follows.Load() || r.Host.Retiring.Load() {
 		return false
@@ -165,19 +163,19 @@ func (r *Replica) wantsLease(now time.Time) bool {
 	return wanted && r.MayBeLeased(r.Group().Members())
 }
 
-// MayBeLeased reports whether leases of a shard can be given: every server that could lead it next
-// must know that there are any. What is not committed yet may name others.
+// MayBeLeased reports whether the shard can use leases. Every potential leader must honour them, so the configuration
+// must also be committed.
 func (r *Replica) MayBeLeased(members consensus.Members) bool {
 	return members.Committed && r.Host.Places.Leases(members.Servers)
 }
 
-// leadOn keeps what a proof of leadership was as a lease, if there may be one: from a moment
-// before the question.
+// leadOn turns a leadership confirmation that started at asked into the leader's own lease, if one is wanted and
+// allowed.
 func (r *Replica) leadOn(asked time.Time, term uint64) {
 	if !r.wantsLease(asked) {
 		return
 	}
-	// Looked up after the question: one that was removed meanwhile has no lease.
+	// Check membership after the confirmation, so that a removed server gets no lease.
 	if members := r.Group().Members(); r.MayBeLeased(members) && hasServer(members.Servers, r.Server) {
 		r.Lease.hold(asked, term)
 	}

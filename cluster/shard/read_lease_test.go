@@ -9,8 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A lease ends when its machine has slept, of which only the wall clock tells, and when the wall
-// clock is put back.
+// A lease expires across a suspend, which only the wall clock shows, and even if the wall clock is set back.
 func TestALeaseLasts(t *testing.T) {
 	asked := time.Now()
 	h := &HeldLease{Since: asked}
@@ -48,19 +47,19 @@ func TestASlowHolderIsShunned(t *testing.T) {
 		has, all uint64
 		given    bool
 	}{
-		{0, 0, 5, false},                            // nothing is known of it
-		{0, 5, 5, true},                             //
-		{LeaseRenewed, 5, 9, true},                  // a moment behind
-		{LeaseRenewed, 7, 19, true},                 // and moving
-		{LeaseRenewed, 7, 20, true},                 //
+		{0, 0, 5, false},                            // match index unknown
+		{0, 5, 5, true},                             // caught up
+		{LeaseRenewed, 5, 9, true},                  // slightly behind
+		{LeaseRenewed, 7, 19, true},                 // making progress
+		{LeaseRenewed, 7, 20, true},                 // brief pause
 		{2 * leaseSlow, 7, 20, false},               // stuck
-		{leaseShun - 1, 20, 20, false},              // shunned
-		{time.Second, 20, 20, true},                 // again
-		{LeaseRenewed, 20, 30, true},                //
+		{leaseShun - 1, 20, 20, false},              // suspended
+		{time.Second, 20, 20, true},                 // reinstated
+		{LeaseRenewed, 20, 30, true},                // behind again
 		{2 * leaseSlow, 20, 30, false},              // stuck once more
-		{leaseShun + 1, 30, 30, false},              // for longer
-		{leaseShun, 30, 30, true},                   //
-		{time.Hour, 30, 31, true},                   // nobody asked for long: it had no time to get the last
+		{leaseShun + 1, 30, 30, false},              // suspended for longer
+		{leaseShun, 30, 30, true},                   // reinstated
+		{time.Hour, 30, 31, true},                   // idle for long, and the last entry is new
 		{LeaseRenewed, 31, 33 + leaseBehind, false}, // far behind
 	} {
 		if given := ask(step.after, step.has, step.all); given != step.given {
@@ -69,7 +68,7 @@ func TestASlowHolderIsShunned(t *testing.T) {
 	}
 }
 
-// touched errs on the side of the newer entry.
+// When in doubt, the tracker reports the newer entry.
 func TestTouched(t *testing.T) {
 	slots := SlotRange{Low: 10, High: 19}
 	touched := newTouched(slots)
@@ -100,7 +99,7 @@ func TestTouched(t *testing.T) {
 	}
 }
 
-// A holder that asks seldom is not taken for stuck because an entry has just come.
+// A holder that rarely renews is not considered stuck because it lacks a brand-new entry.
 func TestAHolderThatAsksSeldomKeepsItsLease(t *testing.T) {
 	now := time.Now()
 	at := &LeaseGrant{Shun: leaseShun, asked: now, Until: now.Add(LeaseGiven)}
@@ -116,7 +115,8 @@ func TestAHolderThatAsksSeldomKeepsItsLease(t *testing.T) {
 	}
 }
 
-// Each letter is an entry: the server has it at once (h), after its round trip (f), or late (l). In the capitals it is slow afterwards.
+// Each letter is an entry that the server has immediately (h), after a round trip (f) or late (l). A capital means that
+// the server is then slow.
 func TestLateness(t *testing.T) {
 	const roundTrip = 70 * time.Millisecond
 	for name, entries := range map[string]string{
@@ -135,7 +135,7 @@ func TestLateness(t *testing.T) {
 				l.begin(index, index, now)
 			case 'l':
 				l.begin(index-1, index, now)
-				l.end(index-1, now) // a heartbeat's answer
+				l.end(index-1, now) // a heartbeat response
 				now = now.Add(roundTrip + lateSlack + 1)
 				l.end(index, now)
 			default:
@@ -143,7 +143,7 @@ func TestLateness(t *testing.T) {
 				now = now.Add(roundTrip)
 				l.end(index, now)
 			}
-			l.begin(index, index, now) // looking again judges nothing twice
+			l.begin(index, index, now) // an entry is sampled only once
 			if l.isSlow(now) != unicode.IsUpper(entry) {
 				t.Errorf("%s: after entry %d slow is %v", name, index, l.isSlow(now))
 			}
@@ -155,7 +155,7 @@ func TestLateness(t *testing.T) {
 }
 
 func TestLeaseDemand(t *testing.T) {
-	// A phase has so many reads, writes and blocks of the audit log in each of its ticks.
+	// A phase gives the numbers of reads, writes and audit blocks per tick.
 	type phase struct{ ticks, reads, writes, blocks int }
 	const second = int(time.Second / LeaseRenewed)
 	busy := phase{second, 1000, 0, 0}

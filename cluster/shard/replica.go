@@ -15,21 +15,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// Replica is this node's copy of one shard: its state, its place in the raft group, and what of it may be seen.
+// Replica is this node's copy of a shard: its state, its raft group and its visible index. The visible index is the
+// highest log index that readers may see.
 //
-// An entry of the log passes through it like this:
+// A log entry goes through these steps:
 //
-//  1. raft stores it (WatchedLog); where there are read leases, touched notes the slots that it is about
-//  2. once it is committed, machine.Apply writes it to the state, with others that wait
-//  3. what the node keeps in memory of the state follows it, and Fed rises
-//  4. expose raises V: on the leader as far as read leases allow, elsewhere as far as the leader has announced
-//  5. readers and writers that wait for V go on, the other replicas are told, and the jobs and the indexer look at what is new
+//  1. Raft stores it (WatchedLog). If read leases are enabled, [Touched] records its slots.
+//  2. Once it is committed, Machine.Apply writes it to the state as part of a batch.
+//  3. In-memory state derived from it is updated, and [Fed] advances.
+//  4. [Expose] advances the visible index: on the leader as far as leases allow, and on a follower as far as the
+//     leader has announced.
+//  5. Waiting readers and writers resume, and the other replicas, the jobs and the indexer are notified.
 //
-// Only the group's apply loop takes steps 2 and 3, and replaces the whole state (restore). Step 4 is taken again whenever
-// what limits V may have changed.
+// Only the group's apply loop performs steps 2 and 3 or installs a snapshot. Step 4 is repeated whenever a limit on the
+// visible index may have changed.
 //
-// Of the replica's locks, life is taken first, and grants.mu and fills.mu before those of V and matches. No other is held
-// while one of them is taken.
+// The lock order is life, then Grants.Mu or fills.mu, then the locks of Visible and Matches. No other lock is held
+// while acquiring one of these.
 type Replica struct {
 	Shard  *Shard
 	Host   *Host
@@ -37,102 +39,104 @@ type Replica struct {
 	Server string // this node's raft server id
 	Clock  *ClusterClock
 	State  *storage.Shard
-	// raft is nil until consensus.Open returned: entries may be applied before.
+	// raft is nil until consensus.Open returns. Entries may be applied before then.
 	raft atomic.Pointer[consensus.Group]
-	// Link is the group's end of the transport; nil on a node that stands alone.
+	// Link is the group's raft transport, or nil on a standalone node.
 	Link atomic.Pointer[transport.Group]
 	feeding
 	Visible visibleIndex
-	// Lease lets reads be answered here without asking.
+	// Lease allows linearizable reads without contacting other nodes.
 	Lease lease
 	asLeader
 	asFollower
 	indexed
-	// restoring: the state is coming from another node.
+	// restoring is set while a snapshot is being pulled from another node.
 	restoring atomic.Bool
 	reshaping
-	// Pace is what the watchdog looks at.
+	// Pace exposes the operations in progress to the watchdog.
 	Pace pace
 	// Changes counts the mutations applied since the start.
 	Changes atomic.Uint64
-	// Jobs are what the node does for the shard while it leads it.
+	// Jobs is the background work that runs while this replica is the leader.
 	Jobs Jobs
-	// settings are what the node knows of the control group; nil in the replica of any other shard.
+	// settings is the node's cache of the control group's state. It is nil for data shards.
 	settings settings
-	// Recalls: the settings are read anew with the next entry, see followAnew.
+	// Recalls requests a full reload of that cache when the next entry is applied.
 	Recalls atomic.Bool
 
-	// life is held to end the replica, which exposes nothing after that.
+	// life is write-locked to close the replica, after which the visible index never advances.
 	life sync.RWMutex
-	// Ctx ends, and work is over, when the replica is closed.
+	// Closing the replica cancels Ctx and waits for Work.
 	Ctx  context.Context
 	end  context.CancelFunc
 	Work sync.WaitGroup
 }
 
-// feeding is step 3 of Replica.
+// feeding tracks step 3 in the description of [Replica].
 type feeding struct {
-	// Fed is the applied index up to which it is done. It trails the store's own for a moment, and for as long as a test holds Stall.
+	// Fed is the index up to which in-memory state is current. It trails the store's applied index briefly, or for as
+	// long as a test holds Stall.
 	Fed   atomic.Uint64
 	Stall condlock.Mutex
 }
 
-// asLeader is what a replica knows of the others while it leads them.
+// asLeader is the state that a replica uses while it is the leader.
 type asLeader struct {
-	Grants  leaseGrants // the read leases that they hold
-	Matches matches     // what they have of the log
-	Reports reports     // what they said is visible there
-	fills   fills       // replicas that are being given the state
-	// Transfers are those of leadership that failed.
+	Grants  leaseGrants // followers' read leases
+	Matches matches     // followers' match indexes
+	Reports reports     // followers' visible indexes
+	fills   fills       // followers receiving a snapshot
+	// Transfers records failed leadership transfers.
 	Transfers transfers
-	// Origins is where the shard's writes came from, and led how many were proposed here.
+	// Origins counts recent writes by data centre, and Led counts the commands committed through this replica.
 	Origins origins
 	Led     atomic.Uint64
-	// eventsHeld is closed when mutations with events may be proposed again; nil while they may.
+	// eventsHeld is non-nil while mutations with events are paused, and is closed to resume them.
 	eventsHeld atomic.Pointer[chan struct{}]
 }
 
-// asFollower is how a replica keeps up with its leader.
+// asFollower is the state that a replica uses while it is a follower.
 type asFollower struct {
-	// announced is the highest V that a leader has told this node.
+	// announced is the highest visible index received from a leader.
 	announced atomic.Uint64
-	// freshAt is when the question was sent whose answer V has reached; nil is never.
+	// freshAt is the send time of the latest poll whose result is visible locally, or nil if there is none.
 	freshAt atomic.Pointer[time.Time]
-	// Current: it has once shown all that its leader showed. Until then, after its state
-	// came from another node too, others answer in its place.
+	// Current means that the replica has caught up with its leader since it started or installed a snapshot. Until
+	// then, other replicas serve its reads.
 	Current atomic.Bool
-	// met is whose log was last compared with what is applied here; nil before the first time.
+	// met is the leader against which the log was last checked for divergence, or nil.
 	met atomic.Pointer[meeting]
-	// Pulling: the leader is being asked for what is visible.
+	// Pulling is set while a poll of the leader is in flight.
 	Pulling atomic.Bool
 	lag     lag
-	headway headway // of catching up with the log
+	headway headway // growth rate of the leader's log
 }
 
-// reshaping is what a replica remembers of splits and merges.
+// reshaping is a replica's state for splits and merges.
 type reshaping struct {
-	// shownGeneration is that of the last one that has become visible here, and shownFrozen that the shard's freeze has.
+	// shownGeneration is the generation of the last visible split or merge. shownFrozen is set once the shard's freeze
+	// is visible.
 	shownGeneration atomic.Uint32
 	shownFrozen     atomic.Bool
-	// wantsCopy: the replica has asked for another one's state, and has applied nothing since.
+	// wantsCopy means that the replica has requested a snapshot and applied nothing since.
 	wantsCopy atomic.Bool
 }
 
-// settings keep what a node holds in memory of the control group current. They are called where entries are applied.
+// settings is a node's in-memory cache of the control group's state. The apply loop calls its methods.
 type settings interface {
 	FollowControl(applied *record.Mutation)
-	// RecallControl reads everything anew.
+	// RecallControl reloads the whole cache.
 	RecallControl(state *storage.Shard) error
 }
 
-// Group is the replica's raft group; nil until that is open.
+// Group returns the replica's raft group, or nil if it is not open yet.
 func (r *Replica) Group() *consensus.Group { return r.raft.Load() }
 
-// behindBy is how many entries a replica may be behind what its leader shows and still
-// answer: waiting for that many takes less than asking a far one.
+// behindBy is how many entries a replica may lag and still serve reads. Applying that many is quicker than reading from
+// a distant replica.
 const behindBy = 4096
 
-// behind reports whether others should answer in the replica's place.
+// behind reports whether reads should go to another replica.
 func (r *Replica) behind() bool {
 	if r.Link.Load() != nil && (r.Pace.IsStuck.Load() || r.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
 		return true
@@ -143,15 +147,13 @@ func (r *Replica) behind() bool {
 	return r.announced.Load() > r.Fed.Load()+behindBy
 }
 
-// Established reports whether this node leads the shard and has applied what
-// earlier leaders acknowledged.
+// Established reports whether this node leads the shard and has applied all writes acknowledged by earlier leaders.
 func (r *Replica) Established() bool {
 	g := r.Group()
 	return g != nil && g.Established()
 }
 
-// Tenure returns the term that this node leads the shard in and has established,
-// with the index of its marker.
+// Tenure reports whether this node is the established leader, with its term and the index of the term's marker entry.
 func (r *Replica) Tenure() (term, marker uint64, leading bool) {
 	g := r.Group()
 	if g == nil {
@@ -160,14 +162,13 @@ func (r *Replica) Tenure() (term, marker uint64, leading bool) {
 	return g.Tenure()
 }
 
-// Expose raises V: to what is applied, if this node is the established leader of
-// the present term and no read lease stands against it, and otherwise to what a leader announced, as far as that is applied
-// here. The term is read after the applied index: a deposed leader that has become a follower
-// of a later term must not expose that term's entries under its own.
+// Expose advances the visible index. An established leader advances it as far as read leases allow, and any other
+// replica as far as the leader has announced. It is called after an apply, when leadership is established, and when a
+// lease stops blocking.
 //
-// It is called from the apply loop, when leadership is established, and when no lease stands
-// against what is applied any longer. So it exposes what is fed, and not what the
-// store has applied: between the two, V would be raised over settings that the node does not heed yet.
+// The upper bound is [Fed] rather than the store's applied index, so that no setting becomes visible before the node
+// enforces it. The term is read after that index, so that a deposed leader cannot expose a later term's entries under
+// its old term.
 func (r *Replica) Expose() {
 	r.life.RLock()
 	defer r.life.RUnlock()
@@ -181,7 +182,7 @@ func (r *Replica) Expose() {
 		if to, raised, first = r.RaiseAs(term, marker, to); raised {
 			r.spread(term, marker, to)
 		}
-		if first { // the loops begin with a term when all before it is visible
+		if first { // jobs start once all earlier terms are visible
 			r.Jobs.Wake()
 		}
 	} else {
@@ -198,7 +199,7 @@ func (r *Replica) Expose() {
 	r.Jobs.OnVisible(to)
 }
 
-// Announce is told the leader's visible index.
+// Announce records a visible index received from the leader.
 func (r *Replica) Announce(visible uint64) {
 	for {
 		have := r.announced.Load()
@@ -212,8 +213,7 @@ func (r *Replica) Announce(visible uint64) {
 	}
 }
 
-// Freshened notes that the replica shows what its leader showed, and that what is visible
-// now is at least what the leader showed to a question sent at a time.
+// Freshened records that the replica has caught up with the leader's visible index as of the time asked.
 func (r *Replica) Freshened(asked time.Time) {
 	r.Current.Store(true)
 	for {
@@ -257,21 +257,22 @@ func fromConsensus(err error) error {
 	return errors.Join(Retry(ErrUnavailable, time.Second), err)
 }
 
-// Jobs is how a replica wakes its jobs, and what a search asks of them.
+// Jobs is a replica's interface to its background jobs. Searches also use it to check the progress of reindexing.
 type Jobs interface {
 	// Begin is called when the replica has joined its group.
 	Begin()
 	// Wake is called when leadership has changed.
 	Wake()
-	// OnApplied is called with what was applied and is not visible yet, OnVisible when V has risen.
+	// OnApplied is called with entries that are applied but not yet visible. OnVisible is called when the visible index
+	// advances.
 	OnApplied(entries []storage.Entry, results [][]record.Result)
 	OnVisible(visible uint64)
-	// IsWhole reports whether all records of the shard have all postings and terms that searches of this build use.
+	// IsWhole reports whether every record has all the postings and terms that this release's searches use.
 	IsWhole(ctx context.Context) bool
-	// HasPostings reports that of the postings alone.
+	// HasPostings is like IsWhole but considers only postings.
 	HasPostings(ctx context.Context) bool
-	// IsMade reports whether the shard is whole, and all search records are made as by this build.
+	// IsMade reports whether, in addition to IsWhole, every search record has this release's format.
 	IsMade(ctx context.Context) bool
-	// ShowsBackfilled reports whether a backfill is done in a view of the shard.
+	// ShowsBackfilled reports whether the named backfill is complete in view.
 	ShowsBackfilled(view *storage.View, name string) (bool, error)
 }

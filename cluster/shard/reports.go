@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// origins counts where a shard's writes come from: the older, the less.
+// origins counts a shard's writes by data centre, with exponential decay.
 type origins struct {
 	mu   sync.Mutex
 	from map[string]float64
 	at   time.Time
 }
 
-// originsHalf is after how long a write counts half.
+// originsHalf is the half-life of the counts.
 const originsHalf = time.Minute
 
 func (o *origins) Count(centre string, writes int, now time.Time) {
@@ -26,7 +26,7 @@ func (o *origins) Count(centre string, writes int, now time.Time) {
 	o.from[centre] += float64(writes)
 }
 
-// age makes what was counted less; o.mu is held.
+// age decays the counts. The caller must hold o.mu.
 func (o *origins) age(now time.Time) {
 	if o.from == nil {
 		o.from = map[string]float64{}
@@ -47,7 +47,7 @@ func (o *origins) Shares(now time.Time) map[string]float64 {
 	return maps.Clone(o.from)
 }
 
-// reports is what the other replicas said is visible there.
+// reports holds the visible index that each follower last reported.
 type reports struct {
 	mu sync.Mutex
 	of map[string]report
@@ -55,12 +55,12 @@ type reports struct {
 
 type report struct {
 	visible uint64
-	// lacks is how many entries fewer that were than what was visible at the leader.
+	// lacks is how far visible trailed the leader's visible index.
 	lacks uint64
 	at    time.Time
 }
 
-// note takes what a server said is visible there, and what is here.
+// note records a follower's visible index. here is the leader's.
 func (r *reports) note(server string, visible, here uint64, at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,20 +70,18 @@ func (r *reports) note(server string, visible, here uint64, at time.Time) {
 	r.of[server] = report{visible, here - min(here, visible), at}
 }
 
-// forget is told that a server has nothing to show any more.
+// forget discards a server's report.
 func (r *reports) forget(server string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.of, server)
 }
 
-// shownBy is how many entries a replica may have shown less than the leader when it last
-// said so to be called caught up: what it then gets as a voter it applies in a hurry, a
-// second's worth of a shard that is written a lot. With 8,192 half of a shard was applied
-// at once, and nothing else went on meanwhile.
+// shownBy is how far a learner's visible index may lag when it is promoted, about a second of heavy writes. A voter
+// applies its backlog unthrottled, so a larger one would starve the node's other work.
 const shownBy = 1024
 
-// Shows reports whether a replica has applied nearly all that was visible.
+// Shows reports whether the server's last report was within shownBy of the leader.
 func (r *reports) Shows(server string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,8 +89,8 @@ func (r *reports) Shows(server string) bool {
 	return told && said.lacks <= shownBy
 }
 
-// Least is the lowest visible index among servers, and whether all have told theirs
-// lately.
+// Least returns the lowest visible index of the servers other than self. It returns false unless all have reported
+// since the given time.
 func (r *reports) Least(servers []raft.Server, self string, since time.Time) (visible uint64, all bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

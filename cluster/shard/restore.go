@@ -13,20 +13,20 @@ import (
 	"vertebra/storage"
 )
 
-// StreamSnapshot is the kind of stream that a shard's state travels over.
+// StreamSnapshot is the stream kind for snapshot transfers.
 const StreamSnapshot byte = 1
 
-// ReplaceState replaces the replica's state by another's of at least a log index. It is called
-// where entries are applied, so nothing is applied meanwhile.
+// ReplaceState pulls and installs a snapshot at or above index atLeast. It runs on the apply loop, so no entry is
+// applied concurrently.
 func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if r.Host.Disk.IsReadOnly() {
-		return ErrReadOnly // the leader offers it again
+		return ErrReadOnly // the leader will offer the snapshot again
 	}
 	r.Current.Store(false)
 	r.restoring.Store(true)
 	defer r.restoring.Store(false)
 	if t := r.Shard.table; !r.wantsCopy.Swap(true) && t != nil {
-		t.notify() // a shard that this one has absorbed elsewhere is in the way of the copy
+		t.notify() // a local replica of an absorbed shard may have to be dropped first
 	}
 	hop := snapshotHop(r)
 	defer func() { hop.End(err) }()
@@ -66,19 +66,18 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	return nil
 }
 
-// SnapshotSources are the replicas that a state is pulled from: the nearest, and another
-// when that one cannot give it. A connection that only broke is made again to the same,
-// which has the parts that are missing, unless it breaks again before it has brought any.
+// SnapshotSources chooses the replica from which to pull a snapshot, nearest first. After a disconnection it retries
+// the same source, which still has the missing parts, unless a second connection fails without progress.
 type SnapshotSources struct {
 	Replica *Replica
-	asked   string         // the one that was dialled last
-	failed  map[string]int // how often each could not give it
-	// received is what had come at the last problem, broken how often a connection has ended without more.
+	asked   string         // the last server dialled
+	failed  map[string]int // failures per server
+	// received is the byte count at the last failure, and broken counts the failures since it last grew.
 	received uint64
 	broken   int
 }
 
-// judge moves on to another source after a refusal, or when one brings nothing.
+// judge penalises the current source if it returned an error or is making no progress.
 func (s *SnapshotSources) judge(p transfer.Progress) {
 	if p.Problem == nil {
 		return
@@ -106,15 +105,16 @@ func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, erro
 	return s.Replica.Host.Peers.Stream(ctx, s.asked, StreamSnapshot, head)
 }
 
-// Servers lists the sources, the best first. A slow one is asked when the others have failed twice.
+// Servers lists the sources, best first. A slow node counts as having failed twice.
 func (s *SnapshotSources) Servers() (servers []string) {
 	for _, at := range s.Replica.Shard.Away() {
 		servers = append(servers, at.server)
 	}
 	if leader := s.Replica.Shard.Leader(); leader != "" && leader != s.Replica.Server {
-		servers = append(servers, leader) // a replica whose placement is not known here yet
+		servers = append(servers, leader) // the local placement may not list it yet
 	}
-	// A node that lacks the control group's state may know of no server, or only of those that have been replaced. All nodes have it.
+	// Without the control group's state, the known replicas may be missing or obsolete. Every node holds that group, so
+	// try them all.
 	if len(servers) == 0 || s.Replica.ID == 0 {
 		for _, other := range s.Replica.Host.Peers.Others() {
 			if !slices.Contains(servers, other) {

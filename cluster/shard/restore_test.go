@@ -7,8 +7,8 @@ import (
 	"vertebra/cluster/transfer"
 )
 
-// TestAnotherSourceIsTaken: a source is kept while it brings something, and left when it refuses, stalls, or breaks off
-// twice without a part.
+// A source is kept while it makes progress, and abandoned if it returns an error, stalls, or disconnects twice without
+// sending a part.
 func TestAnotherSourceIsTaken(t *testing.T) {
 	lost := errors.New("connection lost")
 	for name, c := range map[string]struct {

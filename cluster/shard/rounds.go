@@ -12,42 +12,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Shown is what a leader shows of a shard, by its own word: the asking node must prove that it
-// led when it said so.
+// Shown is a leader's unconfirmed report of its visible index. The requester must confirm that the sender was still the
+// leader.
 type Shown struct {
 	Verdict Verdict
-	// Term and configuration are the leader's: the log index of the entry that made the
-	// group's servers what they are.
+	// Term is the leader's term, and configuration is the log index of its raft configuration.
 	Term, configuration uint64
 	Visible             uint64
-	// lease: who asks wants a read lease, and in the answer, was given one.
+	// lease means "requested" in a request and "granted" in a response.
 	lease bool
 }
 
-// roundsOf asks other nodes what is visible of the shards that they lead: one message to
-// a node for all shards and everybody who waits. Who comes while enough rounds are under
-// way joins the next.
+// roundsOf batches requests for leaders' visible indexes. One round is one message to a node on behalf of all waiting
+// readers and shards. A read that arrives while the maximum number of rounds is in flight joins the next round.
 type roundsOf struct {
 	Host *Host
-	// Visible is what is visible here of a shard; 0 where it is not held.
+	// Visible returns a shard's local visible index, or 0 if there is no local replica.
 	Visible func(ShardID) uint64
 
 	Mu sync.Mutex
 	To map[string]*rounds
 }
 
-// rounds are those to one node.
+// rounds holds the state of the rounds to one node.
 type rounds struct {
 	server string
 	Flying int
 	next   *round
-	// took is about how long a round takes, when nothing is in its way; 0 is not known.
+	// took estimates the minimum duration of a round, or is 0 if unknown.
 	took time.Duration
-	// Gathering: next has a sender, and readers that come before it is sent join it.
+	// Gathering means that a goroutine is about to send next. Readers can still join it.
 	Gathering bool
 }
 
-// round is one message and its answer.
+// round is one request and its response.
 type round struct {
 	shards  map[ShardID]Shown
 	sent    time.Time
@@ -55,21 +53,19 @@ type round struct {
 	failure error
 }
 
-// roundPatience is how long a round may take: a node that does not answer is cut off, or
-// stuck, and by then others may have elected another. Who waited has a second left of
-// ProofPatience to ask that one.
+// roundPatience is the timeout for a round. It is long enough for an unresponsive leader to be replaced, and leaves
+// readers one second of ProofPatience to try the successor.
 const roundPatience = 1500 * time.Millisecond
 
-// roundsFlying bounds the rounds under way to a node that is roundFar or farther: with one, a reader would wait up
-// to two round trips; each further one is another message. A near node is asked once at a
-// time, for all who wait: it costs less, and is soon over.
+// roundsFlying limits the rounds in flight to a node at least roundFar away. With only one, a reader would wait up to
+// two round trips. A nearer node gets one round at a time, which saves messages and adds little latency.
 const (
 	roundsFlying = 3
 	roundFar     = 5 * time.Millisecond
 )
 
-// ask returns what the server shows of the shard, asked after the call began, and when
-// that was. It may want a read lease too.
+// ask returns the server's report for a shard, from a round sent after the call began, and the time at which it was
+// sent. It optionally requests a read lease.
 func (q *roundsOf) ask(ctx context.Context, server string, id ShardID, lease bool) (Shown, time.Time, error) {
 	r := q.join(server, id, lease)
 	select {
@@ -103,8 +99,8 @@ func (q *roundsOf) join(server string, id ShardID, lease bool) *round {
 	return joined
 }
 
-// take ends the gathering of a round, nil when it was given up. Everybody who is ready to run
-// has had his turn, so that those who came together share one message.
+// take closes the next round to new readers and returns it, or nil if it was cancelled. It yields first, so that
+// runnable readers can join.
 func (q *roundsOf) take(at *rounds) *round {
 	runtime.Gosched()
 	q.Mu.Lock()
@@ -114,7 +110,7 @@ func (q *roundsOf) take(at *rounds) *round {
 	return r
 }
 
-// launch sends the round that waits, if one may go; q.mu is held.
+// launch sends the next round if the limit allows. The caller must hold q.Mu.
 func (q *roundsOf) launch(at *rounds) {
 	most := roundsFlying
 	if at.took > 0 && at.took < roundFar {
@@ -125,7 +121,7 @@ func (q *roundsOf) launch(at *rounds) {
 	}
 	at.Flying++
 	at.Gathering = true
-	// Not on the node's list of work: it ends with the transport, which Close closes.
+	// This goroutine is untracked. It exits when the node closes the transport.
 	go func() {
 		r := q.take(at)
 		if r != nil {
@@ -136,8 +132,7 @@ func (q *roundsOf) launch(at *rounds) {
 		defer q.Mu.Unlock()
 		at.Flying--
 		if r != nil && r.failure == nil {
-			// The shortest recent round. It rises a little with each that took longer, since where cores are short most
-			// do.
+			// Track the recent minimum. Let it rise only slowly, because CPU contention delays most rounds.
 			took := q.Host.Clock.Base.Now().Sub(r.sent)
 			if at.took == 0 {
 				at.took = took
@@ -145,14 +140,14 @@ func (q *roundsOf) launch(at *rounds) {
 			at.took = max(1, min(took, at.took+at.took/32+1))
 		}
 		if r != nil && r.failure != nil && at.next != nil {
-			// Who waited behind it would wait as long again, and may find another leader by now.
+			// Fail the queued readers too, so that they look for a new leader instead of timing out again.
 			at.next.failure = errSilent
 			close(at.next.done)
 			at.next = nil
 		}
 		q.launch(at)
 		if at.Flying == 0 && at.next == nil {
-			delete(q.To, at.server) // servers come and go
+			delete(q.To, at.server) // do not accumulate departed servers
 		}
 	}()
 }
@@ -174,7 +169,7 @@ func (q *roundsOf) fly(r *round, server string) {
 	r.sent = q.Host.Clock.Base.Now()
 	answer, err := q.Host.Peers.Call(ctx, server, CallVisible, question)
 	if err != nil {
-		r.failure = errSilent // it may have died: asking again, maybe another, is harmless
+		r.failure = errSilent // safe to retry, possibly at another leader
 		return
 	}
 	for _, id := range ids {
@@ -187,14 +182,15 @@ func (q *roundsOf) fly(r *round, server string) {
 	}
 }
 
-// LeaseAsked goes with a shard's number when a read lease is asked for, and leaseGranted with the
-// verdict when it is given. Builds that do not know them are never asked; see entries.leases.
+// LeaseAsked is set in the shard ID to request a lease, and leaseGranted in the status byte to grant one. Releases
+// without lease support never receive them; see Map.Leases.
 const (
 	LeaseAsked   = 1 << 15
 	leaseGranted = 1 << 7
 )
 
-// Show is what this replica shows, if it leads; another node asked, which may want a read lease and has seen so much.
+// Show returns this leader's report for a peer, and tries to grant a lease if one is requested. seen is the peer's
+// visible index.
 func (r *Replica) Show(from string, seen uint64, lease bool) Shown {
 	r.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
 	term, marker, leading := r.Tenure()
@@ -203,20 +199,19 @@ func (r *Replica) Show(from string, seen uint64, lease bool) Shown {
 	}
 	members := r.Group().Members()
 	lease = lease && r.grant(raft.ServerID(from), term, members)
-	visible := r.Visible.Load() // after the lease was given
+	visible := r.Visible.Load() // must be read after the grant
 	if visible < marker {
-		// Its term stands a moment before V is raised to its marker. Until then V is what an
-		// earlier leader announced, below what that one acknowledged.
+		// Until the marker is visible, the index may not cover all writes that the previous leader acknowledged.
 		return Shown{Verdict: VerdictNotLeader}
 	}
-	configuration := uint64(0) // one that is not committed may not stay: who asks wants another proof
+	configuration := uint64(0) // 0 if uncommitted, which makes the requester use CallProve
 	if members.Committed {
 		configuration = members.Index
 	}
 	return Shown{VerdictDone, term, configuration, visible, lease}
 }
 
-// AppendShown appends what a leader shows to the answer of a round.
+// AppendShown appends the encoding of s to b.
 func AppendShown(b []byte, s Shown) []byte {
 	what := byte(s.Verdict)
 	if s.lease {
@@ -243,8 +238,8 @@ func cutShown(b []byte) (s Shown, rest []byte, err error) {
 	return s, b, nil
 }
 
-// catchUp asks the leader what is visible and waits until that is visible here. The
-// age of what is shown counts from when the question was sent.
+// catchUp fetches the leader's visible index and waits until it is visible locally. Staleness is measured from when the
+// request was sent.
 func (r *Replica) catchUp(ctx context.Context, leader string) error {
 	visible, sent, lease, err := r.provenVisible(ctx, leader)
 	if err != nil {
@@ -254,7 +249,7 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 	if err := r.awaitLog(ctx, visible); err != nil {
 		return err
 	}
-	if r.met.Load() == nil { // no read is answered from a state that may not be the shard's
+	if r.met.Load() == nil { // check for divergence before serving the first read
 		if err := r.meet(ctx, leader); err != nil {
 			return err
 		}
@@ -266,18 +261,16 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 	return nil
 }
 
-// provenVisible returns what the leader shows, with the proof that it led after the
-// question was sent, and whether it gave a read lease.
+// provenVisible returns the leader's visible index after confirming its leadership, with the time of the request and
+// whether a lease was granted.
 //
-// The proof is a majority of the voters that say the leader's own term, each asked after
-// that moment: a later leader needs a majority to take on a higher term first. With
-// three voters the leader and this one are a majority, so that a follower's read costs
-// one round trip; where they are not, the others are asked beside the leader and not
-// after it. What counts as a majority is the leader's to say: a replica with another
-// configuration asks the leader for the proof instead.
+// Leadership is confirmed if a quorum of voters reports the leader's term after the request began, since a later leader
+// must first move a quorum to a higher term. With three voters, the leader and this one are a quorum, so a follower
+// read costs one round trip. Otherwise the other voters are queried in parallel with the leader. If the local
+// configuration differs from the leader's, the leader performs the confirmation instead.
 func (r *Replica) provenVisible(ctx context.Context, leader string) (visible uint64, sent time.Time, lease bool, err error) {
 	voters, at := r.Group().Voters()
-	members := r.Group().Members() // others, if they changed in between
+	members := r.Group().Members() // may be newer than voters
 	sent = r.Clock.Base.Now()
 	others := r.askTerms(ctx, voters, leader)
 	s, _, err := r.Host.Rounds.ask(ctx, leader, r.ID, r.wantsLease(sent))
@@ -298,10 +291,10 @@ func (r *Replica) provenVisible(ctx context.Context, leader string) (visible uin
 	return visible, sent, false, err
 }
 
-// termVotes are the answers of voters to the question which term they are in.
+// termVotes collects the current terms of the voters.
 type termVotes struct {
-	needed  int  // beside the leader
-	self    bool // this node votes
+	needed  int  // in addition to the leader
+	self    bool // this node is a voter
 	asked   int
 	answers chan uint64
 }
@@ -333,8 +326,7 @@ func (r *Replica) askTerms(ctx context.Context, voters []raft.ServerID, leader s
 	return v
 }
 
-// confirm reports whether a majority is in the term that the leader said. own is this
-// node's term, looked up after the question was sent.
+// confirm reports whether a quorum is in the leader's term. own is this node's term, read after the request was sent.
 func (v *termVotes) confirm(ctx context.Context, own, term uint64) bool {
 	needed := v.needed
 	if v.self && own == term {
@@ -356,11 +348,11 @@ func (v *termVotes) confirm(ctx context.Context, own, term uint64) bool {
 	return needed <= 0
 }
 
-// askProof asks the leader for its visible index behind a proof of its own.
+// askProof has the leader confirm its leadership and return its visible index.
 func (s *Shard) askProof(ctx context.Context, leader string) (uint64, error) {
 	answer, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
 	if err != nil || len(answer) == 0 {
-		return 0, ErrNotLeader // it may have died: asking again, maybe another, is harmless
+		return 0, ErrNotLeader // safe to retry, possibly at another leader
 	}
 	if err := s.Judge(answer); err != nil {
 		return 0, err
@@ -372,8 +364,7 @@ func (s *Shard) askProof(ctx context.Context, leader string) (uint64, error) {
 	return visible, nil
 }
 
-// Judge turns the verdict that an answer begins with into an error. One that does not
-// lead says who does, if it knows.
+// Judge converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
 func (s *Shard) Judge(answer []byte) error {
 	err := Verdict(answer[0]).err()
 	if errors.Is(err, ErrNotLeader) {
@@ -382,20 +373,19 @@ func (s *Shard) Judge(answer []byte) error {
 	return err
 }
 
-// PullEvery is how often a node asks the leaders elsewhere what is visible, so that
-// it can say how old its answers are.
+// PullEvery is how often a node polls leaders for their visible indexes, which bounds the staleness of its replicas.
 const PullEvery = 250 * time.Millisecond
 
-// Pull has the shard's leader asked what is visible, beside the caller, unless that is under way.
+// Pull starts a background [Replica.Refresh] unless one is running.
 func (r *Replica) Pull() {
-	if r.Pulling.Load() || !r.Pulling.CompareAndSwap(false, true) { // every leased read calls during a renewal: a load is cheaper
+	if r.Pulling.Load() || !r.Pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
 		return
 	}
 	begun := r.Host.Run(func() {
 		defer r.Pulling.Store(false)
 		for again := true; again; {
 			began := r.Clock.Base.Now()
-			// After a failure the leader is asked again in a moment; until then the age grows.
+			// After a failure, staleness grows until the next regular poll.
 			again = r.Refresh(r.Ctx) == nil && r.Lease.awaitRenewal(r, began)
 		}
 	})
@@ -404,9 +394,9 @@ func (r *Replica) Pull() {
 	}
 }
 
-// Refresh asks the shard's leader once what is visible. The leader itself proves that it
-// leads, so that it too can say how old its answers are, and goes on saying so for a while
-// when it is cut off: one message a node for all shards.
+// Refresh updates the replica's staleness bound. A follower catches up with the leader. A leader confirms its
+// leadership, so that it too can serve bounded reads for a while after a partition. The messages are batched per node
+// across shards.
 func (r *Replica) Refresh(ctx context.Context) error {
 	if r.Established() {
 		asked := r.Clock.Base.Now()
@@ -427,7 +417,7 @@ func (r *Replica) Refresh(ctx context.Context) error {
 	return errors.Join(r.catchUp(ctx, leader), r.meet(ctx, leader))
 }
 
-// AnswerProve proves for another node that this one leads, and says what it shows.
+// AnswerProve handles CallProve.
 func (s *Shard) AnswerProve(ctx context.Context) ([]byte, error) {
 	r := s.Leads()
 	if r == nil {

@@ -10,40 +10,38 @@ import (
 	"vertebra/storage/record"
 )
 
-// A node's routes are what it knows of splits and merges. They may be behind: the replica that is asked has the last word, and answers
-// ErrMoved for a slot that it has given away. They are never ahead: a split is learned from a replica that shows it, or from a
-// node or a placement that learned it so. A new shard is opened only where the routes have it, so it answers nothing while the
-// shard that it came from still could. A shard that was absorbed is retired: it is still found by its number, for the requests
-// that are on their way to it, and answers them with ErrMoved.
+// A node's routes map slots to shards. They may be stale, in which case the replica returns ErrMoved for a slot that it
+// no longer owns. They are never ahead, because every update originates from a replica on which the split or merge is
+// visible. A new shard is opened only once it is in the routes, so it never serves a slot while its parent still could.
+// An absorbed shard is retired: requests in flight can still find it by ID, and get ErrMoved.
 
-// ErrMoved: a split or a merge has given the subject to another shard, or is about to. Nothing was done. The table follows
-// subjects; to a caller that asked one shard as a whole it is ErrUnavailable.
+// ErrMoved means that a split or merge has moved the subject to another shard, or is about to. Nothing was changed.
+// Table methods follow the move. For callers that address a whole shard, it wraps ErrUnavailable.
 var ErrMoved = fmt.Errorf("%w: its slots are moving to another shard", Retry(ErrUnavailable, time.Second))
 
-// MaxShards bounds the numbers of shards: a position has room for so many.
+// MaxShards limits shard IDs to the number that a Position can hold.
 const MaxShards = maxPositionShards
 
-// The bounds of the decisions that wait on a node, for one subject and for one shard.
+// Limits on the transactions queued on a node, per subject and per shard.
 const (
 	perSubjectQueue = 64
 	totalQueue      = 8192
 )
 
-// routes are one state of a table; they are never changed.
+// routes is an immutable snapshot of the routing table.
 type routes struct {
 	bySlot [record.Slots + 1]ShardID
-	// byID has nil for numbers that are not known here; shards and claims have those that are not retired, in the order of
-	// their numbers.
+	// byID is nil at unknown IDs. shards and claims omit retired shards and are sorted by ID.
 	byID   []*Shard
 	shards []*Shard
 	claims []Claim
-	// first is how many data shards the cluster was formed with.
+	// first is the initial number of data shards.
 	first int
-	// reshaped: a split or a merge is known.
+	// reshaped is set once any split or merge is known.
 	reshaped bool
 }
 
-// claim returns what is known of a shard; the zero Claim for one that is unknown or retired.
+// claim returns a shard's claim, or the zero Claim if the shard is unknown or retired.
 func (r *routes) claim(id ShardID) Claim {
 	at, known := slices.BinarySearchFunc(r.claims, id, func(c Claim, id ShardID) int { return cmp.Compare(c.Shard, id) })
 	if !known {
@@ -54,8 +52,8 @@ func (r *routes) claim(id ShardID) Claim {
 
 func (r *routes) shardOf(subject record.Subject) *Shard { return r.byID[r.bySlot[subject.Slot()]] }
 
-// fresh returns a freshness that these routes can serve. A position from behind a split that they lack may be of a write to a
-// shard that they do not lead to; a linearizable read sees that write too, and meets the split on its way.
+// fresh upgrades f to linearizable if its position comes from a generation that the routes lack. Such a position may
+// refer to a write in an unknown shard. A linearizable read discovers the split and so sees that write.
 func (r *routes) fresh(f Freshness) Freshness {
 	for _, at := range f.Position.places {
 		if at.Generation > 0 && at.Generation > r.claim(at.Shard).Generation {
@@ -65,13 +63,13 @@ func (r *routes) fresh(f Freshness) Freshness {
 	return f
 }
 
-// NewRoutes makes the way to the shards that a cluster was formed with. It comes before any other use of the table.
+// NewRoutes initialises the table with the cluster's original shards. It must be called before the table is used.
 func (t *Table) NewRoutes(h *Host, shards int) {
 	t.Host = h
 	t.routes.Store(t.routesOf(&routes{first: shards}, FirstClaims(shards)))
 }
 
-// routesOf makes the routes of claims, which are in the order of their shards. Shards that were known stay the same.
+// routesOf builds routes from claims sorted by shard ID, reusing the Shard values in was.
 func (t *Table) routesOf(was *routes, claims []Claim) *routes {
 	next := &routes{claims: claims, byID: make([]*Shard, max(int(claims[len(claims)-1].Shard)+1, len(was.byID))), first: was.first}
 	copy(next.byID, was.byID)
@@ -92,8 +90,9 @@ func (t *Table) routesOf(was *routes, claims []Claim) *routes {
 	return next
 }
 
-// Learn takes over claims of later generations, if that leaves each slot with one shard. Otherwise a step in between is not
-// known yet, and they come again with it. A shard whose slots later claims have is retired.
+// Learn adds claims of newer generations to the routes, and retires the shards that they supersede. It does nothing
+// unless every slot ends up with exactly one shard: an intermediate step is then missing, and the claims will arrive
+// again with it.
 func (t *Table) Learn(claims ...Claim) {
 	t.learning.Lock()
 	defer t.learning.Unlock()
@@ -126,13 +125,13 @@ func (r *routes) isSuperseded(c Claim) bool {
 	return c.Low <= c.High && r.claim(r.bySlot[c.Low]).Supersedes(c)
 }
 
-// IsAbsorbed reports whether the routes show that a shard which had a claim has ended.
+// IsAbsorbed reports whether the routes show that the claim's shard was merged into another.
 func (t *Table) IsAbsorbed(c Claim) bool {
 	r := t.routes.Load()
 	return r.claim(c.Shard) == Claim{} && r.isSuperseded(c)
 }
 
-// IsRetired reports whether the node's routes have had the shard, and have it no more.
+// IsRetired reports whether a merge has removed the shard from the node's routes.
 func (s *Shard) IsRetired() bool {
 	if s.table == nil {
 		return false
@@ -141,7 +140,7 @@ func (s *Shard) IsRetired() bool {
 	return r.reshaped && int(s.ID) < len(r.byID) && r.claim(s.ID) == Claim{}
 }
 
-// Retired lists the shards that were absorbed since the node began.
+// Retired lists the shards absorbed since the node started.
 func (t *Table) Retired() (all []*Shard) {
 	if r := t.routes.Load(); r != nil {
 		all = slices.DeleteFunc(slices.Clone(r.byID), func(s *Shard) bool { return s == nil || r.claim(s.ID) != Claim{} })
@@ -149,7 +148,8 @@ func (t *Table) Retired() (all []*Shard) {
 	return all
 }
 
-// WatchSplits returns a channel that is told when a split or a merge was learned, or has come to a replica here. Call it before the first.
+// WatchSplits returns a channel that is signalled when a split or merge reaches the routes or a local replica. It must
+// be called before the first such event.
 func (t *Table) WatchSplits() <-chan struct{} {
 	watcher := make(chan struct{}, 1)
 	t.watchers = append(t.watchers, watcher)
@@ -165,8 +165,8 @@ func (t *Table) notify() {
 	}
 }
 
-// Shards lists the shards that are known here in the order of their numbers, the control group first; none before NewRoutes.
-// The slice must not be written to.
+// Shards returns the known shards sorted by ID, control group first, or nil before NewRoutes. The caller must not
+// modify the slice.
 func (t *Table) Shards() []*Shard {
 	if r := t.routes.Load(); r != nil {
 		return r.shards
@@ -174,7 +174,7 @@ func (t *Table) Shards() []*Shard {
 	return nil
 }
 
-// Numbered returns the shard of a number, which may be retired; nil if none is known here.
+// Numbered returns the shard with the given ID, which may be retired, or nil if it is unknown.
 func (t *Table) Numbered(id ShardID) *Shard {
 	if r := t.routes.Load(); r != nil && int(id) < len(r.byID) {
 		return r.byID[id]
@@ -182,7 +182,8 @@ func (t *Table) Numbered(id ShardID) *Shard {
 	return nil
 }
 
-// Claims lists the slots of all shards as far as they are known here; nil while no split or merge is. It must not be written to.
+// Claims returns the claims of all known shards, or nil if no split or merge is known. The caller must not modify the
+// slice.
 func (t *Table) Claims() []Claim {
 	if r := t.routes.Load(); r != nil && r.reshaped {
 		return r.claims
@@ -190,7 +191,8 @@ func (t *Table) Claims() []Claim {
 	return nil
 }
 
-// FirstShard returns the shard that had a subject when the cluster was formed. No split or merge changes that.
+// FirstShard returns the shard that owned a subject when the cluster was created, regardless of later splits and
+// merges.
 func (t *Table) FirstShard(subject record.Subject) ShardID {
 	slot := int(subject.Slot())
 	if slot == int(record.ControlSlot) {
@@ -199,8 +201,8 @@ func (t *Table) FirstShard(subject record.Subject) ShardID {
 	return ShardID(((slot+1)*t.routes.Load().first + record.Slots - 1) / record.Slots) // the inverse of SlotsOf
 }
 
-// Claim is what the node's routes say of the shard. Its replica here may be before or behind that. It is zero for
-// a retired one.
+// Claim returns the shard's claim in the node's routes, or the zero Claim if it is retired. The local replica may be in
+// an earlier or later generation.
 func (s *Shard) Claim() Claim {
 	if s.table == nil {
 		return Claim{Shard: s.ID, Low: s.Slots.Low, High: s.Slots.High}
@@ -208,9 +210,9 @@ func (s *Shard) Claim() Claim {
 	return s.table.routes.Load().claim(s.ID)
 }
 
-// follow returns the shard to ask after this one has said ErrMoved of a subject. That may be the same one, which is then asked
-// for a linearizable view: a replica that lacks a merge does not have the slots yet. since is when the request first met ErrMoved,
-// and is set then.
+// follow returns the shard at which to retry after ErrMoved. That can be s itself if its replica has yet to apply a
+// merge, so the retry must be linearizable. follow sets *since on the first call for a request, and uses it to limit
+// the total wait.
 func (s *Shard) follow(ctx context.Context, subject record.Subject, since *time.Time) (*Shard, error) {
 	now := s.Host.Clock.Base.Now()
 	first := since.IsZero()
@@ -229,14 +231,14 @@ func (s *Shard) follow(ctx context.Context, subject record.Subject, since *time.
 }
 
 const (
-	// askPatience is how long a node is given to say what it knows of splits and merges.
+	// askPatience is the timeout for fetching a peer's claims.
 	askPatience = 500 * time.Millisecond
-	// followPatience is how long a request waits for other routes before it asks the same shard again.
+	// followPatience is how long a request waits for new routes before it retries the same shard.
 	followPatience = 50 * time.Millisecond
 )
 
-// awaitRoutes returns when a split or a merge is known here that one of the shard's replicas has met. It asks those replicas, so
-// requests do not depend on the control group. known is told how often it has.
+// awaitRoutes fetches claims from the shard's replicas until known, which receives the number of attempts, returns
+// true. Using the replicas keeps requests independent of the control group.
 func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, LeaderPatience)
 	defer cancel()

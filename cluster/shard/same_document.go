@@ -7,12 +7,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// shareDocuments leaves out of a mutation the search records that the view has already: most
-// changes to a person change nothing of what they are found by, and the search record with its
-// postings was half of what such a change wrote, in the log and in the state of every replica.
+// shareDocuments replaces each unchanged search record in m with a reference to the stored one. Most patient updates
+// change no searchable field, and the search record and its postings would be about half of the bytes written.
 //
-// The mutation is then refused if the record has changed meanwhile, so only those that read it are
-// made so. The rule's own writes are left as they are: it may have kept them.
+// The reference is valid only if the record does not change before m is applied, so only records in the read set
+// qualify. The writes are copied first, since the transaction function may have retained them.
 func (v *View) shareDocuments(m *record.Mutation) error {
 	state, here := v.Reading.(*storage.View)
 	if !here {
@@ -40,7 +39,7 @@ func (v *View) shareDocuments(m *record.Mutation) error {
 	return nil
 }
 
-// replaces reports whether a record was there when it was read.
+// replaces reports whether reads contains an existing version of key.
 func replaces(reads []record.Read, key record.Key) bool {
 	return slices.ContainsFunc(reads, func(r record.Read) bool { return r.Version != 0 && r.Key == key })
 }

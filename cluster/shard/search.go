@@ -17,35 +17,33 @@ import (
 	"vertebra/storage/record"
 )
 
-// candidateLimit bounds how many documents one search may look at. A search that
-// is stopped by it found fewer people than its limit among so many candidates,
-// and says ErrTooBroad rather than an incomplete answer.
+// candidateLimit is the maximum number of documents that a search examines. Beyond it, the search returns ErrTooBroad
+// rather than an incomplete result.
 const candidateLimit = 200_000
 
-// PostingLimit bounds how many postings one search may walk past, those too whose key alone rules
-// a document out: one costs a tenth of a candidate that is read.
+// PostingLimit is the maximum number of postings that a search scans, including those rejected by key alone. A posting
+// costs about a tenth as much as a candidate.
 const PostingLimit = 10 * candidateLimit
 
-// Found is the answer to a search.
+// Found is the result of a search.
 type Found struct {
 	// Matches are the distinct subjects found, in no order.
 	Matches []index.Match
-	// TooMany: there are more than the query's limit; Matches is then incomplete.
+	// TooMany means that the query's limit was exceeded and Matches is incomplete.
 	TooMany bool
 	// Position is where the matches were checked, in every shard that was searched.
 	Position Position
 	Age      time.Duration
-	// Servers are those that searched a shard in this node's place.
+	// Servers maps each remotely searched shard to the server that searched it.
 	Servers map[ShardID]string
-	// routes are those that the search went by.
+	// routes is the routing snapshot that the search used.
 	routes *routes
 }
 
-// IsAway reports whether other nodes searched some of the shards: to read what was found there
-// is a round trip.
+// IsAway reports whether any shard was searched remotely, in which case reading its matches costs a round trip.
 func (f Found) IsAway() bool { return len(f.Servers) > 0 }
 
-// older is the age of an answer made of two parts.
+// older returns the greater of two ages, or AgeUnknown if either is unknown.
 func older(a, b time.Duration) time.Duration {
 	if a == AgeUnknown || b == AgeUnknown {
 		return AgeUnknown
@@ -53,7 +51,7 @@ func older(a, b time.Duration) time.Duration {
 	return max(a, b)
 }
 
-// add joins the answer of a part to that of the whole.
+// add merges a partial result into f.
 func (f *Found) add(part Found, limit int) {
 	best := make(map[string]float64, len(f.Matches)+len(part.Matches))
 	for _, m := range f.Matches {
@@ -71,9 +69,8 @@ func (f *Found) add(part Found, limit int) {
 	f.Age = older(f.Age, part.Age)
 }
 
-// ViewFound returns a view of a subject's shard as the search saw it, so that no
-// record is answered that would not have matched. Where that position has been
-// collected meanwhile, which takes minutes, the view is of the present.
+// ViewFound returns a view of a subject's shard at the position of the search, so that the records read still match the
+// query. If that position has been collected, which takes at least a minute, it returns a later view.
 func (t *Table) ViewFound(ctx context.Context, found Found, subject record.Subject) (*View, error) {
 	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
 	at := found.Position.Of(s.ID)
@@ -86,24 +83,23 @@ func (t *Table) ViewFound(ctx context.Context, found Found, subject record.Subje
 		}
 	}
 	server := found.Servers[s.ID]
-	if server == "" { // searched here; the replica has gone since, has come anew, or collected that position
+	if server == "" { // searched locally, but the replica or that position is gone
 		v, err := t.View(ctx, subject, Freshness{Level: Positioned, Position: Position{}.With(at)})
 		if err == nil {
 			v.age = found.Age
 		}
 		return v, err
 	}
-	// Exactly there: at least there is not enough, a record may not match any longer.
+	// Read at exactly that index, since a later version may not match.
 	reading := &ReadingAway{ctx: ctx, shard: s, server: server, at: at.Index}
 	return &View{Reading: reading, Place: at, age: found.Age}, nil
 }
 
-// Search finds who fits the query, in every data shard, each at its visible
-// index: here, and in the shards that are not held here on the nearest nodes that hold
-// them, as few as cover all. It returns ErrTooBroad over candidateLimit or PostingLimit.
+// Search runs a query on every data shard at its visible index. Shards without a local replica are searched on a small
+// set of nearby nodes. It returns ErrTooBroad if the search exceeds candidateLimit or PostingLimit.
 func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
 	found, err := t.searchOnce(ctx, q, f)
-	if errors.Is(err, errStuck) { // it is not asked again for a while
+	if errors.Is(err, errStuck) { // the retry bypasses the stuck replica
 		return t.searchOnce(ctx, q, f)
 	}
 	return found, err
@@ -116,10 +112,10 @@ func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Fo
 	return found, err
 }
 
-// search searches by the node's routes. The parts have every slot exactly once if each is of the generation that the routes
-// know; otherwise the search is made again.
+// search runs the query according to the current routes. The partial results cover each slot exactly once only if their
+// generations match the routes, so it retries on a mismatch.
 func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
-	indexed, waited := false, time.Duration(0) // whether the search index is needed, and how long it was waited for
+	indexed, waited := false, time.Duration(0) // whether the index is needed, and the time spent waiting for it
 	for tries := 0; tries < searchTries; {
 		routes := t.routes.Load()
 		here, away := routes.searchers(indexed)
@@ -129,7 +125,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
 		}
 		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.Away()) == 0 }) {
-			// No other node has the shard. A small index is there in a moment.
+			// No other node has the shard, so wait for the local index if it is nearly ready.
 			if waited += LeaderPoll; waited > indexPatience || t.Host.Indexer.Remaining() > indexPatience || ctx.Err() != nil {
 				break
 			}
@@ -145,7 +141,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 		if errors.Is(err, errServedHere) {
 			continue
 		}
-		if errors.Is(err, ErrMoved) { // a shard is frozen; any node may know what became of it
+		if errors.Is(err, ErrMoved) { // a shard is frozen; any node may have the new routes
 			if err := routes.shards[0].awaitRoutes(ctx, func(int) bool { return t.routes.Load() != routes }); err != nil {
 				return Found{}, err
 			}
@@ -174,15 +170,15 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 // indexPatience is how long a search waits for the search index.
 const indexPatience = 2 * time.Second
 
-// errNotIndexed: the search needs the search index, which is being made or is far behind.
+// errNotIndexed means that the search needs an index that is being rebuilt or is far behind.
 var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNotHeld)
 
-// SearchHere finds in replicas of this node. Conjunctions that a posting list serves are read from postings, the others from the
-// search index. Where that is behind, longer posting lists stand in for it. Every candidate's document is read at the visible index
-// and checked, so that a hit is never stale.
+// SearchHere searches the given local replicas. It serves each conjunction from a posting list if possible, and
+// otherwise from the search index. If the index is behind, it falls back to longer posting lists. Candidates are
+// checked at the visible index, so a match is never stale.
 //
-// It returns ErrNotHeld when one of the replicas was closed before the search had all that it reads open, or when nothing
-// stands in for the search index.
+// It returns ErrNotHeld if a replica closes before its view is open, or if the index is unavailable and there is no
+// fallback.
 func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in []*Replica) (found Found, err error) {
 	if found.Age, err = awaitAll(ctx, in, f); err != nil {
 		return Found{}, err
@@ -216,7 +212,7 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 	return found, nil
 }
 
-// searchIn runs the search in replicas, and returns where they are.
+// searchIn runs the search on the replicas and returns the position that it read.
 func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 	defer func() {
 		if err == nil && len(s.owners) > 0 {
@@ -235,7 +231,7 @@ func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 		}
 		return at, s.run()
 	}
-	// Bleve before the views: what it has in this reading is not newer than they are.
+	// Open the index reader before the views, so that it contains nothing newer than they do.
 	epochs := make([]uint64, len(in))
 	for i, r := range in {
 		if epochs[i] = r.epoch.Load(); !r.isIndexed() {
@@ -257,14 +253,13 @@ func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 	return at, s.run()
 }
 
-// AreAll reports whether something is so of all replicas.
+// AreAll reports whether every replica satisfies the predicate.
 func AreAll(in []*Replica, is func(*Replica) bool) bool {
 	return !slices.ContainsFunc(in, func(r *Replica) bool { return !is(r) })
 }
 
-// awaitAll waits for all replicas at once, and returns the age of the oldest. One after the
-// other a search took the sum of the round trips to all leaders, and not the one to the
-// farthest.
+// awaitAll waits until all replicas satisfy f and returns the greatest age. It waits concurrently, so the cost is one
+// round trip to the farthest leader.
 func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Duration, err error) {
 	ages := make([]time.Duration, len(in))
 	var waiting errgroup.Group
@@ -274,7 +269,7 @@ func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Dura
 			ages[i] = age
 			return r.Gone(err)
 		}
-		if i == len(in)-1 || r.isFresh(f) { // nothing to wait for, or the last
+		if i == len(in)-1 || r.isFresh(f) { // no goroutine needed
 			if err := wait(); err != nil {
 				_ = waiting.Wait() // the first error is enough
 				return 0, err
@@ -292,38 +287,38 @@ func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Dura
 	return oldest, nil
 }
 
-// search is one search while it runs.
+// search holds the state of one local search.
 type search struct {
 	ctx      context.Context
 	query    *index.Query
 	views    []*storage.View
 	scans    []index.Scan
-	open     *index.Query // what no posting list serves; nil when there is nothing
+	open     *index.Query // the part that needs the index, or nil
 	reading  *index.Reading
 	recalled map[record.Table]func(record.Record) index.Document
-	owners   map[record.Subject]*storage.View // that Query.Owner is yet to be asked about
+	owners   map[record.Subject]*storage.View // subjects awaiting Query.Owner
 	matcher  *index.Matcher
 	Matches  map[string]float64
-	Passed   int                     // postings
-	looked   int                     // candidates
-	enough   int                     // of them, after which the search is errWide; 0: no number is
+	Passed   int                     // postings scanned
+	looked   int                     // candidates examined
+	enough   int                     // candidates allowed before errWide; 0 means no limit
 	done     map[record.Key]struct{} // the first candidates, up to maxDone
 }
 
-// maxDone is how many candidates a search remembers, so that those whom several scans yield are
-// considered once. Where there are more, hardly any are met again.
+// maxDone is the number of candidates remembered for deduplication across scans. Searches with more candidates rarely
+// see duplicates.
 const maxDone = 64
 
-// WideFrom is how many candidates a search takes from posting lists before it turns to a narrower way
-// (index.Query.Narrow), which costs about as much as looking at so many. A name with a day of
-// birth has a few; 1 January 1900 or the name Smith alone has a hundred thousand.
+// WideFrom is the number of posting-list candidates after which a search switches to index.Query.Narrow, which costs
+// about as much as examining that many. A name with a birth date has a few candidates, whereas 1 January 1900 or Smith
+// alone has a hundred thousand.
 const WideFrom = 500
 
-// errWide: the posting lists have more candidates than are worth looking at.
+// errWide means that the posting lists have too many candidates and the narrow query should be used.
 var errWide = errors.New("cluster: the search is wide")
 
-// NewSearch divides the query: scans over posting lists, and the conjunctions that are left
-// for bleve. whole and made say that the shards are, which it is for (Jobs.IsWhole, IsMade).
+// NewSearch divides a query into posting-list scans and conjunctions for the search index. whole and made are the
+// results of Jobs.IsWhole and Jobs.IsMade for the shards to be searched.
 func NewSearch(ctx context.Context, q *index.Query, whole, made bool) *search {
 	profile := q.Profile
 	if !whole {
@@ -337,7 +332,7 @@ func NewSearch(ctx context.Context, q *index.Query, whole, made bool) *search {
 		}
 		s.enough = WideFrom
 	}
-	// In the order of their keys: a seek that goes forward begins where the last one ended.
+	// Scan in key order, because forward seeks are cheaper.
 	slices.SortFunc(s.scans, func(a, b index.Scan) int {
 		return cmp.Or(cmp.Compare(a.Field, b.Field), bytes.Compare(a.Low, b.Low))
 	})
@@ -347,7 +342,7 @@ func NewSearch(ctx context.Context, q *index.Query, whole, made bool) *search {
 	return s
 }
 
-// newNarrowSearch leaves all of the query to bleve, which intersects whatever was asked.
+// newNarrowSearch sends the whole query to the search index, which can intersect any terms.
 func newNarrowSearch(ctx context.Context, q *index.Query) *search {
 	return &search{
 		ctx: ctx, query: q, matcher: q.Matcher(), Matches: map[string]float64{}, done: map[record.Key]struct{}{},
@@ -355,7 +350,7 @@ func newNarrowSearch(ctx context.Context, q *index.Query) *search {
 	}
 }
 
-// openViews opens each replica at its visible index, and returns where they are.
+// openViews opens each replica at its visible index and returns the combined position.
 func (s *search) openViews(in []*Replica) (at Position, err error) {
 	for _, r := range in {
 		view, place, err := r.StateView(s.ctx)
@@ -371,7 +366,7 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 	return at, nil
 }
 
-// full reports whether the answer is known to be "too many".
+// full reports whether the matches exceed the query's limit.
 func (s *search) full() bool { return len(s.Matches)+len(s.owners) > s.query.Limit }
 
 // run considers every candidate until there are too many matches.
@@ -402,7 +397,7 @@ func (s *search) run() error {
 	return errors.Join(failed, FromIndex(err))
 }
 
-// Postings considers what the scans yield in one shard.
+// Postings runs the posting-list scans on one shard.
 func (s *search) Postings(view *storage.View) error {
 	for _, scan := range s.scans {
 		for posting, err := range view.Postings(scan.Field, scan.Low, scan.High) {
@@ -423,7 +418,7 @@ func (s *search) Postings(view *storage.View) error {
 	return nil
 }
 
-// pass counts a posting, and ends a search that has passed too many or whose caller has gone.
+// pass counts a posting. It returns an error if a limit is exceeded or the context is done.
 func (s *search) pass() error {
 	s.Passed++
 	if s.enough > 0 && s.Passed > PostingLimit/candidateLimit*s.enough {
@@ -438,8 +433,7 @@ func (s *search) pass() error {
 	return nil
 }
 
-// Consider checks one candidate against its document in the view, which is read if the caller
-// does not have it.
+// Consider checks one candidate against the query. If document is nil, it is read from the view.
 func (s *search) Consider(view *storage.View, key record.Key, document index.Document) error {
 	if s.open != nil || len(s.scans) > 1 {
 		if _, done := s.done[key]; done {
@@ -467,14 +461,13 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 		s.own(view, key.Subject)
 		return nil
 	}
-	// It may be of the document, which is the iterator's, and a map takes the new key also where
-	// it has an equal one.
+	// m.Of may alias the iterator's buffer, and a map assignment replaces the key even if an equal one exists.
 	of := strings.Clone(m.Of)
 	s.Matches[of] = max(s.Matches[of], m.Score)
 	return nil
 }
 
-// look counts a candidate, and ends a search that has looked at too many or whose caller has gone.
+// look counts a candidate. It returns an error if a limit is exceeded or the context is done.
 func (s *search) look() error {
 	s.looked++
 	switch {

@@ -15,11 +15,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// Searchers says where the data shards are searched: the replicas here that may, and the
-// shards that others must search.
+// Searchers divides the data shards into searchable local replicas and shards that must be searched remotely.
 func (t *Table) Searchers() (here []*Replica, away []*Shard) { return t.routes.Load().searchers(false) }
 
-// searchers is Searchers. indexed says that the search needs the search index.
+// searchers implements Table.Searchers. If indexed is set, a local replica also needs a usable search index.
 func (r *routes) searchers(indexed bool) (here []*Replica, away []*Shard) {
 	here = make([]*Replica, 0, len(r.shards)-1)
 	for _, s := range r.shards[1:] {
@@ -33,14 +32,14 @@ func (r *routes) searchers(indexed bool) (here []*Replica, away []*Shard) {
 	return here, away
 }
 
-// ErrUnknownQuery: a search that another node cannot make.
+// ErrUnknownQuery means that a query has no registered name, so it cannot run on another node.
 var ErrUnknownQuery = errors.New("cluster: unknown query")
 
-// searchTries bounds how often a part of a search is given to another node.
+// searchTries limits how often part of a search is reassigned to another node.
 const searchTries = 3
 
-// searchAll searches here and elsewhere at once, and joins what is found. A node that
-// cannot answer has its shards given to others.
+// searchAll runs the local and remote parts concurrently and merges their results. If a node fails, its shards are
+// reassigned.
 func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here []*Replica, away []*Shard, indexed bool) (Found, error) {
 	if len(away) == 0 {
 		return t.SearchHere(ctx, q, f, here)
@@ -80,7 +79,7 @@ func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness
 			return nil
 		}
 		away = left
-		for _, s := range left { // a split's new shard is opened a moment after it is known, and there may be no other node
+		for _, s := range left { // a split's new shard opens just after it is routed, and may exist only here
 			if r := s.Serving(); r != nil && (!indexed || r.isIndexed()) && s.Claim().Generation > 0 {
 				return errServedHere
 			}
@@ -91,7 +90,7 @@ func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness
 		if attempt < searchTries {
 			continue
 		}
-		clear(failing) // they may have come back
+		clear(failing) // they may have recovered
 		select {
 		case <-t.Host.Clock.Base.After(LeaderPoll):
 		case <-patience:
@@ -102,7 +101,7 @@ func (t *Table) searchElsewhere(ctx context.Context, q *index.Query, f Freshness
 	}
 }
 
-// searchCover gives every shard to a node, and returns the shards that were not searched.
+// searchCover searches the shards on a covering set of nodes, and returns the shards that could not be searched.
 func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, away []*Shard, failing map[string]bool, found *Found) (left []*Shard, err error) {
 	parts, left := cover(away, failing)
 	type answer struct {
@@ -136,14 +135,14 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 	return left, nil
 }
 
-// coverPart is what one node searches.
+// coverPart is the set of shards assigned to one node.
 type coverPart struct {
 	server string
 	shards []*Shard
 }
 
-// cover divides shards over few near nodes: again and again the node that can search most
-// of what is left, for its distance. Those that nobody can search now are left.
+// cover assigns shards to a few nearby nodes by greedy set cover, weighted by round-trip time. Shards without an
+// available replica are returned in left.
 func cover(shards []*Shard, failing map[string]bool) (parts []coverPart, left []*Shard) {
 	holders := make([][]standing, len(shards))
 	for i, s := range shards {
@@ -178,8 +177,8 @@ func cover(shards []*Shard, failing map[string]bool) (parts []coverPart, left []
 	}
 }
 
-// worthOf is how many of the shards that are left a node holds, for the round trip to it.
-// A round trip counts from a millisecond on: below it what a node does takes longer.
+// worthOf returns the number of unassigned shards on a node divided by its round-trip time. The time is at least a
+// millisecond, below which processing dominates.
 func worthOf(at standing, holders [][]standing, done []bool) float64 {
 	held := 0
 	for i, others := range holders {
@@ -213,8 +212,7 @@ func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Fre
 	return found, err
 }
 
-// AnswerSearch searches for another node. Each shard has its own freshness, since a
-// position is of one shard.
+// AnswerSearch handles CallSearch. The request has one freshness per shard, since each carries that shard's position.
 func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 	c := cutter{record.Cutter{Rest: body}}
 	name, args := string(c.Bytes()), c.Bytes()
@@ -227,7 +225,7 @@ func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 		maker = func([]byte) (*index.Query, error) { return nil, ErrUnknownQuery }
 	}
 	q, err := maker(args)
-	if err != nil { // the asking node runs another build: another node may do
+	if err != nil { // the requester runs a different release; another node may support the query
 		t.Host.Log.Error("a search of another node cannot be made here", "query", name, "error", err)
 		return nil, ErrNotHeld
 	}
@@ -241,7 +239,7 @@ func (t *Table) AnswerSearch(ctx context.Context, body []byte) ([]byte, error) {
 		}
 		s := t.Numbered(id)
 		if s == nil {
-			return nil, ErrNotHeld // a split has made it, of which this node has not heard
+			return nil, ErrNotHeld // created by a split that this node has not seen yet
 		}
 		if s.IsRetired() {
 			return nil, ErrMoved

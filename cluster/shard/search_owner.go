@@ -7,7 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// own notes a subject that has a hit, for a query with an Owner.
+// own records a matching subject for a query that has an Owner.
 func (s *search) own(view *storage.View, subject record.Subject) {
 	if s.owners == nil {
 		s.owners = map[record.Subject]*storage.View{}
@@ -15,7 +15,7 @@ func (s *search) own(view *storage.View, subject record.Subject) {
 	s.owners[subject] = view
 }
 
-// askOwner turns the subjects that were noted into the matches that the query's Owner makes of them. in are the views' replicas.
+// askOwner converts the recorded subjects to matches with the query's Owner. in is parallel to s.views.
 func (s *search) askOwner(in []*Replica) error {
 	owner, byView := s.query.Owner, map[*storage.View][]record.Subject{}
 	for subject, view := range s.owners {
@@ -53,7 +53,8 @@ func (s *search) askOwner(in []*Replica) error {
 	return nil
 }
 
-// posted returns those of some sorted subjects that are a value of a field. It seeks as often as the shorter of the two lists is long.
+// posted returns the subjects that occur as values in a field's posting list. subjects must be sorted. The number of
+// seeks is proportional to the shorter list.
 func posted(view *storage.View, field uint16, subjects []record.Subject) (found []record.Subject, err error) {
 	for len(subjects) > 0 {
 		passed := len(subjects)

@@ -8,8 +8,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestWhoIsFoundTwiceKeepsTheNumber: the records of a merged person stand for one number, and the
-// memory of a posting's document is written over by the next.
+// The records of a merged patient match under the same NHS number, which must survive the reuse of the posting's
+// buffer.
 func TestWhoIsFoundTwiceKeepsTheNumber(t *testing.T) {
 	const name, number index.Field = 1, 2
 	q := &index.Query{

@@ -7,31 +7,29 @@ import (
 	"time"
 )
 
-// Shard is what this node knows of one shard, whether it holds a replica of it or
-// not: the way to it.
+// Shard is a node's handle for one shard, whether or not the node has a replica of it.
 type Shard struct {
 	ID ShardID
-	// Slots are those that the shard had when this node learned of it; Claim has those of now.
+	// Slots is the shard's range when this node learned of it. Claim returns the current range.
 	Slots SlotRange
 	Host  *Host
-	// Queue lets one decision of this node at a time through for each subject; at the
-	// leader the turns of other nodes stand in the same line.
+	// Queue serialises this node's transactions per subject. On the leader, other nodes' turns join the same queue.
 	Queue *SubjectQueue
 	turns turns
-	table *Table // nil for a shard that runs without others
-	// parent is the shard that had the slots before a split, as far as this node knew; nil for one of the first.
+	table *Table // nil for a shard used on its own
+	// parent is the previous owner of the slots in this node's routes, or nil for an original shard.
 	parent *Shard
-	// generation is that of the last claim that the routes had for it.
+	// generation comes from the shard's last claim in the routes.
 	generation atomic.Uint32
-	// Held is this node's replica, nil when it has none.
+	// Held is the local replica, or nil.
 	Held atomic.Pointer[Replica]
-	// told is the server that was last said to lead, for as long as no replica here knows.
+	// told is the latest leader hint, used when no local replica knows the leader.
 	told atomic.Pointer[string]
-	// Unarchived is what backups still need of the log here; nil is nothing.
+	// Unarchived, if set, is the part of the local log that backups still need.
 	Unarchived atomic.Pointer[LogClaim]
 }
 
-// Serving returns this node's replica if reads may be answered from it.
+// Serving returns the local replica if it can serve reads, and nil otherwise.
 func (s *Shard) Serving() *Replica {
 	r := s.Held.Load()
 	if r == nil || r.Group() == nil || r.behind() {
@@ -40,11 +38,11 @@ func (s *Shard) Serving() *Replica {
 	return r
 }
 
-// Leads returns this node's replica if it leads the shard, as far as it knows.
+// Leads returns the local replica if it believes itself to be the leader, and nil otherwise.
 func (s *Shard) Leads() *Replica {
 	r := s.Held.Load()
 	if r == nil || r.Group() == nil || r.Pace.IsStuck.Load() {
-		return nil // a leader that is stuck answers no caller, and has no say in the leadership
+		return nil // a stuck replica cannot serve, and its view of leadership may be stale
 	}
 	if leader, _ := r.Group().Leader(); leader != s.Host.Server {
 		return nil
@@ -52,8 +50,7 @@ func (s *Shard) Leads() *Replica {
 	return r
 }
 
-// Follows reports whether the replica here hears a leader's heartbeats; true where there is
-// none that could tell.
+// Follows reports whether the local replica regards leader as the leader. It returns true if there is no local replica.
 func (s *Shard) Follows(leader string) bool {
 	r := s.Held.Load()
 	if r == nil || r.Group() == nil {
@@ -63,8 +60,8 @@ func (s *Shard) Follows(leader string) bool {
 	return heard == leader
 }
 
-// succeeded reports whether the replica here hears another leader than the given one. What that one was sent and has not
-// answered may have been done; a request that is remembered is made again where the shard is led now.
+// succeeded reports whether the local replica knows of a leader other than the given one. Outstanding proposals to the
+// old leader may have committed, so only those with a request ID are retried.
 func (s *Shard) succeeded(leader string) bool {
 	r := s.Held.Load()
 	if r == nil || r.Group() == nil {
@@ -74,8 +71,8 @@ func (s *Shard) succeeded(leader string) bool {
 	return heard != "" && heard != leader
 }
 
-// Leader returns the server that probably leads: the replica here knows best, then the
-// server that was last asked, then the placement. "" is none.
+// Leader returns the probable leader, or "". It consults the local replica, the last hint and the placement, in that
+// order.
 func (s *Shard) Leader() string {
 	if r := s.Held.Load(); r != nil && r.Group() != nil && !r.Pace.IsStuck.Load() {
 		if leader, _ := r.Group().Leader(); leader != "" {
@@ -88,7 +85,7 @@ func (s *Shard) Leader() string {
 	return s.Host.Places.Leader(s.ID)
 }
 
-// Tell notes the shard's leader; "" is that it is not known.
+// Tell sets the leader hint. The empty string clears it.
 func (s *Shard) Tell(leader string) {
 	if leader == "" {
 		s.told.Store(nil)
@@ -97,8 +94,8 @@ func (s *Shard) Tell(leader string) {
 	s.told.Store(&leader)
 }
 
-// leaderAt returns the server to ask in the given attempt to find the leader: first the probable
-// leader, and when that was wrong, each replica in turn, which may know better.
+// leaderAt returns the server to try in the given attempt. It alternates between the probable leader and each remote
+// replica, which may return a better hint.
 func (s *Shard) leaderAt(attempt int) string {
 	if attempt%2 == 0 {
 		if leader := s.Leader(); leader != "" {
@@ -112,26 +109,25 @@ func (s *Shard) leaderAt(attempt int) string {
 	return away[attempt/2%len(away)].server
 }
 
-// standing is a replica elsewhere, as near as it is.
+// standing is a remote replica and its distance.
 type standing struct {
 	server string
 	centre string
-	// RoundTrip is measured, and guessed from the data centres until it was.
+	// roundTrip is measured if possible, and otherwise estimated from the data centres.
 	roundTrip time.Duration
 }
 
-// The guesses of a round trip, of which only the order matters.
+// Estimates of the round-trip time. Only their order matters.
 const (
 	guessNear = time.Millisecond
 	guessFar  = 50 * time.Millisecond
 )
 
-// Away lists the replicas of the shard on nodes that answer, this one not included, the
-// nearest first.
+// Away lists the shard's reachable remote replicas, nearest first.
 func (s *Shard) Away() []standing {
 	var found []standing
 	replicas := s.Host.Places.Replicas(s.ID)
-	for from := s.parent; len(replicas) == 0 && from != nil; from = from.parent { // the placement here lacks the split
+	for from := s.parent; len(replicas) == 0 && from != nil; from = from.parent { // the local placement predates the split
 		replicas = s.Host.Places.Replicas(from.ID)
 	}
 	for _, r := range replicas {
@@ -151,7 +147,7 @@ func (s *Shard) Away() []standing {
 	return found
 }
 
-// NotLeading answers a node that took this one for the leader, with the leader if it is known here.
+// NotLeading returns a "not leader" RPC response, with a leader hint if one is known.
 func (s *Shard) NotLeading() []byte {
 	leader := ""
 	if r := s.Held.Load(); r != nil && r.Group() != nil {

@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Table has the shards of a cluster, and the way from a subject to its own.
+// Table routes reads, searches and transactions to the shards of a cluster.
 type Table struct {
 	Host   *Host
 	routes atomic.Pointer[routes]
@@ -20,12 +20,11 @@ type Table struct {
 	watchers []chan struct{}
 }
 
-// ShardOf is the first hop of every request.
+// ShardOf returns the shard that owns a subject according to the current routes.
 func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().shardOf(subject) }
 
-// View returns the subject's shard as fresh as is asked for: from the replica here, and
-// where there is none from the nearest. It returns ErrUnavailable when no leader can be
-// proved in the context's time and ErrStale when no replica is fresh enough.
+// View opens a view of the subject's shard that satisfies f, on the local replica if possible and otherwise on the
+// nearest. It returns ErrUnavailable if no leader is confirmed in time, and ErrStale if no replica is fresh enough.
 func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
 	routes := t.routes.Load()
 	s, f := routes.shardOf(subject), routes.fresh(f)
@@ -42,22 +41,19 @@ func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (
 	}
 }
 
-// Decide takes a decision on a subject and makes it so, wherever it is led: the rule
-// is given a view, its mutation is replicated, and Decide returns when it is
-// visible. A rule's error is returned as it is, after the proof that the view it
-// was taken on was the latest. A request that was answered before, with an outcome
-// remembered under Mutation.Request, is answered with Replay and changes nothing; a
-// zero request asks for no such look-up. Where the outcome of a request that is to be
-// remembered gets lost with its leader, it is looked up and the decision taken again.
+// Decide runs a transaction on a subject. It calls rule with a view, replicates the mutation, and returns once that is
+// visible on the leader. An error from rule is returned unchanged, after the view is confirmed as current.
 //
-// Beside the rule's own errors it returns ErrOverloaded, ErrUnavailable, ErrReadOnly,
-// ErrContended, ErrClosed, record.ErrTooLarge and the context's error, after which nothing was
-// changed, and ErrOutcomeUnknown.
+// If request is not zero and an outcome was stored for it through Mutation.Request, the outcome is returned in Replay
+// and nothing changes. Such a transaction is also retried automatically if a leader failure leaves its outcome unknown.
+//
+// ErrOverloaded, ErrUnavailable, ErrReadOnly, ErrContended, ErrClosed, record.ErrTooLarge and context errors mean that
+// nothing changed. ErrOutcomeUnknown means that the mutation may have committed.
 func (t *Table) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule Rule) (decided Decided, err error) {
 	s := t.ShardOf(subject)
 	ctx, hop := s.Hop(ctx, hopDecide)
 	defer func() { hop.End(err) }()
-	// As Shard.Decide: one function less between a call and its rule.
+	// This repeats Shard.Decide to keep the call stack shallow.
 	if err := s.enter(ctx, subject); err != nil {
 		return Decided{}, err
 	}
@@ -67,9 +63,8 @@ func (t *Table) Decide(ctx context.Context, subject record.Subject, request reco
 	return d.Settle(ctx, decided, err)
 }
 
-// DecideAll takes decisions that arrived together and answers each as Decide would. They are on
-// different subjects, or have no order between them. What a decision costs beside its rule, they
-// share for each shard: the view, the message to the leader, the wait for the log.
+// DecideAll runs a batch of transactions in no particular order, each with the semantics of [Table.Decide].
+// Transactions on the same shard share the view, the message to the leader and the wait for the log.
 func (t *Table) DecideAll(ctx context.Context, asks []Ask) []Answer {
 	answers := make([]Answer, len(asks))
 	var first *Shard
@@ -95,8 +90,7 @@ func (t *Table) DecideAll(ctx context.Context, asks []Ask) []Answer {
 	return answers
 }
 
-// AwaitControl returns when this node knows of the control group all that was acknowledged
-// before the call.
+// AwaitControl blocks until all previously acknowledged control group writes are visible locally.
 func (t *Table) AwaitControl(ctx context.Context) error {
 	control := t.Numbered(0).Held.Load()
 	if control == nil || control.Group() == nil {
@@ -105,7 +99,8 @@ func (t *Table) AwaitControl(ctx context.Context) error {
 	return control.Prove(ctx)
 }
 
-// AtEach asks every shard at once, and says whether any said yes. If one is absorbed meanwhile, all are asked again.
+// AtEach calls ask for all shards concurrently and reports whether any call returned true. It starts over if a shard is
+// absorbed during the calls.
 func (t *Table) AtEach(ask func(*Shard) (bool, error)) (any bool, err error) {
 	shards := t.Shards()
 	yes, errs := make([]bool, len(shards)), make([]error, len(shards))

@@ -6,8 +6,8 @@ import "vertebra/storage/record"
 // included.
 type SlotRange struct{ Low, High record.Slot }
 
-// SlotsOf divides the slots over data shards 1 to shards as evenly as can be:
-// the sizes differ by one at most. The control group holds its own slot alone.
+// SlotsOf returns a shard's initial slots in a cluster with the given number of data shards. The ranges differ in size
+// by at most one. The control group has a slot of its own.
 func SlotsOf(shard ShardID, shards int) SlotRange {
 	if shard == 0 {
 		return SlotRange{record.ControlSlot, record.ControlSlot}

@@ -30,7 +30,7 @@ func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 	}
 }
 
-// Routes take splits over in any order, never leave a slot without a shard, and keep saying where a subject was at first.
+// Routes accept splits in any order, always cover every slot, and keep FirstShard stable.
 func TestRoutesLearnSplits(t *testing.T) {
 	var table, first Table
 	table.NewRoutes(nil, 3)

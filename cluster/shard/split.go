@@ -16,34 +16,35 @@ import (
 	"vertebra/storage/record"
 )
 
-// Splitter is a replica's part in a split. The shard's leader takes the steps (package jobs), and storage carries them out.
+// Splitter exposes the split operations of a replica. The leader drives a split from package jobs, and storage applies
+// it.
 type Splitter struct{ *Replica }
 
-// PlannedSplit is what the placement says of a shard's split; the zero value is that none is under way.
+// PlannedSplit is the placement's plan to split a shard. The zero value means that there is none.
 type PlannedSplit struct {
-	// Generation is the shard's before the split, and New the shard that it makes.
+	// Generation is the shard's generation before the split, and New is the shard to be created.
 	Generation uint32
 	New        ShardID
-	// Moving: a replica of the shard is being moved.
+	// Moving means that a replica of the shard is being moved.
 	Moving bool
 }
 
-// SplitRequest asks a node what it knows of splits and merges and, unless New is 0, whether its replica of Shard is ready for the split
-// that makes New.
+// SplitRequest fetches a node's claims. If New is not 0, it also checks whether the node's replica of Shard is ready to
+// split off New.
 type SplitRequest struct {
 	Shard ShardID `json:"shard,omitempty"`
 	New   ShardID `json:"new,omitempty"`
 }
 
-// SplitAnswer answers a SplitRequest.
+// SplitAnswer is the response to a SplitRequest.
 type SplitAnswer struct {
 	Claims []Claim `json:"claims,omitempty"`
 	Ready  bool    `json:"ready,omitempty"`
 }
 
-// AnswerSplit answers a SplitRequest. A replica is ready when it has copied all keys, compactions keep up, and the search index has
-// all of it, or both halves would be indexed from the beginning. It then flushes its state: the new shard is opened only after a
-// flush, and this one leaves little to that.
+// AnswerSplit handles a SplitRequest. A replica is ready once it has copied all keys, compaction is keeping up, and it
+// is fully indexed; without the last, both halves would be reindexed. A ready replica flushes its state to shorten the
+// flush that must precede opening the new shard.
 func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 	answer := SplitAnswer{Claims: t.Claims()}
 	s := t.Numbered(q.Shard)
@@ -61,8 +62,8 @@ func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 	return answer, r.State.Flush()
 }
 
-// AllReady returns nil if all servers that answer are ready for the split that makes a shard. The others apply it when they are
-// back, or get copies of both halves.
+// AllReady returns nil if all reachable servers are ready to split off the shard makes. The others apply the split when
+// they return, or receive snapshots of both halves.
 func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes ShardID) error {
 	for _, of := range servers {
 		server, err := placement.ParseServer(string(of.ID))
@@ -84,7 +85,7 @@ func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes Sha
 	return nil
 }
 
-// showSplit has the node's routes learn the replica's last split or merge, once that is visible.
+// showSplit adds the replica's last split or merge to the routes once it is visible.
 func (r Splitter) showSplit(visible uint64) {
 	b, t := r.State.Bounds(), r.Shard.table
 	if b.Generation == r.shownGeneration.Load() || b.Since == 0 || visible < b.Since || t == nil {
@@ -97,12 +98,12 @@ func (r Splitter) showSplit(visible uint64) {
 	if b.Took != 0 {
 		Merger(r).learn(b)
 	}
-	t.notify() // the routes may have known it: now the new shard's slots are free here
+	t.notify() // even if the routes had it, the new shard can only now be opened
 	r.Jobs.Wake()
 }
 
-// HoldEvents has the leader propose no mutation that makes an event until release is called, so that its outbox can come to
-// the end. Deliveries are not held: the outbox waits for them.
+// HoldEvents pauses mutations that emit events until release is called, so that the outbox can drain. Deliveries are
+// exempt, because the outbox waits for them.
 func (r Splitter) HoldEvents() (release func()) {
 	released := make(chan struct{})
 	r.eventsHeld.Store(&released)
@@ -118,8 +119,8 @@ func isHeld(c record.Command) bool {
 	return len(c.Mutation.Events) > 0 && !slices.ContainsFunc(c.Mutation.Writes, isMark)
 }
 
-// SeedLog begins the log of a shard whose state a split has made on this node, with the servers that the split names. The state
-// is made durable first.
+// SeedLog initialises the raft log of a shard created by a split, with the configuration that the split recorded. It
+// makes the state durable first.
 func SeedLog(store *storage.Store, state *storage.Shard) error {
 	named, err := state.FirstServers()
 	if err != nil {
@@ -136,18 +137,18 @@ func SeedLog(store *storage.Store, state *storage.Shard) error {
 	return consensus.Seed(store.Log(uint32(state.ID())), state.AppliedIndex(), servers, meta)
 }
 
-// Stand has a replica that a split has just made stand for election, as soon as a majority can vote: requests wait for a leader,
-// and without this for an election timeout.
+// Stand starts an election in a newly split shard as soon as a quorum has opened it. Otherwise requests would wait for
+// an election timeout.
 func (r Splitter) Stand() {
 	ctx, cancel := context.WithTimeout(r.Ctx, LeaderPatience)
 	defer cancel()
 	g := r.Group()
 	if r.Link.Load() == nil || !r.Votes() {
-		return // a node that stands alone leads at once
+		return // a standalone node leads immediately
 	}
 	voters, _ := g.Voters()
 	open := make(chan struct{}, len(voters))
-	for _, id := range voters { // each by itself: one may stand still
+	for _, id := range voters { // concurrently, in case one hangs
 		r.Host.Run(func() {
 			for string(id) != r.Server {
 				if _, err := r.Host.Peers.CurrentTerm(ctx, uint32(r.ID), string(id), ""); err == nil {
@@ -170,6 +171,6 @@ func (r Splitter) Stand() {
 		}
 	}
 	if g.Term() == 1 {
-		_ = g.Urge(ctx, r.Server) // otherwise the timeout does it
+		_ = g.Urge(ctx, r.Server) // the election timeout is the fallback
 	}
 }

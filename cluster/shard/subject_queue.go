@@ -10,17 +10,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// SubjectQueue lets one decision at a time through for each subject, in the
-// order of arrival, so that decisions on one person do not refuse each other.
-// Decisions on different subjects do not meet.
+// SubjectQueue serialises the transactions on each subject in arrival order, so that they do not conflict. Different
+// subjects are independent.
 //
-// It is bounded twice: by how many may wait for one subject and by how many may
-// be inside or waiting in all.
+// It limits both the waiters per subject and the total of running and waiting transactions.
 type SubjectQueue struct {
 	perSubject, total int
 
 	inside atomic.Int64
-	// stripes are chosen by a subject's slot, so that decisions on different people seldom share a lock.
+	// stripes is indexed by slot to reduce lock contention.
 	stripes [subjectStripes]subjectStripe
 }
 
@@ -29,14 +27,13 @@ const subjectStripes = 64
 type subjectStripe struct {
 	mu    sync.Mutex
 	lines map[record.Subject]*line
-	_     [48]byte // a cache line each
+	_     [48]byte // pad to a cache line
 }
 
-// line is the queue of one subject; waiting holds a channel for each that is not
-// first. It exists only while a decision is in it.
+// line is one subject's queue, with a channel for each waiter. It exists only while a transaction holds the subject.
 type line struct{ waiting []chan struct{} }
 
-// NewSubjectQueue returns a queue for so many waiting decisions of a subject, and of all together.
+// NewSubjectQueue returns a queue with the given limits.
 func NewSubjectQueue(perSubject, total int) *SubjectQueue {
 	return &SubjectQueue{perSubject: perSubject, total: total}
 }
@@ -48,7 +45,7 @@ func (q *SubjectQueue) lock(s record.Subject) *subjectStripe {
 	return stripe
 }
 
-// admit counts a caller in, unless the whole is full.
+// admit counts a caller against the total limit and reports whether it fits.
 func (q *SubjectQueue) admit() bool {
 	if q.inside.Add(1) <= int64(q.total) {
 		return true
@@ -57,8 +54,8 @@ func (q *SubjectQueue) admit() bool {
 	return false
 }
 
-// Enter returns when the caller is first in the subject's line; the caller must
-// then call leave. When the line or the whole is full it returns ErrOverloaded.
+// Enter blocks until the caller holds the subject. On success, the caller must call Leave. Enter returns ErrOverloaded
+// if either limit is reached.
 func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 	stripe := q.lock(s)
 	l := stripe.lines[s]
@@ -83,7 +80,7 @@ func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 	}
 }
 
-// enterFree is enter without waiting: it reports whether the subject's line was empty.
+// enterFree acquires the subject if that needs no waiting, and reports whether it did.
 func (q *SubjectQueue) enterFree(s record.Subject) bool {
 	stripe := q.lock(s)
 	defer stripe.mu.Unlock()
@@ -94,7 +91,7 @@ func (q *SubjectQueue) enterFree(s record.Subject) bool {
 	return true
 }
 
-// begin begins the subject's line with a caller; the stripe is locked.
+// begin creates the subject's queue, held by the caller. The stripe must be locked.
 func (stripe *subjectStripe) begin(s record.Subject) {
 	if stripe.lines == nil {
 		stripe.lines = map[record.Subject]*line{}
@@ -102,7 +99,7 @@ func (stripe *subjectStripe) begin(s record.Subject) {
 	stripe.lines[s] = &line{}
 }
 
-// Leave lets the next in the subject's line in.
+// Leave passes the subject to the next waiter.
 func (q *SubjectQueue) Leave(s record.Subject) {
 	stripe := q.lock(s)
 	defer stripe.mu.Unlock()
@@ -116,8 +113,7 @@ func (q *SubjectQueue) Leave(s record.Subject) {
 	l.waiting = l.waiting[1:]
 }
 
-// abandon takes a caller out of the line whose context ended. Its turn may have
-// come in the meantime: then it is passed on.
+// abandon removes a cancelled waiter. If the waiter has just been given the subject, it is passed on.
 func (q *SubjectQueue) abandon(s record.Subject, turn chan struct{}) {
 	stripe := q.lock(s)
 	l := stripe.lines[s]
@@ -131,7 +127,7 @@ func (q *SubjectQueue) abandon(s record.Subject, turn chan struct{}) {
 	q.Leave(s)
 }
 
-// Waiting is how many callers wait behind the first of a subject.
+// Waiting returns the number of callers waiting for a subject.
 func (q *SubjectQueue) Waiting(s record.Subject) int {
 	stripe := q.lock(s)
 	defer stripe.mu.Unlock()

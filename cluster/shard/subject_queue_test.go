@@ -13,8 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Many callers on few subjects, some of whom give up: nobody shares a subject's
-// turn, everybody who stays gets one, and nothing is left behind.
+// With many callers on few subjects and some cancellations, each subject is held exclusively, every remaining caller is
+// served, and no state leaks.
 func TestSubjectQueueLetsOneInAtATime(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestSubjectQueueLetsOneInAtATime(t *testing.T) {
 						t.Errorf("seed %d: %d callers inside", seed, inside[subject])
 					}
 					mu.Unlock()
-					time.Sleep(work) // the bubble's clock: this is how long the decision takes
+					time.Sleep(work) // the transaction's duration, in fake time
 					mu.Lock()
 					inside[subject]--
 					served++

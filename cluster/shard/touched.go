@@ -7,30 +7,30 @@ import (
 	"vertebra/storage/record"
 )
 
-// Touched tells of each slot which is the newest entry of the log here that touches it,
-// committed or not: whoever shows less of the shard may be showing an old record. Entries are
-// noted before they are stored, and so before a leader can count on them.
+// Touched tracks the newest local log entry, committed or not, that writes each slot. A leased read must wait until
+// that entry is visible. Entries are recorded before they are stored, and therefore before they are acknowledged to the
+// leader.
 type Touched struct {
 	low   record.Slot
 	slots []atomic.Uint64
-	// all is the newest entry that touches every slot, or may; last the newest of all.
+	// all is the newest entry that may write any slot, and Last is the newest entry overall.
 	all, Last atomic.Uint64
-	// follows: entries have come since the start.
+	// follows is set once an entry has been stored since startup.
 	follows atomic.Bool
 }
 
-// newTouched returns what nothing has touched.
+// newTouched returns an empty tracker for a slot range.
 func newTouched(slots SlotRange) *Touched {
 	return &Touched{low: slots.Low, slots: make([]atomic.Uint64, int(slots.High-slots.Low)+1)}
 }
 
-// Hooks have the log tell what happens to it.
+// Hooks returns the log callbacks that keep t current.
 func (t *Touched) Hooks() consensus.LogHooks {
 	return consensus.LogHooks{OnOpen: t.cover, OnStore: t.store, OnTruncate: t.truncate}
 }
 
-// Newest is the entry that a read of a slot has to see; for a slot that is none of the shard's, such as
-// wholeShard, it is that of a read of all.
+// Newest returns the index that a read of slot must wait for. A slot outside the range, such as wholeShard, stands for
+// all slots.
 func (t *Touched) Newest(slot record.Slot) uint64 {
 	if slot < t.low || int(slot-t.low) >= len(t.slots) {
 		return t.Last.Load()
@@ -38,8 +38,8 @@ func (t *Touched) Newest(slot record.Slot) uint64 {
 	return max(t.all.Load(), t.slots[slot-t.low].Load())
 }
 
-// cover notes that up to an entry nothing is known: the log was opened, or the state came from
-// another node.
+// cover assumes that the entries up to index write every slot. It is called after opening the log or installing a
+// snapshot.
 func (t *Touched) cover(index uint64) {
 	raise(&t.all, index)
 	raise(&t.Last, index)
@@ -52,7 +52,7 @@ func (t *Touched) store(index uint64, f consensus.Footprint) {
 	}
 	for _, slot := range f.Hashes {
 		if at := slot - uint64(t.low); slot < uint64(t.low) || at >= uint64(len(t.slots)) {
-			raise(&t.all, index) // earlier builds noted something else
+			raise(&t.all, index) // older releases logged other hashes
 		} else {
 			raise(&t.slots[at], index)
 		}
@@ -60,8 +60,8 @@ func (t *Touched) store(index uint64, f consensus.Footprint) {
 	raise(&t.Last, index)
 }
 
-// truncate forgets entries. What was the newest before them is not known; the log gets others in
-// their place, so that nobody waits for an index that never comes.
+// truncate forgets the entries from index from on, so that no read waits for an index that may never arrive. The
+// previous entry for each slot is unknown, so it assumes from-1.
 func (t *Touched) truncate(from uint64) {
 	lower(&t.all, from)
 	lower(&t.Last, from)
@@ -70,7 +70,7 @@ func (t *Touched) truncate(from uint64) {
 	}
 }
 
-// raise may run on two goroutines: the one that writes the log, and the one that restores a state.
+// raise sets at to the maximum of itself and index. The log writer and a snapshot install may call it concurrently.
 func raise(at *atomic.Uint64, index uint64) {
 	for have := at.Load(); have < index && !at.CompareAndSwap(have, index); {
 		have = at.Load()

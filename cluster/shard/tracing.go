@@ -17,35 +17,34 @@ import (
 	"vertebra/storage/record"
 )
 
-// The names of the spans that Config.Tracer is asked for.
+// Span names.
 const (
 	HopView    = "cluster/view"
 	hopSearch  = "cluster/search"
 	hopDecide  = "cluster/decide"
-	hopQueue   = "cluster/queue"   // waiting in the subject's line
-	hopTurn    = "cluster/turn"    // getting a place in the leader's line
-	HopPropose = "cluster/propose" // where the shard is led
-	hopProof   = "cluster/proof"   // that a leader led after the question
-	HopPeer    = "cluster/peer"    // a call to another node
-	HopAnswer  = "cluster/answer"  // the same call, where it is answered
+	hopQueue   = "cluster/queue"   // waiting in the local subject queue
+	hopTurn    = "cluster/turn"    // waiting in the leader's subject queue
+	HopPropose = "cluster/propose" // proposing on the leader
+	hopProof   = "cluster/proof"   // confirming leadership
+	HopPeer    = "cluster/peer"    // client side of an RPC
+	HopAnswer  = "cluster/answer"  // server side of an RPC
 
-	// SpanSnapshot is the pull of a shard's state from another node: no part of a request, so
-	// a trace of its own, and rare enough to be worth keeping always.
+	// SpanSnapshot covers a snapshot transfer. It is the root of its own trace, and is rare enough to be sampled
+	// always.
 	SpanSnapshot = "cluster/snapshot"
 )
 
-// Hop is the span of one thing that a request does in the cluster. The zero value is
-// none, and costs nothing. What a span says are shards, data centres, times and kinds of
-// errors: never a subject, and no text of an error.
+// Hop is the trace span for one step of a request. The zero value is a free no-op. Spans record shards, data centres,
+// durations and error kinds, but never subjects or error texts.
 type Hop struct{ span trace.Span }
 
-// hop begins a span if it is within one that is sampled. Nothing else begins a trace: what
-// a node does for itself, four times a second, would hide what clients asked for.
+// hop starts an internal span if ctx is sampled. It never starts a trace, because frequent background work would drown
+// out client requests.
 func (h *Host) hop(ctx context.Context, name string) (context.Context, Hop) {
 	return h.HopAs(ctx, name, trace.SpanKindInternal)
 }
 
-// HopAs begins a span of a kind for a step of a call.
+// HopAs starts a span of the given kind if ctx is sampled.
 func (h *Host) HopAs(ctx context.Context, name string, kind trace.SpanKind) (context.Context, Hop) {
 	if h.Tracer == nil || !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ctx, Hop{}
@@ -54,14 +53,14 @@ func (h *Host) HopAs(ctx context.Context, name string, kind trace.SpanKind) (con
 	return ctx, Hop{span}
 }
 
-// Hop begins a span of something that is done with the shard.
+// Hop starts a span labelled with the shard.
 func (s *Shard) Hop(ctx context.Context, name string) (context.Context, Hop) {
 	ctx, h := s.Host.hop(ctx, name)
 	h.shard(s.ID)
 	return ctx, h
 }
 
-// snapshotHop begins the trace of a pull.
+// snapshotHop starts the trace of a snapshot transfer.
 func snapshotHop(r *Replica) Hop {
 	if r.Host.Tracer == nil {
 		return Hop{}
@@ -81,21 +80,21 @@ func (h Hop) shard(id ShardID) {
 	}
 }
 
-// Call says what is asked, and where the node at the other end stands.
+// Call records the RPC's kind and the peer's data centre.
 func (h Hop) Call(kind byte, centre string) {
 	if h.On() {
 		h.span.SetAttributes(attribute.String("vertebra.call", CallName(kind)), attribute.String("vertebra.peer.data_centre", centre))
 	}
 }
 
-// at says which data centre somebody is asked in.
+// at records the peer's data centre.
 func (h Hop) at(centre string) {
 	if h.On() {
 		h.span.SetAttributes(attribute.String("vertebra.peer.data_centre", centre))
 	}
 }
 
-// Stages says what a proposal waited for.
+// Stages records the time that a proposal spent in each stage.
 func (h Hop) Stages(s *consensus.Stages) {
 	if !h.On() || s == nil {
 		return
@@ -105,7 +104,7 @@ func (h Hop) Stages(s *consensus.Stages) {
 		attribute.Float64("vertebra.quorum_ms", milliseconds(s.Quorum)), attribute.Float64("vertebra.apply_ms", milliseconds(s.Apply)))
 }
 
-// snapshot says what came.
+// snapshot records a snapshot's index and size.
 func (h Hop) snapshot(m storage.Manifest) {
 	if h.On() {
 		h.span.SetAttributes(attribute.Int64("vertebra.log_index", int64(m.Index)), attribute.Int64("vertebra.bytes", int64(m.Bytes())))
@@ -114,8 +113,7 @@ func (h Hop) snapshot(m storage.Manifest) {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// End ends the span. A rule's refusal, and what else is not of this package, is an answer
-// and no failure.
+// End ends the span. Only cluster errors mark it as failed; an error from a transaction function is a normal result.
 func (h Hop) End(err error) {
 	if !h.On() {
 		return
@@ -130,7 +128,7 @@ func (h Hop) End(err error) {
 	h.span.End()
 }
 
-// EndCall ends the span of a call by its answer, which begins with a verdict.
+// EndCall ends an RPC's span with err, or else with the response's status.
 func (h Hop) EndCall(answer []byte, err error) {
 	if h.On() && err == nil && len(answer) > 0 {
 		err = Verdict(answer[0]).err()
@@ -138,7 +136,7 @@ func (h Hop) EndCall(answer []byte, err error) {
 	h.End(err)
 }
 
-// failures are what a span may say of an error; the first that fits is said.
+// failures maps errors to the names recorded in spans. The first match wins.
 var failures = []struct {
 	err  error
 	name string
@@ -166,7 +164,7 @@ var failures = []struct {
 	{context.DeadlineExceeded, "timeout"},
 }
 
-// failureOf names an error; known is false for one that may say anything.
+// failureOf returns the name of an error, and whether it is listed in failures.
 func failureOf(err error) (name string, known bool) {
 	for _, f := range failures {
 		if errors.Is(err, f.err) {
@@ -176,7 +174,7 @@ func failureOf(err error) (name string, known bool) {
 	return "_OTHER", false
 }
 
-// CallName names a kind of call.
+// CallName returns the name of an RPC kind.
 func CallName(kind byte) string {
 	switch kind {
 	case CallProve:

@@ -11,16 +11,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// Turn is a place in the leader's line of one subject, for a decision that is taken on
-// another node. Without it nodes that decide on one person at once refuse each other by
-// their conditions, and the one that is farthest from the leader may never get through.
-// The zero value is no turn.
+// Turn is a remote transaction's hold on a subject in the leader's queue. Without turns, nodes that update the same
+// subject keep conflicting, and the one farthest from the leader can starve. The zero value means no turn.
 type Turn struct {
 	Server string
 	ID     uint64
 }
 
-// at is the turn's number for who leads now: 0 when it was taken elsewhere.
+// at returns the turn's ID if leader granted it, and 0 otherwise.
 func (t Turn) at(leader string) uint64 {
 	if t.Server != leader {
 		return 0
@@ -28,20 +26,18 @@ func (t Turn) at(leader string) uint64 {
 	return t.ID
 }
 
-// TurnTime is how long a leader waits for the node that has a turn: a read, a decision and a way
-// across the country fit in. After it the next in line is let in; the late decision is
-// still safe, by its conditions.
+// TurnTime is how long a leader reserves a turn. It allows for a read, the transaction and a round trip between data
+// centres. A transaction that outlives its turn is still protected by its preconditions.
 const TurnTime = 2 * time.Second
 
-// turns are those that a leader has given.
+// turns holds the turns that a leader has granted.
 type turns struct {
 	mu   sync.Mutex
 	last uint64
-	open map[uint64]chan struct{} // closed when it ends
+	open map[uint64]chan struct{} // each is closed when its turn ends
 }
 
-// BeginTurn waits in the subject's line and gives the turn a number. The asking node does without one
-// after TurnTime.
+// BeginTurn waits up to TurnTime in the subject's queue on behalf of a peer, and returns the turn's ID.
 func (s *Shard) BeginTurn(ctx context.Context, subject record.Subject) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
 	defer cancel()
@@ -72,7 +68,7 @@ func (s *Shard) BeginTurn(ctx context.Context, subject record.Subject) (uint64, 
 	return id, nil
 }
 
-// FinishTurn ends a turn; one that has ended, and 0, change nothing.
+// FinishTurn releases a turn. It ignores 0 and turns that have already ended.
 func (s *Shard) FinishTurn(id uint64) {
 	s.turns.mu.Lock()
 	defer s.turns.mu.Unlock()
@@ -82,24 +78,24 @@ func (s *Shard) FinishTurn(id uint64) {
 	}
 }
 
-// TakeTurn gets the decision into the leader's line. Where it cannot, the decision is
-// taken without: its conditions keep it right.
+// TakeTurn tries to get a turn from the leader. On failure the transaction proceeds without one, which its
+// preconditions make safe.
 func (d *Decision) TakeTurn(ctx context.Context) {
 	leader := d.Shard.Leader()
 	if leader == "" || leader == d.Shard.Host.Server || d.turn != (Turn{}) {
-		return // here this node's own line is the leader's
+		return // on the leader, the local queue is enough
 	}
 	ctx, hop := d.Shard.Hop(ctx, hopTurn)
-	defer hop.End(nil) // the call within says how it ended
-	// Bounded: where leadership changes, two nodes may come to wait in each other's line.
+	defer hop.End(nil) // the RPC's span records any error
+	// The timeout breaks a deadlock: after a leader change, two nodes can wait in each other's queues.
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
 	defer cancel()
-	s, given := d.Shard, make(chan Turn) // the decision may follow its subject to another shard before the answer comes
+	s, given := d.Shard, make(chan Turn) // d.Shard may change before the response arrives
 	asks := s.Host.Run(func() {
 		t := s.askTurn(trace.SpanFromContext(ctx), leader, d.Subject)
 		select {
 		case given <- t:
-		case <-ctx.Done(): // nobody waits for it any longer, and the line must not either
+		case <-ctx.Done(): // the caller has left, so unblock the queue
 			s.endTurn(t)
 		}
 	})
@@ -112,7 +108,7 @@ func (d *Decision) TakeTurn(ctx context.Context) {
 	}
 }
 
-// askTurn waits for a turn for longer than a leader does, so that none is given to nobody.
+// askTurn requests a turn. Its timeout exceeds the leader's, so that a granted turn is not leaked.
 func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject) Turn {
 	ctx, cancel := context.WithTimeout(trace.ContextWithSpan(s.Host.Ctx, within), 2*TurnTime)
 	defer cancel()
@@ -128,7 +124,7 @@ func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject
 	return Turn{leader, id}
 }
 
-// endTurn gives a turn back that no proposal has ended. Nobody waits for the answer.
+// endTurn asynchronously releases a turn that no proposal has released.
 func (s *Shard) endTurn(t Turn) {
 	if t == (Turn{}) {
 		return

@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Reading is what reads the state of a shard at one position: here, or on another node.
+// Reading reads a local or remote replica at a fixed position.
 type Reading interface {
 	Get(record.Key) (record.Record, bool, error)
 	ScanFrom(record.Subject, record.Table, string) iter.Seq2[record.Record, error]
@@ -19,23 +19,22 @@ type Reading interface {
 	Close()
 }
 
-// View is what one shard looks like at one position: every read of it sees the
-// same instant. Close it; until then versions it may need are kept. A View is
-// for one goroutine.
+// View is a consistent snapshot of one shard. It retains the versions that it needs, so it must be closed. It is not
+// safe for concurrent use.
 type View struct {
 	Reading Reading
 	Place   Place
 	age     time.Duration
-	// Of is where the view is, nil for one on another node; slot is what it was opened for.
+	// Of is the local replica, or nil for a remote view. slot is the slot for which the view was opened.
 	Of   *Replica
 	slot record.Slot
-	// shares: what is decided on the view may leave out a search record that stays as it is.
+	// shares allows mutations to refer to an unchanged search record instead of repeating it.
 	shares bool
-	// late: a read found that the state has gone from here, or what it was at the position.
+	// late is set when a read finds that the replica was dropped or the position collected.
 	late bool
 }
 
-// Get returns a record, false when there is none.
+// Get returns a record and whether it exists.
 func (v *View) Get(key record.Key) (record.Record, bool, error) {
 	r, found, err := v.Reading.Get(key)
 	if v.shares {
@@ -44,9 +43,8 @@ func (v *View) Get(key record.Key) (record.Record, bool, error) {
 	return r, found, v.failed(err)
 }
 
-// failed is an error of a read. The state is opened with the first read that needs it
-// ([storage.Shard.PointView]), and in the moment before that a replica may leave the node or
-// become another's copy: whoever asks again reads what is there then.
+// failed translates a read error. The state is opened lazily ([storage.Shard.PointView]), so the replica can be dropped
+// or replaced before the first read. That is reported as a retryable error.
 func (v *View) failed(err error) error {
 	if errors.Is(err, storage.ErrDropped) || errors.Is(err, storage.ErrCollected) {
 		v.late = true
@@ -60,7 +58,7 @@ func (v *View) Scan(subject record.Subject, table record.Table) iter.Seq2[record
 	return v.ScanFrom(subject, table, "")
 }
 
-// ScanFrom is Scan that begins at the first record whose Rest is at or behind from.
+// ScanFrom is like Scan but starts at the first record whose Rest is at or after from.
 func (v *View) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		for found, err := range v.Reading.ScanFrom(subject, table, from) {
@@ -71,10 +69,11 @@ func (v *View) ScanFrom(subject record.Subject, table record.Table, from string)
 	}
 }
 
-// ControlRecords returns all records of a table of the control group, on a view of that group. Every node has a replica of it.
+// ControlRecords returns all records in a table of the control group. v must be a view of that group, which every node
+// replicates.
 func (v *View) ControlRecords(table record.Table) (all []record.Record, err error) {
 	state := v.State()
-	if state == nil { // the node is still being given its replica
+	if state == nil { // the local replica is not serving yet
 		return nil, Retry(ErrUnavailable, time.Second)
 	}
 	for found, err := range state.Records(table, record.ControlSlot, record.ControlSlot) {
@@ -86,13 +85,13 @@ func (v *View) ControlRecords(table record.Table) (all []record.Record, err erro
 	return all, nil
 }
 
-// History yields the versions of a record that are kept, the newest first.
+// History yields the retained versions of a record, newest first.
 func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		last := uint64(0)
 		for found, err := range v.Reading.History(key) {
 			if err == nil && found.Version == last && last != 0 {
-				continue // it was reindexed, and what it replaced is not collected yet
+				continue // a duplicate left by reindexing, not yet collected
 			}
 			last = found.Version
 			if !yield(found, v.failed(err)) {
@@ -102,47 +101,44 @@ func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 	}
 }
 
-// Covers reports whether the view is as fresh for another subject of its shard as for the one that
-// it was opened for, and has it at hand. A caller who asked for both before it was opened can read
-// both.
+// Covers reports whether v is local and as fresh for subject as for the subject that it was opened for. If so, it can
+// also serve a read of subject that was requested before v was opened.
 func (v *View) Covers(subject record.Subject) bool {
 	slot := subject.Slot()
 	switch {
 	case v.Of == nil || !v.Holds(subject):
 		return false
-	case slot == v.slot || v.Of.Lease.Held.Load() == nil: // without a lease the whole shard was proved
+	case slot == v.slot || v.Of.Lease.Held.Load() == nil: // without a lease, the barrier covered the whole shard
 		return true
 	}
 	return v.Of.Lease.Touched.Newest(slot) <= v.Place.Index
 }
 
-// Holds reports whether a view of a replica here has a subject's slot; true for one on another node, which has said so.
+// Holds reports whether the view owns the subject's slot. It returns true for a remote view, where the remote node
+// checks.
 func (v *View) Holds(subject record.Subject) bool {
 	state := v.State()
 	return state == nil || !hasMoved(state.Bounds(), subject.Slot())
 }
 
-// hasMoved reports whether a replica does not answer for a slot, although some routes lead there: a split has taken the slot, the
-// shard is frozen, or a merge that brings the slot is not applied here yet.
+// hasMoved reports whether a replica cannot serve a slot, because a split removed it, the shard is frozen, or the merge
+// that adds it is not yet applied.
 func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.Into != 0 || !b.Owns(slot) }
 
-// Close lets go of what the view keeps.
+// Close releases the view.
 func (v *View) Close() { v.Reading.Close() }
 
-// Position is where in the log the view stands: what a client gives back to
-// read at least this.
+// Position returns the view's position, which a client can pass back to read data at least as recent.
 func (v *View) Position() Position { return Position{}.With(v.Place) }
 
-// AgeUnknown is the age of a view of which nothing is known but its position.
+// AgeUnknown is the age of a view whose staleness has no known bound.
 const AgeUnknown time.Duration = -1
 
-// Age is how old the view may be at most, counted from when this node asked for
-// what the view shows; 0 for a linearizable one, AgeUnknown for one that was asked
-// for by position alone.
+// Age returns an upper bound on the view's staleness. It is 0 for a linearizable view and AgeUnknown for a Positioned
+// one.
 func (v *View) Age() time.Duration { return v.age }
 
-// View returns the shard as fresh as is asked for. A request is one whose outcome will
-// be asked for.
+// View opens a view that satisfies f. If request is not nil, a remote view prefetches its stored outcome.
 func (s *Shard) View(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
 	ctx, hop := s.Hop(ctx, HopView)
 	v, err := s.open(ctx, subject, f, request)
@@ -168,7 +164,7 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 	return v, err
 }
 
-// viewAs opens the state here when a slot of it is as fresh as is asked for.
+// viewAs opens a local view once slot satisfies f.
 func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*View, error) {
 	if r.State.Bounds().Into != 0 {
 		return nil, ErrMoved
@@ -189,11 +185,10 @@ func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*V
 	return v, nil
 }
 
-// await returns when what is visible here of a slot, or of the whole shard, is as fresh as is
-// asked for, with how old it may be.
+// await blocks until slot, which may be wholeShard, satisfies f locally. It returns the staleness bound.
 func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age time.Duration, err error) {
 	if at := f.Position.Of(r.ID); at.Index > 0 {
-		// A place beyond what the leader shows was not handed out by this shard: waiting for it would hang.
+		// A position beyond the leader's visible index was not issued by this shard, and waiting for it could hang.
 		if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
 			if err := r.Prove(ctx); err != nil {
 				return 0, err
@@ -218,7 +213,7 @@ func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age
 	return 0, r.Prove(ctx)
 }
 
-// isFresh reports whether await would ask nobody.
+// isFresh reports whether await can satisfy f without contacting another node.
 func (r *Replica) isFresh(f Freshness) bool {
 	if g := r.Group(); g != nil && g.IsAlone() && g.Established() {
 		return true
@@ -233,8 +228,7 @@ func (r *Replica) isFresh(f Freshness) bool {
 	return f.Level == Positioned || f.Level == Bounded && known && age <= f.MaxAge
 }
 
-// Age is how old what is visible here may be, and whether that is known: a replica
-// that has not yet reached the answer to any question of its own knows nothing.
+// Age returns an upper bound on the replica's staleness. It is unknown until the first successful poll.
 func (r *Replica) Age() (age time.Duration, known bool) {
 	at := r.freshAt.Load()
 	if at == nil {
@@ -248,9 +242,8 @@ func (r *Replica) StateView(ctx context.Context) (*storage.View, Place, error) {
 	return r.visibly(ctx, r.State.View)
 }
 
-// visibly opens the state at the visible index. What is visible can be below the
-// collection floor for the moment between the two being raised: a collection or a
-// wipe that is applied and not yet visible. Then the view waits for it, as it does for a split or a merge.
+// visibly opens the state at the visible index. If a collection, wipe, split or merge has been applied but is not yet
+// visible, that index may be unreadable, so it waits for the index to advance.
 func (r *Replica) visibly(ctx context.Context, open func(at uint64) (*storage.View, error)) (*storage.View, Place, error) {
 	for {
 		at := r.Visible.Load()
@@ -283,7 +276,7 @@ func (r *Replica) visibly(ctx context.Context, open func(at uint64) (*storage.Vi
 	}
 }
 
-// View is StateView for requests: most read a record or two.
+// View is like StateView but optimised for reading a few records.
 func (r *Replica) View(ctx context.Context) (*View, error) {
 	v, place, err := r.visibly(ctx, r.State.PointView)
 	if err != nil {
@@ -295,7 +288,7 @@ func (r *Replica) View(ctx context.Context) (*View, error) {
 	return &View{Reading: v, Place: place, Of: r}, nil
 }
 
-// State is the state that the view is of, nil where that is on another node.
+// State returns the underlying storage view, or nil for a remote view.
 func (v *View) State() *storage.View {
 	state, _ := v.Reading.(*storage.View)
 	return state

@@ -7,12 +7,11 @@ import (
 	"sync/atomic"
 )
 
-// visibleIndex is V of one shard on one node: what may be seen is everything at
-// or below it and nothing above. It only rises. Reading it is one atomic load;
-// waiting for it costs a channel only when there is something to wait for.
+// visibleIndex is the highest log index that readers of a replica may see. It never decreases. Reading it is one atomic
+// load, and waiting allocates only if it has to block.
 type visibleIndex struct {
 	value atomic.Uint64
-	// over is closed when the replica is: nothing becomes visible any more. May be nil.
+	// over, if set, is closed when the replica closes.
 	over <-chan struct{}
 
 	mu      sync.Mutex
@@ -26,8 +25,7 @@ type visibleWaiter struct {
 
 func (v *visibleIndex) Load() uint64 { return v.value.Load() }
 
-// raise makes everything up to index visible and wakes who waited for it. A value
-// that is no higher than the present one changes nothing and returns false.
+// raise advances the index and wakes the waiters that it satisfies. It reports whether the index changed.
 func (v *visibleIndex) raise(index uint64) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -48,10 +46,10 @@ func (v *visibleIndex) raise(index uint64) bool {
 	return true
 }
 
-// errOver: the replica was closed.
+// errOver means that the replica was closed.
 var errOver = errors.New("cluster: replica closed")
 
-// Wait returns when index is visible, or with the context's error, or errOver.
+// Wait blocks until index is visible. It fails with the context's error or errOver.
 func (v *visibleIndex) Wait(ctx context.Context, index uint64) error {
 	if v.value.Load() >= index {
 		return nil

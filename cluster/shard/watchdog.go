@@ -5,48 +5,50 @@ import (
 	"time"
 )
 
-// Cause is why a node does not lead for now; "" is none.
+// Cause is the reason why a node is temporarily barred from leading. It is empty if the node may lead.
 type Cause string
 
 const (
-	// SlowAppend: synced appends to the raft log take long; stalledAppend: one has not
-	// ended. The disk is the node's, so what one group sees counts for all.
+	// SlowAppend means that synced log appends are slow. All groups share the disk, so their samples are pooled.
 	SlowAppend Cause = "append"
-	// stalledAppend: an append has not ended.
+	// stalledAppend means that an append is hanging.
 	stalledAppend Cause = "append_stalled"
-	// slowApply and stalledApply: the same of applying to the state.
+	// slowApply means that applying entries is slow.
 	slowApply Cause = "apply"
-	// stalledApply: applying has not ended.
+	// stalledApply means that an apply is hanging.
 	stalledApply Cause = "apply_stalled"
-	// stalledLoop: raft's main loop waits for something else.
+	// stalledLoop means that raft's main loop is blocked for another reason.
 	stalledLoop Cause = "loop_stalled"
-	// FullDisk: there is too little room.
+	// FullDisk means that disk space is low.
 	FullDisk Cause = "disk_full"
-	// ClockBehind: what comes due would be late.
+	// ClockBehind means that the clock is behind, so timers would fire late.
 	ClockBehind Cause = "clock"
 )
 
-// PaceRules say what is slow.
+// Causes returns every cause.
+func Causes() []Cause {
+	return []Cause{SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind}
+}
+
+// PaceRules holds the thresholds at which a node counts as slow.
 type PaceRules struct {
-	// Append and apply are what three in four of the recent ones must not exceed. A batch
-	// that is applied can be 64 entries of 256 mutations each, an append is one sync.
+	// Append and Apply limit the 75th percentile of recent latencies. An append is one sync, whereas an apply can cover
+	// 64 entries of 256 mutations each.
 	Append, Apply time.Duration
-	// Stalled is how long one may take. The leader goes on sending heartbeats meanwhile, so
-	// nobody else would elect another.
+	// Stalled limits a single operation. A stalled leader still sends heartbeats, so raft alone would not replace it.
 	Stalled time.Duration
-	// Window is what counts as recent, and samples how many of it there must be.
+	// Window is the maximum age of a sample, and Samples is the minimum number needed.
 	Window  time.Duration
 	Samples int
-	// Quarantine is how long a node leads nothing after it was slow. Each further time
-	// within forgotten of the last doubles it, up to QuarantineMost: a disk that is slow
-	// every minute must not have its shards change hands every minute.
+	// Quarantine is how long a slow node is barred from leading. Each relapse within Forgotten doubles it, up to
+	// QuarantineMost, so that an intermittently slow disk does not make leadership flap.
 	Quarantine, QuarantineMost, Forgotten time.Duration
 }
 
-// Silence is for how long a main loop may stand: longer than an append, which it waits for.
+// Silence returns how long raft's main loop may block. It exceeds Stalled because the loop waits for appends.
 func (r PaceRules) Silence() time.Duration { return 2 * r.Stalled }
 
-// WithDefaults fills in what is not set.
+// WithDefaults returns the default thresholds if r.Append is zero, and r otherwise.
 func (r PaceRules) WithDefaults() PaceRules {
 	if r.Append == 0 {
 		r = PaceRules{
@@ -58,7 +60,7 @@ func (r PaceRules) WithDefaults() PaceRules {
 	return r
 }
 
-// Latencies are the most recent of their kind.
+// Latencies is a ring buffer of recent latency samples.
 type Latencies struct {
 	ring [32]struct {
 		at   time.Time
@@ -67,15 +69,15 @@ type Latencies struct {
 	next int
 }
 
-// Note adds how long something took.
+// Note adds a sample.
 func (l *Latencies) Note(at time.Time, took time.Duration) {
 	l.ring[l.next%len(l.ring)].at = at
 	l.ring[l.next%len(l.ring)].took = took
 	l.next++
 }
 
-// high is what a quarter of those since a time exceeded or reached, and how many there
-// are. A higher part would let a single hiccup, which delays all that wait for it, count.
+// high returns the 75th percentile and the number of the samples since a time. A higher percentile would react to a
+// single hiccup, which delays every operation queued behind it.
 func (l *Latencies) high(since time.Time) (took time.Duration, count int) {
 	var recent []time.Duration
 	for _, sample := range l.ring[:min(l.next, len(l.ring))] {
@@ -95,7 +97,7 @@ type Pacer struct {
 	Rules           PaceRules
 	Appends, Apply  Latencies
 	Quarantined     Cause
-	Until           time.Time     // quarantined at least as long
+	Until           time.Time     // earliest end of the quarantine
 	Length          time.Duration // of the last quarantine
 	ended           time.Time
 	AppendStalledBy time.Duration
@@ -103,13 +105,12 @@ type Pacer struct {
 	LoopStalledBy   time.Duration
 }
 
-// Stall says for how long the oldest append and apply that have not ended are under way, and the longest silence of a
-// main loop.
+// Stall records the ages of the oldest unfinished append, apply and raft loop probe.
 func (p *Pacer) Stall(appending, applying, silent time.Duration) {
 	p.AppendStalledBy, p.ApplyStalledBy, p.LoopStalledBy = appending, applying, silent
 }
 
-// Look returns why the node must not lead now, and whether it has just become so.
+// Look returns the reason why the node must not lead, if any, and whether the quarantine has just begun.
 func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
 	if p.Quarantined == "" {
 		if why = p.exceeded(now, 1); why == "" {
@@ -123,8 +124,7 @@ func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
 		p.Quarantined, p.Until = why, now.Add(p.Length)
 		return why, true
 	}
-	// Half of what is slow ends it: a disk that is about as slow as that must not have the
-	// node come and go.
+	// Recovery requires half the threshold latency, so that a borderline disk does not flap.
 	if now.Before(p.Until) || p.exceeded(now, 2) != "" {
 		return p.Quarantined, false
 	}
@@ -132,7 +132,7 @@ func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
 	return "", false
 }
 
-// exceeded returns what takes longer than the part of the rules' limit.
+// exceeded returns the cause if an operation is stalled or a latency has reached its threshold divided by part.
 func (p *Pacer) exceeded(now time.Time, part time.Duration) Cause {
 	since := now.Add(-p.Rules.Window)
 	switch {
@@ -152,23 +152,22 @@ func (p *Pacer) exceeded(now time.Time, part time.Duration) Cause {
 	return ""
 }
 
-// RoomRules say how much of a disk is left free.
+// RoomRules holds the thresholds for free disk space.
 type RoomRules struct {
-	// Floor is how much room there must be for the node to take writes; 0: a fiftieth of
-	// the disk, and a GiB at least, or a tenth of a disk too small for that.
+	// Floor is the free space required to accept writes. The default is 2% of the disk but at least 1 GiB, or 10% of a
+	// disk smaller than 10 GiB.
 	Floor uint64
 }
 
 const (
 	leastFloor = 1 << 30
-	// smallDisk is one of which leastFloor would be a large part.
+	// smallDisk is the size below which leastFloor would reserve too much.
 	smallDisk = 10 * leastFloor
 )
 
-// Levels are the room below which a node takes no writes, below which it does not
-// follow either, and above which it takes writes again. What lies between the first two
-// is for followers, which must go on while others lead, and for compactions; what lies
-// under the second for terms, votes and the notes of replicas, which are small.
+// Levels returns the free space below which a node stops accepting writes, below which it also stops appending as a
+// follower, and at which it accepts writes again. The space between the first two is for followers and compactions. The
+// remainder is for terms, votes and replica metadata.
 func (r RoomRules) Levels(total uint64) (leading, following, again uint64) {
 	leading = r.Floor
 	if leading == 0 {
@@ -180,13 +179,13 @@ func (r RoomRules) Levels(total uint64) (leading, following, again uint64) {
 	return leading, leading / 4, leading + leading/4
 }
 
-// RoomState is what a node may do with the room that it has.
+// RoomState describes the restrictions caused by low disk space.
 type RoomState struct {
-	// ReadOnly: it takes no writes and leads nothing; full: it does not append either.
+	// A ReadOnly node accepts no writes and leads no shards. A Full node also stops appending to its logs.
 	ReadOnly, Full bool
 }
 
-// Next is the state with so much room.
+// Next returns the state that follows was, given the available space.
 func (r RoomRules) Next(was RoomState, available, total uint64) RoomState {
 	leading, following, again := r.Levels(total)
 	now := was

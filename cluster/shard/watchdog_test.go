@@ -17,7 +17,7 @@ func newWatched() *watched {
 	return w
 }
 
-// appends are so many, one each 20 ms.
+// append records count appends, 20 ms apart.
 func (w *watched) append(count int, took time.Duration) {
 	for range count {
 		w.now = w.now.Add(20 * time.Millisecond)
@@ -59,7 +59,7 @@ func TestPacerWantsSamples(t *testing.T) {
 	w.expect(t, "long ago", "", false)
 }
 
-// What is slow by half keeps a quarantine up and does not begin one.
+// Half the threshold latency prolongs a quarantine but does not start one.
 func TestPacerHysteresis(t *testing.T) {
 	w := newWatched()
 	w.append(40, w.Rules.Append/2)
@@ -82,7 +82,7 @@ func TestPacerStalls(t *testing.T) {
 		{time.Second, 0, 0, stalledAppend},
 		{0, 2 * time.Second, 0, stalledApply},
 		{0, 0, 2 * time.Second, stalledLoop},
-		{2 * time.Second, 0, 2 * time.Second, stalledAppend}, // which the loop waits for
+		{2 * time.Second, 0, 2 * time.Second, stalledAppend}, // the loop is blocked by the append
 	} {
 		w := newWatched()
 		w.Stall(c.appending, c.applying, c.silent)
@@ -95,8 +95,7 @@ func TestPacerStalls(t *testing.T) {
 	w.expect(t, "apply", slowApply, true)
 }
 
-// Leadership does not flap: each quarantine is twice as long, up to a bound, until the
-// node has been well for long.
+// Each quarantine doubles, up to a limit, until the node has been healthy for a long time.
 func TestQuarantineGrows(t *testing.T) {
 	w := newWatched()
 	for i, want := range []time.Duration{30, 60, 120, 240, 480, 600, 600} {
