@@ -101,7 +101,7 @@ func New(c Config) (*Edge, error) {
 	e.Deliverer = newDeliverer(e)
 	webhooks := e.Deliverer.Begin()
 	e.accesses = &archive.Archive{Cluster: e.cluster}
-	e.Indexer = &archive.Indexer{Cluster: c.Cluster, Log: c.Log, CoreWait: edge.CoreWait()}
+	e.Indexer = &archive.Indexer{Cluster: c.Cluster, Log: c.Log}
 	e.services = services(e)
 	offer := edge.Offer{Services: e.services, Rules: map[string]access.Table{"access": accessRules()}, Named: func(ctx context.Context, application string) (string, error) {
 		client, _, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, application, cluster.Freshness{Level: cluster.Positioned})

@@ -330,7 +330,7 @@ func TestABackupGoesOn(t *testing.T) {
 // A backup that is cancelled leaves nothing that keeps the archive from being swept.
 func TestABackupIsCancelled(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n, job := aloneWithPeople(t, 1, func(c *Config) { c.CopyBytesPerSecond = 1 << 10 }), backup.Job{Archive: t.TempDir()}
+		n, job := aloneWithPeople(t, 1, func(c *Config) { c.CopyBytesPerSecond = 32 }), backup.Job{Archive: t.TempDir()}
 		decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // the throttle lets this take hours
 			return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: "large", Table: pictures}, Version: 1, Body: noise(1, 512<<10)}}}, nil
 		})

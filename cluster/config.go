@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/control"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -54,17 +57,20 @@ type Config struct {
 	knows int
 	// Queries makes the searches that other nodes send, by index.Query.Name.
 	Queries map[string]index.QueryMaker
-	// CopyBytesPerSecond bounds what the node does for copies of shards: what it reads and
-	// sends of those that others are given, what it applies of the log of those that it is
-	// given, and what it indexes of them. On a busy machine it does a 32nd of that. 0
-	// means 32 MiB, negative no bound.
+	// CopyBytesPerSecond limits the bytes that the node processes for snapshot transfers, backups, splits, backfills and
+	// scrubbing together. 0 means 32 MiB, and a negative value means no limit.
 	CopyBytesPerSecond int64
 	// Profiles says which tables are searched, and by what.
 	Profiles map[record.Table]*index.Profile
 	// Recalled says how what people were given is found.
 	Recalled shard.Recalled
-	// BulkShare is the part of the cores that indexing and extracts may take together; 0 means a quarter.
+	// BulkShare is the part of the cores that background work gets while requests arrive; 0 means a quarter.
 	BulkShare float64
+	// Cores is the number of cores that the node can use; 0 means GOMAXPROCS.
+	Cores int
+	// If set, CoreWait returns how long goroutines have waited for a core since its last call. The watchdog uses it to
+	// tell busy cores from a slow disk.
+	CoreWait func() time.Duration
 	// Documents makes the search record of a stored record again, for tables whose profile says that it
 	// is made otherwise than by earlier builds (index.Profile.Made). Without one it stays.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
@@ -92,6 +98,8 @@ type Config struct {
 	// CacheBytes is what the store keeps in memory of its blocks and, in an eighth of it, of
 	// records that are read often; 0 means 1 GiB.
 	CacheBytes int64
+	// MemTableBytes is the size of one memtable of the state; 0 means 64 MiB.
+	MemTableBytes int64
 	// DiskFloorBytes is the room on the disk below which the node takes no writes; 0 means a
 	// fiftieth of the disk, and a GiB at least.
 	DiskFloorBytes uint64
@@ -110,6 +118,8 @@ type Config struct {
 	Notices func() []placement.Problem
 	// Network is how the node reaches the others; nil: it stands alone.
 	Network *control.Network
+	// If set, OnFaultPoint is called between the steps of splits, merges and backups. The simulator injects faults there.
+	OnFaultPoint faultpoint.Hook
 
 	shardsAsked int // 0: whatever the folder has
 
@@ -148,11 +158,12 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("cluster: %d shards: want 1 to %d", c.Shards, maxShards)
 	}
 	if c.BulkShare == 0 {
-		c.BulkShare = shard.DefaultShare
+		c.BulkShare = background.DefaultShare
 	}
 	if !(c.BulkShare > 0 && c.BulkShare <= 1) {
 		return c, fmt.Errorf("cluster: a share of %v: want more than 0 and at most 1", c.BulkShare)
 	}
+	c.Cores = cmp.Or(c.Cores, runtime.GOMAXPROCS(0))
 	if c.Clock == nil {
 		c.Clock = shard.SystemClock{}
 	}

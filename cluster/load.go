@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"math"
-	"runtime"
 	"time"
 
 	"vertebra/cluster/membership"
@@ -45,7 +44,7 @@ func (c counters) load(before counters, cores int) membership.Load {
 // differs reports whether others should hear of a load: of what a node may do at once,
 // of the rest when it is a fifth more or less and that is not next to nothing.
 func differs(now, told membership.Load) bool {
-	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow ||
+	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow || now.Serving != told.Serving ||
 		now.ClockAhead != told.ClockAhead || now.ClockBehind != told.ClockBehind {
 		return true
 	}
@@ -73,6 +72,3 @@ func (t *loadTeller) due(now time.Time, load membership.Load) bool {
 	t.told, t.at = load, now
 	return true
 }
-
-// cores is what the process may use.
-func cores() int { return runtime.GOMAXPROCS(0) }

@@ -5,13 +5,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
 
 // nodeMetrics are a node's figures. Gauges are read when they are asked for; what
 // happens between two readings is observed as it happens.
 type nodeMetrics struct {
-	node *Node
+	node       *Node
+	background *backgroundMetrics
 
 	visible, applied *prometheus.Desc
 	queuedPayloads   *prometheus.Desc
@@ -19,6 +21,7 @@ type nodeMetrics struct {
 	diskBytes        *prometheus.Desc
 	written          *prometheus.Desc
 	readAmp          *prometheus.Desc
+	peersRejected    *prometheus.Desc
 	peersRefused     *prometheus.Desc
 	indexQueue       *prometheus.Desc
 	indexLag         *prometheus.Desc
@@ -41,8 +44,8 @@ func newNodeMetrics(n *Node) *nodeMetrics {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(name, help, labels, nil)
 	}
-	return &nodeMetrics{
-		node: n,
+	m := &nodeMetrics{
+		node: n, background: newBackgroundMetrics(n),
 		handOvers: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_cluster_watchdog_handovers_total", Help: "Leaderships handed over because this node is slow, stuck or full, or its clock is behind.",
 		}, []string{"cause"}),
@@ -62,7 +65,8 @@ func newNodeMetrics(n *Node) *nodeMetrics {
 		diskBytes:      desc("vertebra_storage_disk_bytes", "Size of a store on disk.", "store"),
 		written:        desc("vertebra_storage_written_bytes", "Bytes written to disk since the start, compactions included.", "store"),
 		readAmp:        desc("vertebra_storage_read_amplification_runs", "Sorted runs that a read may have to look at.", "store"),
-		peersRefused:   desc("vertebra_transport_refused_connections", "Connections between nodes that failed or were cut since the start, by why: no certificate that is believed, another node than was meant, or a certificate that is believed no longer.", "reason"),
+		peersRefused:   desc("vertebra_transport_refused_connections", "Deprecated: use vertebra_transport_rejected_connections_total.", "reason"),
+		peersRejected:  desc("vertebra_transport_rejected_connections_total", "Peer connections that were rejected or closed, by reason: a failed handshake, an unexpected node, or a certificate that is no longer trusted.", "reason"),
 		indexQueue:     desc("vertebra_index_queue_documents", "Documents that bleve does not have yet."),
 		indexLag:       desc("vertebra_index_lag_seconds", "Age of the oldest document that bleve does not have yet."),
 		indexDocuments: desc("vertebra_index_live_documents", "Documents in bleve."),
@@ -71,6 +75,10 @@ func newNodeMetrics(n *Node) *nodeMetrics {
 		indexRefused:   desc("vertebra_index_refused_writes", "Always 0: no write waits for the search index."),
 		indexRemaining: desc("vertebra_index_remaining_seconds", "Estimate of how long the search index needs until it has all that is visible; 0 while it keeps up."),
 	}
+	for _, cause := range shard.Causes() {
+		m.handOvers.WithLabelValues(string(cause)) // increase() misses the first event of a series that starts at 1
+	}
+	return m
 }
 
 // Collector gives the node's metrics to a registry. A person is never a label.
@@ -83,7 +91,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp,
-		m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
+		m.peersRejected, m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
 		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases,
 		m.sealedFiles, m.sealedNewest,
 	} {
@@ -92,7 +100,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (m *nodeMetrics) collectors() []prometheus.Collector {
-	return append(append(m.node.Counts.Collectors(), m.node.All.Collector(), m.handOvers, m.node.Backups), m.node.folder.Collectors()...)
+	return append(append(m.node.Counts.Collectors(), m.node.All.Collector(), m.handOvers, m.background, m.node.Backups), m.node.folder.Collectors()...)
 }
 
 // Collect implements prometheus.Collector.
@@ -132,9 +140,12 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	}
 	if t := m.node.Connections.Transport; t != nil {
 		peers := t.Metrics()
-		gauge(m.peersRefused, float64(peers.HandshakeFailures), "handshake")
-		gauge(m.peersRefused, float64(peers.WrongPeers), "wrong_peer")
-		gauge(m.peersRefused, float64(peers.Distrusted), "distrusted")
+		for reason, count := range map[string]int64{
+			"handshake": peers.HandshakeFailures, "wrong_peer": peers.WrongPeers, "distrusted": peers.Distrusted,
+		} {
+			gauge(m.peersRefused, float64(count), reason)
+			to <- prometheus.MustNewConstMetric(m.peersRejected, prometheus.CounterValue, float64(count), reason)
+		}
 	}
 	indexed := m.node.Index.Metrics()
 	gauge(m.indexQueue, float64(indexed.Lag.Queued))

@@ -30,8 +30,3 @@ func (n *Node) Moment(ctx context.Context) (m record.Moment, err error) {
 	}
 	return m, errors.Join(shard.Retry(ErrUnavailable, time.Second), err)
 }
-
-// Rest counts work that gives way to clinical work, and rests for as long as the node's share of the cores calls for.
-func (n *Node) Rest(ctx context.Context, worked time.Duration) error {
-	return n.Share.Rest(ctx, worked)
-}

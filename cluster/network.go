@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
 	"vertebra/consensus"
@@ -111,14 +112,16 @@ func (h *holder) newSnapshotSource() *transfer.Source {
 			}
 			return nil, transfer.ErrNoShard
 		},
-		Pace:           func(ctx context.Context, bytes int) error { return h.Throttle.Take(ctx, bytes, shard.Unhurried) },
+		Pace: func(ctx context.Context, bytes int) error {
+			return h.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
+		},
 		BytesPerSecond: max(h.copyBytesPerSecond, 0), Clock: h.Clock.Base, Logger: h.Log,
 	})
 }
 
 // SetCopyRate changes Config.CopyBytesPerSecond of a node that has a bound, also for copies that are under way.
 func (h *holder) SetCopyRate(bytesPerSecond int64) {
-	h.Throttle.SetMost(bytesPerSecond)
+	h.Scheduler.SetCopyRate(bytesPerSecond)
 	h.snapshots.SetRate(bytesPerSecond)
 }
 

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"sync"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/control"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/folder"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
@@ -96,10 +98,11 @@ func (n *Node) beginHost() {
 	h.DataCentre, h.Started, h.Profiles, h.Queries, h.Log, h.Tracer = c.DataCentre, c.Clock.Now(), c.Profiles, c.Queries, c.Logger, c.Tracer
 	h.Clock.Base = c.Clock
 	h.Disk = &n.watch
-	h.Throttle = shard.NewThrottle(c.CopyBytesPerSecond, c.Clock)
+	h.Scheduler = background.New(c.Cores)
+	h.Scheduler.SetShare(c.BulkShare)
+	h.Scheduler.SetCopyRate(c.CopyBytesPerSecond)
 	h.Recalled = c.Recalled
 	h.Indexer.Begin(h)
-	h.Share.Set(c.BulkShare, c.Clock)
 	h.Counts = shard.NewCounts()
 	h.Rounds.Host, h.Hedge.Host = h, h
 	h.Rounds.Visible = n.visibleOf
@@ -108,11 +111,12 @@ func (n *Node) beginHost() {
 		h.ReadLeases.Begun.Store(c.ReadLeases)
 	}
 	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
-	h.Ctx, h.Stop = context.WithCancel(context.Background())
+	h.Ctx, h.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
 	n.All = jobs.New(&n.Table, h, c.jobs())
 	n.folder = folder.New(h, folder.Config{
 		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Beside: c.Beside, Keys: c.Keys, EncryptExisting: c.EncryptExisting,
-		CacheBytes: c.CacheBytes, Alone: c.Network == nil, UnsafeSkipLogSync: c.unsafeSkipLogSync,
+		CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
+		Alone: c.Network == nil, UnsafeSkipLogSync: c.unsafeSkipLogSync,
 		Fail: func(err error) { n.Fail(err) }, AwaitRoom: n.watch.awaitRoom,
 	})
 	n.holder = &holder{

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -79,7 +80,7 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 
 	states := make([]*storage.Shard, len(chains))
 	loading, loadCtx := errgroup.WithContext(ctx)
-	loading.SetLimit(min(cores(), 8))
+	loading.SetLimit(min(runtime.GOMAXPROCS(0), 8))
 	for i, chain := range chains {
 		loading.Go(func() (err error) {
 			if states[i], err = loadShard(loadCtx, store, chain, cut.Shards[i]); err == nil && r.Restored != nil {

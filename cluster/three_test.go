@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,7 +28,7 @@ var readLeases = flag.Bool("read-leases", false, "run all clusters of nodes with
 // TestMain sets the defaults of two flags, and fails if a test leaves a store open. It runs more tests at once than there
 // are cores, because the tests that run in real time mostly wait.
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*cores())) // a value on the command line is parsed later
+	_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*runtime.GOMAXPROCS(0))) // a value on the command line is parsed later
 	testenv.LimitRapidChecks()
 	status := m.Run()
 	// A node that is left running takes the cores of the tests after it. Its store tells: gossip outlives a closed node for a while.

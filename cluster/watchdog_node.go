@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,15 +72,19 @@ func (w *watch) run(ctx context.Context) {
 					counted.writes += r.Led.Load()
 				}
 			}
-			rates = counted.load(before, cores())
+			rates = counted.load(before, n.config.Cores)
 			before = counted
 			w.measureRoom()
+		}
+		if n.config.CoreWait != nil {
+			n.NoteCoreWait(n.config.CoreWait())
 		}
 		why := w.look(now)
 		load := w.say(rates)
 		if n.Connections.Gossip != nil && teller.due(now, load) {
 			n.Connections.Gossip.SetLoad(load)
 		}
+		n.Scheduler.SetPeersServing(w.peersServing())
 		if why != "" {
 			n.shedLeaders(ctx, why, handing)
 		}
@@ -91,6 +96,14 @@ func (w *watch) run(ctx context.Context) {
 	}
 }
 
+// peersServing reports whether another live node has announced that it is receiving requests.
+func (w *watch) peersServing() bool {
+	gossip := w.node.Connections.Gossip
+	return gossip != nil && slices.ContainsFunc(gossip.Members(), func(m membership.Member) bool {
+		return m.Load.Serving && m.Liveness == membership.Alive && m.ID != w.node.config.NodeID
+	})
+}
+
 // say completes a load with what the node may do.
 func (w *watch) say(rates membership.Load) membership.Load {
 	w.mu.Lock()
@@ -98,6 +111,7 @@ func (w *watch) say(rates membership.Load) membership.Load {
 	rates.DiskFreeBytes, rates.DiskUsedBytes = w.load.DiskFreeBytes, w.load.DiskUsedBytes
 	rates.ClockAhead, rates.ClockBehind = w.node.Clock.IsAhead(), w.node.Clock.IsBehind()
 	rates.Slow, rates.ReadOnly = w.slow.Load() || rates.ClockBehind, w.readOnly.Load()
+	rates.Serving = w.node.Scheduler.Serving()
 	w.load = rates
 	return rates
 }
@@ -113,7 +127,8 @@ func (w *watch) latest() membership.Load {
 func (w *watch) look(now time.Time) shard.Cause {
 	appending, applying, silent := w.oldest(now)
 	w.mu.Lock()
-	w.pacer.Stall(appending, applying, silent)
+	delay := w.node.CPUDelay()
+	w.pacer.Stall(appending-delay, applying-delay, silent-delay)
 	why, began := w.pacer.Look(now)
 	full := w.room.ReadOnly
 	length := w.pacer.Length
@@ -134,7 +149,9 @@ func (w *watch) look(now time.Time) shard.Cause {
 // oldest returns for how long the oldest append and apply are under way, and how long a main loop has been silent.
 func (w *watch) oldest(now time.Time) (appending, applying, silent time.Duration) {
 	w.mu.Lock()
-	rules, patience := w.pacer.Rules, w.pacer.Rules.Stalled
+	rules := w.pacer.Rules
+	rules.Stalled += w.node.CPUDelay()
+	patience := rules.Stalled
 	if w.room.Full {
 		patience = 1 // it is known what is waited for
 	}
@@ -191,7 +208,7 @@ func (w *watch) Ends(under *atomic.Int64, began time.Duration, of func(*shard.Pa
 	under.Store(0)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	of(&w.pacer).Note(now, now.Sub(w.node.Started)-began)
+	of(&w.pacer).Note(now, now.Sub(w.node.Started)-began-w.node.CPUDelay())
 }
 
 // usage is asked of the file system, since a store that opens on a full disk waits too.

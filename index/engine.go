@@ -58,8 +58,9 @@ type Options struct {
 	// Pace, when it is not nil, is called before so many bytes of the files are read, which Open
 	// holds against their checksums. Its error ends Open.
 	Pace func(bytes int) error
-	// Rest, when it is not nil, is told how long a batch took, and returns how long to wait before the next.
-	Rest func(worked time.Duration) time.Duration
+	// If set, Spend receives the duration of each piece of indexing and merging, and may sleep to slow that work down.
+	// It is called from several goroutines.
+	Spend func(worked time.Duration)
 	// OnPersisted is told that everything of a shard up to a log index is on disk, so that
 	// the caller's own durable queue may drop it. Called from one goroutine of the engine's,
 	// never from a caller's; it may take its time but must not call the engine.
@@ -85,8 +86,8 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Rest == nil {
-		o.Rest = func(time.Duration) time.Duration { return 0 }
+	if o.Spend == nil {
+		o.Spend = func(time.Duration) {}
 	}
 	if o.OnPersisted == nil {
 		o.OnPersisted = func(uint16, uint64) {}
@@ -157,9 +158,7 @@ func Open(options Options) (*Engine, error) {
 // does the work of.
 func (e *Engine) openBleve() error {
 	e.analysis = bleve.NewAnalysisQueue(1)
-	if e.options.Sealer != nil {
-		sealFolder(e.options.Dir, e.options.Sealer)
-	}
+	e.registerFolder()
 	// The name is in the registries only while the index is made. The callbacks are for what bleve's
 	// background loops do, and for their errors, which bleve reports nowhere else.
 	const name = "vertebra"
@@ -195,7 +194,7 @@ func (e *Engine) openBleve() error {
 	}
 	if err != nil {
 		e.analysis.Close()
-		e.unseal()
+		e.unregisterFolder()
 		return fmt.Errorf("index: open: %w", err)
 	}
 	return nil
@@ -321,7 +320,7 @@ func (e *Engine) Close() error {
 	}
 	err := e.index.Close()
 	e.analysis.Close()
-	e.unseal()
+	e.unregisterFolder()
 	if err != nil {
 		return err
 	}
@@ -335,13 +334,6 @@ func (e *Engine) Close() error {
 		return fmt.Errorf("index: close: %w", err)
 	}
 	return nil
-}
-
-// unseal forgets who encrypts the engine's files.
-func (e *Engine) unseal() {
-	if e.options.Sealer != nil {
-		sealFolder(e.options.Dir, nil)
-	}
 }
 
 func (e *Engine) scorch() *scorch.Scorch { return e.index.(*scorch.Scorch) }

@@ -15,9 +15,9 @@ import (
 func (e *Engine) run() {
 	defer close(e.over)
 	for e.waitForWork() {
-		began := time.Now()
-		err := guarded(e.indexBatch)
-		rest := e.options.Rest(time.Since(began))
+		work := startWork(e.options.Spend)
+		err := guarded(func() error { return e.indexBatch(work) })
+		work.report()
 		if errors.Is(err, ErrDamaged) {
 			e.fail(err)
 			return
@@ -25,12 +25,9 @@ func (e *Engine) run() {
 		if err != nil {
 			e.counts.failures.Add(1)
 			e.log.Error("search index batch", "error", err)
-			rest = failurePause
-		}
-		if rest > 0 {
 			select {
 			case <-e.stop:
-			case <-time.After(rest):
+			case <-time.After(failurePause):
 			}
 		}
 	}
@@ -78,7 +75,7 @@ type batch struct {
 
 // indexBatch gives the first steps of the queue to bleve and only then removes them from the queue, so that a search finds
 // each update in one of the two.
-func (e *Engine) indexBatch() error {
+func (e *Engine) indexBatch(work *workTimer) error {
 	b, err := e.gather()
 	if err != nil {
 		return err
@@ -93,6 +90,7 @@ func (e *Engine) indexBatch() error {
 			{name: termField, options: bleve.IndexField | bleve.SkipFreqNorm, terms: e.profiles[u.Profile].frequencies(u.Document)},
 			{name: idField, options: bleve.IndexField | bleve.StoreField | bleve.SkipFreqNorm, value: []byte(id)},
 		}})
+		work.step()
 	}
 	var flushed []chan struct{}
 	for _, s := range b.steps {

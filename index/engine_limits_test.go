@@ -18,7 +18,7 @@ func TestWhenBatchesAreMade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		persisted := make(chan uint64, 1)
 		e := open(t, Options{Dir: dir, BatchInterval: time.Second, BatchDocuments: 1000, OnPersisted: func(_ uint16, at uint64) { persisted <- at },
-			Rest: func(time.Duration) time.Duration { return time.Minute }})
+			Spend: func(time.Duration) { time.Sleep(time.Minute) }})
 		for i, step := range []struct {
 			updates uint64
 			want    time.Duration

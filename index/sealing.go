@@ -14,33 +14,42 @@ type Sealer interface {
 	OpenFile(id string) (open func(sealed []byte) ([]byte, error), err error)
 }
 
-// sealers says who encrypts the files of a folder. Bleve's hooks are the process's, and
-// several engines may be open in it.
-var sealers sync.Map
+// folders maps the folder of each open engine to its *Options. Bleve's hooks are global, and a process may have several
+// engines.
+var folders sync.Map
 
-// sealFolder has the files of a folder encrypted from now on; nil ends that.
-func sealFolder(dir string, s Sealer) {
-	if s == nil {
-		sealers.Delete(filepath.Clean(dir))
-		return
+// registerFolder makes the engine's options known to bleve's hooks. If another engine has the folder, this one will
+// fail to open, and must leave the other's options in place.
+func (e *Engine) registerFolder() { folders.LoadOrStore(filepath.Clean(e.options.Dir), &e.options) }
+
+func (e *Engine) unregisterFolder() {
+	folders.CompareAndDelete(filepath.Clean(e.options.Dir), &e.options)
+}
+
+// optionsOf returns the options of the engine that owns a file, or zero options if no engine does.
+func optionsOf(path []byte) *Options {
+	if o, ok := folders.Load(filepath.Dir(filepath.Clean(string(path)))); ok {
+		return o.(*Options)
 	}
-	sealers.Store(filepath.Clean(dir), s)
+	return &Options{}
 }
 
-// sealerOf finds the sealer by the path of a file, nil where there is none.
-func sealerOf(path []byte) Sealer {
-	s, _ := sealers.Load(filepath.Dir(filepath.Clean(string(path))))
-	sealer, _ := s.(Sealer)
-	return sealer
-}
-
-// sealFile is bleve's WriterHook. A segment in memory has no path, and is not sealed.
+// sealFile is bleve's WriterHook. Bleve passes every term and document that it writes through the returned function,
+// which is therefore also the place to pace a merge. A segment in memory has no path, and is not sealed.
 func sealFile(path []byte) (id string, seal func([]byte) []byte, err error) {
-	s := sealerOf(path)
-	if s == nil {
-		return "", func(piece []byte) []byte { return piece }, nil
+	o := optionsOf(path)
+	encrypt := func(piece []byte) []byte { return piece }
+	if o.Sealer != nil {
+		id, encrypt, err = o.Sealer.NewFile()
 	}
-	return s.NewFile()
+	if err != nil || o.Spend == nil || filepath.Ext(string(path)) != ".zap" {
+		return id, encrypt, err
+	}
+	work := startWork(o.Spend)
+	return id, func(piece []byte) []byte {
+		work.step()
+		return encrypt(piece)
+	}, nil
 }
 
 // openFile is bleve's ReaderHook.
@@ -48,7 +57,7 @@ func openFile(id string, path []byte) (open func([]byte) ([]byte, error), err er
 	if id == "" {
 		return func(piece []byte) ([]byte, error) { return piece, nil }, nil
 	}
-	s := sealerOf(path)
+	s := optionsOf(path).Sealer
 	if s == nil {
 		return nil, ErrSealed
 	}

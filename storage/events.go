@@ -74,10 +74,6 @@ func newEventListener(e Events, log databaseLogger) *pebble.EventListener {
 	if e.Damaged != nil {
 		l.DataCorruption = func(info pebble.DataCorruptionInfo) { e.Damaged(damagedTable(info.Path)) }
 	}
-	if e.WriteStall != nil {
-		l.WriteStallBegin = func(pebble.WriteStallBeginInfo) { e.WriteStall(true) }
-		l.WriteStallEnd = func() { e.WriteStall(false) }
-	}
 	l.BackgroundError = func(err error) {
 		if e.BackgroundError != nil {
 			e.BackgroundError(noSpace(err))

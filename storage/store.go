@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -33,7 +34,6 @@ const DefaultCacheBytes = 128 << 20
 const (
 	stateMemTableBytes = 64 << 20
 	logMemTableBytes   = 8 << 20
-	memTablesBytes     = 2 * (stateMemTableBytes + logMemTableBytes)
 )
 
 // logL0Tables is how deep small tables of logs lie before they are merged, two for each table of a
@@ -58,10 +58,13 @@ const denseDeletions = 100 * stateBlockBytes / (4 << 10)
 type Options struct {
 	// FS is where the store lives; nil is the machine's file system.
 	FS FS
-	// CacheBytes is what is kept in memory for reads, 0 is DefaultCacheBytes: an eighth of it
-	// of records, the rest of blocks of both databases.
-	// Memtables come on top: 144 MiB, which blocks may use while memtables do not.
+	// CacheBytes is the memory for reads: an eighth for records, and the rest for blocks of both databases. 0 means
+	// DefaultCacheBytes. Two memtables of each database are added to it, and blocks may use what they leave free.
 	CacheBytes int64
+	// MemTableBytes is the size of one memtable of the state; 0 means 64 MiB. Writes stall when four are full.
+	MemTableBytes int64
+	// If set, Pacing receives the time that the state's flushes and compactions take.
+	Pacing *Pacing
 	// Logger gets what the databases have to say; nil is silence.
 	Logger *slog.Logger
 	// Events are told about what an operator should know of.
@@ -81,11 +84,11 @@ type Options struct {
 	UnsafeSkipLogSync bool
 }
 
+func (o Options) memTableBytes() int64 { return cmp.Or(o.MemTableBytes, stateMemTableBytes) }
+
 // Events is a struct of optional functions. They are called by the database's
 // own goroutines: they must return soon and must not call the store.
 type Events struct {
-	// WriteStall tells when writes are held back (true) and when they go on (false).
-	WriteStall func(stalled bool)
 	// BackgroundError: a flush or compaction failed; it will be tried again. ErrNoSpace
 	// when the disk is full.
 	BackgroundError func(error)
@@ -115,6 +118,7 @@ type Store struct {
 	readers     *readers
 	reads       *readCache
 	gaps        gaps
+	stalls      *stalls
 
 	// merging is held to absorb a shard, and shared by all that may write a frozen one: its apply, an import, a drop.
 	// It is taken before mu.
@@ -154,24 +158,29 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	if err := verifyClosed(o.FS, dir, o.ReadOnly); err != nil {
 		return nil, err
 	}
-	cache := pebble.NewCache(o.CacheBytes - o.CacheBytes/8 + memTablesBytes)
+	cache := pebble.NewCache(o.CacheBytes - o.CacheBytes/8 + 2*(o.memTableBytes()+logMemTableBytes))
 	defer cache.Unref() // the databases hold it from here on
-	ofState := stateOptions(o, cache)
+	ofState, ofLogs, stalls := stateOptions(o, cache), logOptions(o, cache), &stalls{logger: o.Logger}
+	stalls.watch(StateFolder, ofState.EventListener)
+	stalls.watch(LogFolder, ofLogs.EventListener)
+	paced := &pacedFS{FS: o.FS, pacing: o.Pacing}
+	ofState.FS = paced
 	ofState.Lock = lock
 	state, err := pebble.Open(filepath.Join(dir, StateFolder), ofState)
 	if err != nil {
 		return nil, fmt.Errorf("storage: open state: %w", orDamage(StateFolder, err))
 	}
-	logs, err := pebble.Open(filepath.Join(dir, LogFolder), logOptions(o, cache))
+	logs, err := pebble.Open(filepath.Join(dir, LogFolder), ofLogs)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("storage: open log: %w", orDamage(LogFolder, err)), state.Close())
 	}
 	s := &Store{
 		fs: o.FS, dir: dir, diskUsage: o.DiskUsage, tables: stateOptions(o, nil), logTables: logOptions(o, nil),
-		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly,
+		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly, stalls: stalls,
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
 		reads: &readCache{seed: maphash.MakeSeed(), most: int(o.CacheBytes / 8 / readStripes)},
 	}
+	paced.state.Store(state)
 	s.tables.EnsureDefaults()
 	s.logTables.EnsureDefaults()
 	s.views.New = func() any { return new(View) }
@@ -193,7 +202,7 @@ func stateOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	p := commonOptions(o, cache)
 	p.Comparer = newComparer()
 	p.DisableWAL = true
-	p.MemTableSize = stateMemTableBytes
+	p.MemTableSize = uint64(o.memTableBytes())
 	p.Experimental.SpanPolicyFunc = valuesInPlace
 	p.Experimental.NumDeletionsThreshold = denseDeletions
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -204,7 +205,7 @@ func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error
 	return new(w.progress), nil
 }
 
-// writeBase reads the shard twice at the pace of the node's throttle: once for the manifest, once for the parts. The snapshot
+// writeBase reads the shard twice at the pace of the node's scheduler: once for the manifest, once for the parts. The snapshot
 // keeps files that the store has replaced, so it is given up when the disk runs out of room.
 func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storage.Snapshot, to archive.Chain, rate int64) error {
 	snapshot.Pace = func(bytes int) error {
@@ -217,7 +218,7 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 		case s.node.Disk.IsReadOnly():
 			return errors.New("its disk has too little room to keep a snapshot")
 		}
-		return s.node.Throttle.Take(ctx, bytes, shard.Unhurried)
+		return s.node.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
 	}
 	manifest, err := snapshot.Manifest()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage"
 )
@@ -123,7 +123,8 @@ func (f *Folder) openSound() error {
 		}
 		var err error
 		f.Store, err = storage.Open(f.config.Dir, storage.Options{
-			FS: f.disk, CacheBytes: f.config.CacheBytes, Logger: f.Log,
+			FS: f.disk, CacheBytes: f.config.CacheBytes, MemTableBytes: f.config.MemTableBytes,
+			Logger: f.Log, Pacing: f.storePacing(),
 			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, AwaitRoom: f.config.AwaitRoom,
 			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.Noticed(d.Folder, d.File, d.Reason) }},
 		})
@@ -256,7 +257,9 @@ const scrubEvery = 24 * time.Hour
 // Scrub reads everything on disk, and notes what is not what was written.
 func (f *Folder) Scrub(ctx context.Context) {
 	began := f.Clock.Base.Now()
-	pace := func(ctx context.Context, bytes int) error { return f.Throttle.Take(ctx, bytes, shard.Unhurried) }
+	pace := func(ctx context.Context, bytes int) error {
+		return f.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
+	}
 	err := f.Store.Scrub(ctx, pace)
 	if d := (*storage.DamageError)(nil); errors.As(err, &d) {
 		f.Noticed(d.Folder, d.File, d.Reason)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
@@ -148,7 +149,9 @@ func (f *Folder) resealAll(ctx context.Context) error {
 	}
 	_, err = f.sealed.Reseal(ctx, sealed.ResealOptions{
 		Folders: f.keptFolders(), Draft: filepath.Join(f.config.Dir, "reseal.draft"),
-		Pace: func(ctx context.Context, bytes int) error { return f.Throttle.Take(ctx, bytes, shard.Unhurried) },
+		Pace: func(ctx context.Context, bytes int) error {
+			return f.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
+		},
 	})
 	if err := errors.Join(err, f.resealIndex(before.Newest)); err != nil {
 		return err

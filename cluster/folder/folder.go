@@ -3,9 +3,11 @@ package folder
 import (
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage"
@@ -20,6 +22,7 @@ type Config struct {
 	Keys            *sealed.Keyring
 	EncryptExisting bool
 	CacheBytes      int64
+	MemTableBytes   int64
 	// Alone: no other node has the data.
 	Alone bool
 	// UnsafeSkipLogSync is the bug that the power-loss test plants.
@@ -67,7 +70,8 @@ func (f *Folder) Open() (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.Indexer.Profiles(), Logger: f.Log, OnPersisted: f.Indexer.Persisted, Rest: f.Share.Owed}
+	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.Indexer.Profiles(), Logger: f.Log, OnPersisted: f.Indexer.Persisted}
+	options.Spend = func(worked time.Duration) { _ = f.Scheduler.Spend(f.Ctx, background.Index, worked) }
 	if f.config.Keys != nil { // a nil pointer would make a Sealer that is not nil
 		options.Sealer = f.config.Keys
 	}
@@ -102,4 +106,18 @@ func (f *Folder) Count(part string) { f.found.WithLabelValues(part).Inc() }
 // Collectors are the folder's metrics.
 func (f *Folder) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{f.found, f.scrubbed}
+}
+
+// storePacing returns the functions through which the store draws on the node's scheduler.
+func (f *Folder) storePacing() *storage.Pacing {
+	return &storage.Pacing{
+		Flushed: func(worked time.Duration) { f.Scheduler.Charge(background.Flush, worked) },
+		Compacted: func(worked time.Duration, urgent bool) {
+			if urgent {
+				f.Scheduler.Charge(background.Compaction, worked)
+			} else {
+				_ = f.Scheduler.Spend(f.Ctx, background.Compaction, worked) // a closing node finishes at full speed
+			}
+		},
+	}
 }

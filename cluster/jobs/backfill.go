@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -96,7 +97,7 @@ func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfilling, 
 		return err
 	}
 	walk.next = next
-	return j.Host.Throttle.Take(ctx, looked*lookedBytes, shard.Unhurried)
+	return j.Host.Scheduler.WaitBytes(ctx, background.Backfill, looked*lookedBytes, background.NoLimit)
 }
 
 // The notes of a backfill.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -20,6 +21,8 @@ const (
 	firstStep, lastStep = 64, 1024
 	// stepRest is how many times as long as a step took is rested after it, for mostStepRest at most.
 	stepRest, mostStepRest = 3, 100 * time.Millisecond
+	// versionCost estimates the CPU time to collect one version.
+	versionCost = 30 * time.Microsecond
 )
 
 // collector proposes "collect up to F" for one shard, where F was visible
@@ -124,8 +127,13 @@ func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 		if err := j.collectUpTo(ctx, step); err != nil {
 			return err
 		}
+		// The rest leaves the shard's apply loop to clients' writes, however many cores the share has.
+		rested := j.Clock.Base.After(min(stepRest*j.Clock.Base.Now().Sub(began), mostStepRest))
+		if err := j.Host.Scheduler.Spend(ctx, background.Collection, time.Duration(versions)*versionCost); err != nil {
+			return err
+		}
 		select {
-		case <-j.Clock.Base.After(min(stepRest*j.Clock.Base.Now().Sub(began), mostStepRest)):
+		case <-rested:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage"
@@ -27,7 +28,7 @@ const (
 	// reindexAtOnce is about how many records are looked at on one view, and how many decisions
 	// are taken together.
 	reindexAtOnce = 256
-	// lookedBytes and reindexedBytes are what a record counts for with the node's throttle:
+	// lookedBytes and reindexedBytes are what a record counts for with the node's scheduler:
 	// reading its search record, and writing it on all replicas.
 	lookedBytes, reindexedBytes = 128, 4 << 10
 )
@@ -265,7 +266,7 @@ func (j *jobs) Reindex(ctx context.Context) error {
 			}
 			walk.next[table] = some.next
 			walk.records += len(some.lacking)
-			if err := j.Host.Throttle.Take(ctx, some.looked*lookedBytes+len(some.lacking)*reindexedBytes, shard.Unhurried); err != nil {
+			if err := j.Host.Scheduler.WaitBytes(ctx, background.Backfill, some.looked*lookedBytes+len(some.lacking)*reindexedBytes, background.NoLimit); err != nil {
 				return err
 			}
 		}

@@ -8,6 +8,8 @@ import (
 	"math"
 	"time"
 
+	"vertebra/cluster/background"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -28,7 +30,7 @@ import (
 const (
 	// splitEvery is how often a leader looks whether a split can go on.
 	splitEvery = 200 * time.Millisecond
-	// sortBytes is what one sort command counts for with the node's throttle.
+	// sortBytes is what one sort command counts for with the node's scheduler.
 	sortBytes = 128 << 10
 	// holdPatience bounds how long writes that make events wait for the outbox, and holdRest is the rest after that was in vain.
 	holdPatience, holdRest = time.Second, 5 * time.Second
@@ -112,7 +114,8 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 		if _, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindSort}, shard.Turn{}); err != nil {
 			return false, err
 		}
-		return true, j.Host.Throttle.Take(ctx, sortBytes, shard.Unhurried)
+		faultpoint.Reach(ctx, faultpoint.SplitSorted)
+		return true, j.Host.Scheduler.WaitBytes(ctx, background.Split, sortBytes, background.NoLimit)
 	case planned.New == 0 || planned.Generation != b.Generation:
 		return false, nil // the placement has not heard yet that it is done
 	case b.Next == 0:
@@ -130,11 +133,13 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	if split.Servers, err = json.Marshal(members.Servers); err != nil {
 		return false, err
 	}
+	faultpoint.Reach(ctx, faultpoint.SplitReady)
 	index, err := j.proposeDrained(ctx, members.Index, func(ctx context.Context) (record.Command, error) {
 		m, err := j.handDown(ctx, split)
 		return record.Command{Kind: record.KindSplit, Split: split, Mutation: m}, err
 	})
 	if err == nil {
+		faultpoint.Reach(ctx, faultpoint.SplitCommitted)
 		j.Host.Log.Info("a shard is split", "shard", j.ID, "new", split.New, "index", index)
 	}
 	return false, err
@@ -173,6 +178,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 		if err != nil {
 			break
 		}
+		faultpoint.Reach(ctx, faultpoint.OutboxDrained)
 		// Only a leader that has led all along is sure to see what its outbox has left to wait.
 		if now, err := j.ProveHere(holding); err != nil || now != term {
 			break

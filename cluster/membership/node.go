@@ -43,6 +43,8 @@ type Load struct {
 	Slow bool
 	// ClockAhead and ClockBehind: the machine's clock is far from most others'.
 	ClockAhead, ClockBehind bool
+	// Serving is set while requests arrive from clients. Earlier releases ignore it, and never set it.
+	Serving bool
 }
 
 // founding is how far a node has come in founding a cluster; see WaitForExpected.
@@ -77,6 +79,7 @@ const (
 	flagSlow
 	flagClockAhead
 	flagClockBehind
+	flagServing
 )
 
 // encode writes a card. What a later build adds goes to the end: decoders ignore what
@@ -138,6 +141,9 @@ func (l Load) append(b []byte) []byte {
 	}
 	if l.Slow {
 		flags |= flagSlow
+	}
+	if l.Serving {
+		flags |= flagServing
 	}
 	if l.ClockAhead {
 		flags |= flagClockAhead
@@ -210,6 +216,7 @@ func (d *decoder) load() (l Load) {
 		*number = d.Uvarint()
 	}
 	l.ReadOnly, l.Slow = flags&flagReadOnly != 0, flags&flagSlow != 0
+	l.Serving = flags&flagServing != 0
 	l.ClockAhead, l.ClockBehind = flags&flagClockAhead != 0, flags&flagClockBehind != 0
 	return l
 }

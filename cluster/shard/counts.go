@@ -14,7 +14,9 @@ import (
 type Counts struct {
 	by                      *prometheus.CounterVec
 	here, near, far, hedged prometheus.Counter
+	hedgedTotal             prometheus.Counter
 	leased, shunned         prometheus.Counter
+	slowApplies             *prometheus.CounterVec
 	pulledBytes             *prometheus.GaugeVec
 	fsync, apply, proof     *prometheus.HistogramVec
 	pack                    *prometheus.HistogramVec
@@ -34,7 +36,10 @@ func NewCounts() Counts {
 	return Counts{
 		by: by, here: by.WithLabelValues("here"), near: by.WithLabelValues("near"), far: by.WithLabelValues("far"),
 		hedged: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "vertebra_cluster_hedged_readings", Help: "Readings for which a second replica was asked since the start.",
+			Name: "vertebra_cluster_hedged_readings", Help: "Deprecated: use vertebra_cluster_hedged_reads_total.",
+		}),
+		hedgedTotal: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_cluster_hedged_reads_total", Help: "Reads that were also sent to a second replica.",
 		}),
 		leased: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_leased_readings_total", Help: "Linearizable readings and searches of a shard that a read lease answered without asking another node.",
@@ -45,6 +50,9 @@ func NewCounts() Counts {
 		pulledBytes: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "What has come of a shard's state that is being pulled from another node.",
 		}, []string{"shard"}),
+		slowApplies: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "vertebra_cluster_slow_applies_total", Help: "Batches of log entries that took a second or more to apply.",
+		}, []string{"cause"}),
 		fsync: histogram("vertebra_consensus_fsync_seconds", "Time of a synced append to the raft log.", seconds),
 		apply: histogram("vertebra_consensus_apply_seconds", "Time to apply a batch of entries to the state.", seconds),
 		proof: histogram("vertebra_consensus_proof_seconds", "Time of a round that proves leadership for reads.", seconds),
@@ -54,7 +62,7 @@ func NewCounts() Counts {
 
 // Collectors returns the metrics for registration.
 func (c *Counts) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.leased, c.shunned, c.pulledBytes}
+	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.shunned, c.pulledBytes, c.slowApplies}
 }
 
 // countAway counts a read served by another node.

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
@@ -34,13 +35,14 @@ type Host struct {
 	Store *storage.Store
 	Index *index.Engine
 	Beside
-	Peers    Peers
-	Places   Map
-	Disk     Disk
-	Throttle *Throttle
-	Counts   Counts
-	Rounds   roundsOf
-	Hedge    hedge
+	Peers     Peers
+	Places    Map
+	Disk      Disk
+	Scheduler *background.Scheduler
+	Contention
+	Counts Counts
+	Rounds roundsOf
+	Hedge  hedge
 
 	ElectionTimeout time.Duration
 	Limits          consensus.Limits
@@ -60,7 +62,6 @@ type Host struct {
 type Beside struct {
 	Indexer  Indexer
 	Recalled Recalled
-	Share    Share
 }
 
 // Peers is the way to the other nodes, which are named by their raft server ids.
@@ -187,4 +188,14 @@ func AnswerJSON[Q, A any](question []byte, answer func(Q) (A, error)) ([]byte, e
 		return nil, err
 	}
 	return json.Marshal(a)
+}
+
+// RemoteRoundTrip returns the longest round trip to a live node in another data centre, or 0 if there is none.
+func (h *Host) RemoteRoundTrip() (longest time.Duration) {
+	for _, server := range h.Peers.Others() {
+		if trip, known := h.Peers.RoundTrip(server); known && h.CentreOfServer(server) != h.DataCentre {
+			longest = max(longest, trip)
+		}
+	}
+	return longest
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -20,7 +21,7 @@ import (
 //
 //  1. follows: gives the engine what is visible of each queue, a portion at a time
 //  2. rebuilds: where a queue does not continue the index (storage.Shard.QueueContinues), walks through the shard's records
-//  3. rests, so that it stays within the node's Share
+//  3. rests, so that it stays within the share of background work
 //
 // A search that needs the index takes step 1 itself, up to its views (catchUp). If that would be too much, the replica is behind
 // until the loop has caught up, and searches do without it.
@@ -213,7 +214,8 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 				err = errors.Join(err, failed)
 			}
 			if paced {
-				err = errors.Join(err, x.host.Share.Rest(ctx, time.Since(began)), x.host.Throttle.Take(ctx, walked*rebuildBytes, followEvery))
+				err = errors.Join(err, x.host.Scheduler.Spend(ctx, background.Index, time.Since(began)),
+					x.host.Scheduler.WaitBytes(ctx, background.Index, walked*rebuildBytes, followEvery))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/background"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -48,7 +49,9 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 	began := m.Host.Disk.Starts(&m.Pace.Applying)
 	defer func() { m.Host.Disk.Ends(&m.Pace.Applying, began, appliesOf) }()
 	generation := m.State.Bounds().Generation
+	timer := m.startApply()
 	results, err := m.State.ApplyBatch(batch)
+	m.endApply(timer, batch)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +120,7 @@ func (r *Replica) holdBack(entries [][]byte) {
 	if growth := r.headway.note(r.Clock.Base.Now(), r.announced.Load()); growth > 0 {
 		atMost = min(atMost, time.Duration(float64(len(entries))/(catchUpBy*growth)*float64(time.Second)))
 	}
-	_ = r.Host.Throttle.Take(r.Ctx, size, atMost) // its end is the replica's
+	_ = r.Host.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // its end is the replica's
 }
 
 // holdBackMost bounds one wait. Sixteen parts of an append may wait behind each other, and

@@ -91,13 +91,13 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		handler: ports.httpServer.Handler, shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
 		adopt: func(now settings) {
-			node.Share.Set(now.BulkShare, node.Clock.Base)
+			node.Scheduler.SetShare(now.BulkShare)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
 			}
 		},
-		able: func() error { return errors.Join(ports.accesses.able(), node.StandsStill()) },
+		able: func() error { return errors.Join(ports.accesses.able(), node.StandsStill(), node.Rejoining()) },
 	}, nil
 }
 

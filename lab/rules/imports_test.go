@@ -12,6 +12,9 @@ import (
 // module is the import path of the repository's root.
 const module = "vertebra"
 
+// scheduler is the package that paces background work in the cluster and in the services.
+const scheduler = "cluster/background"
+
 // imports is an import as the rules see it: from a folder, of a path. Packages of the
 // repository are named by their folder, with own set.
 type imports struct {
@@ -75,7 +78,8 @@ var forbidden = []struct {
 	{"a service is rules over values: neither it nor the packages below it import cluster, net/http or gRPC", func(i imports) bool {
 		// Package service declares routes in terms of gRPC and HTTP, and package access reads credentials from them.
 		transport := !i.own && within(i.to, "net/http", "google.golang.org/grpc") && !within(i.from, "api/framework/service", "api/framework/access")
-		return within(i.from, "api/services", "api/framework", "api/fhir") && (i.own && within(i.to, "cluster") || transport)
+		node := i.own && within(i.to, "cluster") && i.to != scheduler
+		return within(i.from, "api/services", "api/framework", "api/fhir") && (node || transport)
 	}},
 	{"a service does not import another; shared code belongs in api/framework or api/fhir", func(i imports) bool {
 		loadsPeople := i.test && within(i.from, "api/services/events") && i.to == "api/services/demographics"
@@ -96,6 +100,9 @@ var forbidden = []struct {
 	{"pages are clients of the HTTP interfaces, whose checks they cannot pass by: they know the nouns of callers, FHIR and placement", func(i imports) bool {
 		return i.own && within(i.from, "api/web") && !within(i.to, "api/web", "api/framework/access", "api/fhir", "cluster/placement")
 	}},
+	{"the scheduler is a leaf, so that services can use it", func(i imports) bool {
+		return i.own && i.from == scheduler
+	}},
 	{"only storage imports pebble", func(i imports) bool {
 		// peers is a module of its own, whose floor to compare with is a bare store; a bad disk is a file system of pebble's.
 		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")
@@ -114,16 +121,16 @@ var forbidden = []struct {
 		return i.own && within(i.from, "cluster/transfer") && !within(i.to, "storage") && !(i.test && within(i.to, "lab"))
 	}},
 	{"a shard runs without a node: it knows its own kind, and placement's and transfer's nouns", func(i imports) bool {
-		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard")
+		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", scheduler)
 	}},
 	{"jobs are a shard's: they know nothing of the node", func(i imports) bool {
-		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs")
+		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", scheduler)
 	}},
 	{"control is a node's part in the control group: it knows shards, their jobs and the other nodes, and not its own", func(i imports) bool {
 		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/folder")
 	}},
 	{"a data folder is below the node, and below the control group's part of it: it knows shards alone", func(i imports) bool {
-		return i.own && within(i.from, "cluster/folder") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/folder")
+		return i.own && within(i.from, "cluster/folder") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/folder", scheduler)
 	}},
 	{"nothing below cluster speaks HTTP", func(i imports) bool {
 		return within(i.to, "net/http") && within(i.from, "consensus", "storage", "index")
@@ -197,6 +204,7 @@ func TestImportDiagram(t *testing.T) {
 		{"the edge and a service", importing("api/server/edge/a.go", "vertebra/api/services/pointers"), "the list that it is given"},
 		{"a service and the edge", importing("api/services/pointers/a.go", "vertebra/api/server/edge"), "does not import the server"},
 		{"a page and a service", importing("api/web/recordview/a.go", "vertebra/api/services/demographics"), "clients of the HTTP interfaces"},
+		{"scheduler", importing("cluster/background/a.go", "vertebra/cluster/shard"), "the scheduler is a leaf"},
 		{"pebble", importing("cluster/a.go", "github.com/cockroachdb/pebble/v2/vfs"), "only storage"},
 		{"bleve", importing("storage/a_test.go", "github.com/blevesearch/bleve/v2"), "only index"},
 		{"raft", importing("storage/a.go", "github.com/hashicorp/raft"), "only consensus"},

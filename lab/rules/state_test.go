@@ -30,7 +30,7 @@ func stateRule(t *tree) (violations []string) {
 // acceptedState is what has to be there all the same, with the reason.
 var acceptedState = map[string]string{
 	"index.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
-	"index.sealers":      "bleve's hooks are the process's: they ask here whose file they are given",
+	"index.folders":      "bleve's hooks are the process's: they ask here whose file they are given",
 }
 
 // errNoImports is what every import gives: which local name means what can be told

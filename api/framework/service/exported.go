@@ -34,8 +34,6 @@ type Moments interface {
 	LookAt(ctx context.Context, m record.Moment, subject record.Subject, look func(record.Reader) error) error
 	// Walk visits the next few subjects that may have records in some tables, and returns where to go on.
 	Walk(ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table, visit func(record.Subject, record.Reader) error) (record.Cursor, error)
-	// Rest counts work that has just ended against the node's share for such work, and rests for it.
-	Rest(ctx context.Context, worked time.Duration) error
 }
 
 // Extracted is an extract that had a resource of a person.

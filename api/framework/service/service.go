@@ -18,6 +18,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/visibility"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -179,8 +180,8 @@ type Edge interface {
 	AccountChange(operation string, caller access.Caller, people []record.Subject) error
 	// Moments are for extracts.
 	Moments() Moments
-	// Busy reports whether calls wait for this node's cores. Work that can wait is then put off.
-	Busy() bool
+	// Scheduler paces work that no request waits for.
+	Scheduler() *background.Scheduler
 	// Steps are for work that is no call's.
 	Steps() Steps
 	// Correlate gives the call of a context a correlation id where it came without.

@@ -2,8 +2,10 @@ package backend
 
 import (
 	"context"
+	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -45,4 +47,23 @@ func (n Node) ControlRecords(ctx context.Context, table record.Table) ([]record.
 	}
 	defer view.Close()
 	return view.ControlRecords(table)
+}
+
+// Scheduler returns the node's scheduler of background work.
+func (n Node) Scheduler() *background.Scheduler { return n.Node.Scheduler }
+
+// SchedulerOf returns the scheduler of the node behind c. If there is no node, it returns nil, which never waits.
+func SchedulerOf(c Cluster) *background.Scheduler {
+	if node, ok := c.(interface{ Scheduler() *background.Scheduler }); ok {
+		return node.Scheduler()
+	}
+	return nil
+}
+
+// RemoteRoundTrip returns the longest round trip from the node behind c to another data centre, or 0 if there is none.
+func RemoteRoundTrip(c Cluster) time.Duration {
+	if node, ok := c.(interface{ RemoteRoundTrip() time.Duration }); ok {
+		return node.RemoteRoundTrip()
+	}
+	return 0
 }

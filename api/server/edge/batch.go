@@ -112,6 +112,8 @@ type task struct {
 	call *call
 	// decision is set where the task is one decision: those of a batch are taken together.
 	decision *decision
+	// background is set if the task is part of a load, which gives way to requests.
+	background bool
 }
 
 // task is one without an exchange: that of its call, or one of a batch's, is given to it.
@@ -187,6 +189,7 @@ func (t *task) loaded(answer fhir.Answer) []*vertebrav1.Record {
 
 // One implements service.Batches.
 func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebrav1.Freshness, of func(access.Caller) service.BatchTask) (found *vertebrav1.Held, err error) {
+	s.edge.scheduler.NoteRequest()
 	op := s.operation(name, writing)
 	x := newTaskExchange(name)
 	x.origin = exchangeOf(ctx)

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -106,6 +107,7 @@ func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, 
 		err = ErrBatchTooLarge
 	}
 	tasks := make([]task, b.Size)
+	parsing, loading := s.edge.scheduler.Worker(background.Load), true
 	for i := range tasks {
 		if err != nil {
 			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "refused", Refused: err})
@@ -117,6 +119,9 @@ func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, 
 		})
 		if panicking != nil {
 			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "unknown", Refused: panicking})
+		}
+		if loading = loading && tasks[i].Writes; loading && tasks[i].Loading != nil {
+			_ = parsing.Pace(ctx) // the tasks check ctx themselves
 		}
 	}
 	results, position := s.doAll(ctx, hands, "Stream", tasks, made)
@@ -130,6 +135,7 @@ func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []t
 	ctx, span := s.edge.tracing.start(ctx, s.operation(name, false))
 	defer s.edge.tracing.end(span, &Exchange{})
 	results := make([]*vertebrav1.Result, len(tasks))
+	s.classify(tasks)
 	origin := exchangeOf(ctx)
 	for i := range tasks {
 		t := &tasks[i]
@@ -236,6 +242,9 @@ const decisionsTogether = 64
 
 // decideTogether does tasks that are decisions, as many at a time as there are places for.
 func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result) {
+	if tasks[numbers[0]].background && s.edge.scheduler.Pacing() {
+		defer s.admitLoad(ctx, len(numbers))()
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
 	defer cancel()
 	for len(numbers) > 0 {
@@ -246,8 +255,8 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 		}
 		s.decideSome(ctx, numbers[:places], tasks, results, err)
 		numbers = numbers[places:]
-		for ; err == nil && places > 0; places-- {
-			s.edge.gate.leave(classWrite, flow)
+		if err == nil {
+			s.edge.gate.leaveSome(classWrite, flow, places)
 		}
 	}
 }
@@ -267,7 +276,7 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 			err = s.edge.rates.take(ctx, c.Exchange, c.operation, c.caller.Application)
 		}
 		if answers[k].Err = err; err == nil {
-			asks, asked = append(asks, tasks[i].decision.ask()), append(asked, k)
+			asks, asked = append(asks, s.pacedAsk(ctx, &tasks[i])), append(asked, k)
 		}
 	}
 	for n, answer := range s.decideAll(ctx, asks) {
@@ -335,6 +344,9 @@ func (s *batches) doLine(ctx context.Context, l line, tasks []task, results []*v
 			if err := made.await(ctx); err != nil {
 				tasks[i].Refused = err
 			}
+		}
+		if tasks[i].background && tasks[i].Refused == nil {
+			tasks[i].Refused = s.edge.scheduler.Spend(ctx, background.Load, singleLoadCost)
 		}
 		found, failure := s.do(ctx, &tasks[i])
 		bytes := 0

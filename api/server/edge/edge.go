@@ -21,8 +21,10 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 )
 
 // Edge takes a call from its arrival to its answer, whichever service it is for. It is safe for concurrent use and has no
@@ -41,6 +43,9 @@ type Edge struct {
 	gate  *gate
 	rates *rates
 	known *known
+	// scheduler paces background work. loadGroups holds a token for each paced group of loaded records in progress.
+	scheduler  *background.Scheduler
+	loadGroups chan struct{}
 	// answers bounds what clients have not taken.
 	answers *answers
 	// public and links are Config.Public and Config.Links.
@@ -110,6 +115,10 @@ func New(c Config) *Edge {
 		c.CoreWait = newCoreWait().since
 	}
 	e.gate = newGate(e.limits, c.CoreWait, e.metrics.adjusted)
+	e.scheduler = backend.SchedulerOf(c.Cluster)
+	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
+	e.gate.writes.cores = e.scheduler.Cores()
+	e.gate.writes.roundTrip = func() time.Duration { return backend.RemoteRoundTrip(c.Cluster) }
 	e.known, e.answers = newKnown(), newAnswers(e.limits, e.metrics.answerBytes)
 	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*dated[ownRate]{}}
 	e.rates.limits.Store(&dated[quota.Limits]{})

@@ -11,8 +11,8 @@ import (
 // Health checks and the operator's calls have none: they do not pass the gate.
 type class uint8
 
-// The classes. Writes and linearizable reads are shed alike, bounded reads last: with
-// writes first, a crowd of readers left them nothing.
+// The classes, in the order in which they are shed. Writes have a bound of their own (writeBound). Within it they compete
+// equally with linearizable reads, so that a flood of reads cannot starve them.
 const (
 	// classWrite: decisions.
 	classWrite class = iota
@@ -40,8 +40,6 @@ const (
 	gateInterval = 250 * time.Millisecond
 	// gateLeast is what it never falls below, unless Limits.Concurrent does.
 	gateLeast = 64
-	// busyWait is the wait for a core from which on work that can wait gives way.
-	busyWait = time.Millisecond
 )
 
 // gate bounds the calls in progress. The bound falls while goroutines wait too long for
@@ -63,6 +61,7 @@ type gate struct {
 
 	mu     sync.Mutex
 	limit  int
+	writes writeBound
 	inside [3]int // by class
 	flows  map[string]*flow
 	came   uint64     // how many have waited
@@ -102,11 +101,12 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 	return f, nil
 }
 
-// full reports whether enter would refuse the class now, whoever calls.
+// full reports whether the class has filled its pool. It ignores the bound on writes, because it is asked before a
+// request with a body is known to be a write.
 func (g *gate) full(c class) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.admits(c)
+	return !g.hasRoom(c)
 }
 
 // move has a call that is inside count for who turned out to call, or returns
@@ -124,13 +124,30 @@ func (g *gate) move(c class, from *flow, name string) (*flow, error) {
 	}
 	from.inside[c]--
 	g.inside[c]--
-	g.let(to, c)
+	g.occupy(to, c)
 	g.serve()
 	return to, nil
 }
 
-// let counts a call in.
+// let admits a request.
 func (g *gate) let(f *flow, c class) {
+	if c == classWrite {
+		g.writes.begin()
+	}
+	g.occupy(f, c)
+}
+
+// release ends a request that held the given number of places.
+func (g *gate) release(f *flow, c class, places int) {
+	if c == classWrite {
+		g.writes.end()
+	}
+	g.inside[c] -= places
+	f.inside[c] -= places
+}
+
+// occupy takes one place for a flow.
+func (g *gate) occupy(f *flow, c class) {
 	g.inside[c]++
 	f.inside[c]++
 	f.peak[c] = max(f.peak[c], f.inside[c])
@@ -170,8 +187,8 @@ func (g *gate) queueSome(ctx context.Context, c class, name string, most int) (f
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for taken = 1; taken < most && g.admits(c) && f.fits(c, g.level); taken++ {
-		g.let(f, c)
+	for taken = 1; taken < most && g.hasRoom(c) && f.fits(c, g.level); taken++ {
+		g.occupy(f, c)
 	}
 	return f, taken, nil
 }
@@ -184,8 +201,7 @@ func (g *gate) abandon(f *flow, w waiter) {
 		f.waiting[w.class] = slices.Delete(f.waiting[w.class], i, i+1)
 		g.unline(f)
 	} else {
-		f.inside[w.class]--
-		g.inside[w.class]--
+		g.release(f, w.class, 1)
 	}
 	g.serve()
 }
@@ -197,12 +213,15 @@ func (g *gate) unline(f *flow) {
 	}
 }
 
-// leave gives back the place of a call of the class.
-func (g *gate) leave(c class, f *flow) {
+// leave returns the place of a request.
+func (g *gate) leave(c class, f *flow) { g.leaveSome(c, f, 1) }
+
+// leaveSome returns the places that one call of queueSome took. They count as one write against the bound on writes,
+// so that a load does not use it up.
+func (g *gate) leaveSome(c class, f *flow, places int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.inside[c]--
-	f.inside[c]--
+	g.release(f, c, places)
 	g.serve()
 }
 
@@ -238,9 +257,11 @@ func (g *gate) first(f *flow) (next waiter, ok bool) {
 	return next, ok
 }
 
-// admits reports whether a call of the class may come in. One always may into an
-// empty gate, else a waiter could wait for nobody.
-func (g *gate) admits(c class) bool {
+// admits reports whether a request of the class may enter.
+func (g *gate) admits(c class) bool { return g.hasRoom(c) && (c != classWrite || g.writes.admits()) }
+
+// hasRoom reports whether the class has a free place. An empty gate always has one, so no waiter can wait for ever.
+func (g *gate) hasRoom(c class) bool {
 	switch inside := g.total(); c {
 	case classBounded:
 		return inside < g.bound(int(classBounded))
@@ -270,8 +291,11 @@ func (g *gate) adjust(now time.Time) {
 	}
 	wait := g.coreWait()
 	standing := min(wait, g.before)
+	g.writes.adjust(now, now.Sub(g.set), wait)
 	g.set, g.before = now, wait
-	if standing > g.wait {
+	// While excess writes drain, lowering the limit would only reject reads.
+	draining := g.writes.limit > 0 && g.writes.inProgress > g.writes.limit && g.writes.inProgress > g.total()/2
+	if standing > g.wait && !draining {
 		g.limit = max(min(gateLeast, g.most), min(g.limit, g.total())*3/4)
 	} else {
 		g.limit = min(g.most, g.limit+g.limit/8+1)
@@ -279,11 +303,4 @@ func (g *gate) adjust(now time.Time) {
 	g.share()
 	g.serve()
 	g.adjusted(g.limit, wait)
-}
-
-// busy reports whether calls are arriving while goroutines wait for a core.
-func (g *gate) busy() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.before > busyWait && time.Since(g.set) < 2*gateInterval
 }

@@ -115,7 +115,11 @@ func (g *gate) levelOf(pool int) float64 {
 		}
 	}
 	// Linearizable reads come in only while the last eighth of everything is free.
-	room := float64(g.bound(min(pool, int(classRead)))) * (8 - newcomerEighths) / 8
+	places := g.bound(min(pool, int(classRead)))
+	if pool == int(classWrite) && g.writes.limit > 0 {
+		places = min(places, g.writes.limit)
+	}
+	room := float64(places) * (8 - newcomerEighths) / 8
 	if len(wants) < 2 || float64(all) <= room {
 		return math.Inf(1)
 	}

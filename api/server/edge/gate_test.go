@@ -295,26 +295,3 @@ func TestCoreWait(t *testing.T) {
 		t.Error("nine in ten are under", got)
 	}
 }
-
-func TestANodeIsBusyWhileCallsWaitForCores(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var wait time.Duration
-		g := newGate(Limits{Concurrent: 8, CoreWait: time.Second}, func() time.Duration { return wait }, func(int, time.Duration) {})
-		for _, step := range []struct {
-			wait       time.Duration
-			call, busy bool
-		}{{busyWait, true, false}, {2 * busyWait, true, true}, {2 * busyWait, false, false}, {2 * busyWait, true, true}, {0, true, false}} {
-			wait = step.wait
-			if time.Sleep(2 * gateInterval); step.call {
-				f, err := g.enter(classRead, "")
-				if err != nil {
-					t.Fatal(err)
-				}
-				g.leave(classRead, f)
-			}
-			if g.busy() != step.busy {
-				t.Errorf("%+v: the opposite", step)
-			}
-		}
-	})
-}

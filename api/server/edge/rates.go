@@ -176,6 +176,7 @@ type place struct {
 // enter takes a place for a call of whoever used the same credentials before: who calls
 // is found out inside, and a crowd of strangers must not keep out those who are known.
 func (e *Edge) enter(c class, x *Exchange) (place, error) {
+	e.scheduler.NoteRequest()
 	f, err := e.gate.enter(c, e.known.application(x))
 	if err != nil {
 		e.metrics.shed.WithLabelValues(c.String()).Inc()

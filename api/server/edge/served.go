@@ -25,6 +25,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -314,8 +315,8 @@ func (s *served) Moments() service.Moments {
 	return moments
 }
 
-// Busy implements service.Edge.
-func (s *served) Busy() bool { return s.edge.gate.busy() }
+// Scheduler implements service.Edge.
+func (s *served) Scheduler() *background.Scheduler { return s.edge.scheduler }
 
 // Steps implements service.Edge.
 func (s *served) Steps() service.Steps {

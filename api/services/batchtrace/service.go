@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +14,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/textlines"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -34,9 +34,8 @@ const (
 	partRows, partBytes, chunkParts = 500, 384 << 10, 250
 	// rowsAtOnce hides the round trips to shards that other nodes hold.
 	rowsAtOnce = 32
-	// All files of a node together begin a row every rowInterval at most, and wait searchInterval more for each step that
-	// searched. That is 5,000 rows a second cross-checked and 1,600 through all steps, and leaves most of the cores to clinicians.
-	rowInterval, searchInterval = 200 * time.Microsecond, 200 * time.Microsecond
+	// rowCost estimates the CPU time of a row that is only cross-checked, and searchCost that of each step that searches.
+	rowCost, searchCost = 150 * time.Microsecond, 200 * time.Microsecond
 )
 
 // Service declares the batch trace. since is the cluster version that brought it.
@@ -60,10 +59,6 @@ type server struct {
 	edge    service.Edge
 	matcher matching.Matcher
 	rows    prometheus.Counter
-
-	mu sync.Mutex
-	// free is when the next row may begin.
-	free time.Time
 }
 
 // Metrics implements service.Measured.
@@ -166,12 +161,13 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines
 		var result matching.Result
 		sent := request{lines[i].row, p.Layout}
 		details, fault := sent.parse()
-		if err := service.Pause(ctx, s.reserve(rowInterval)); err != nil {
+		if err := s.edge.Scheduler().Spend(ctx, background.BatchTrace, rowCost); err != nil {
 			return err
 		}
 		if fault == "" {
 			result, err = s.matcher.Match(ctx, details)
-			s.reserve(time.Duration(max(0, result.Step-matching.Alphanumeric+1)) * searchInterval)
+			searches := max(0, result.Step-matching.Alphanumeric+1)
+			s.edge.Scheduler().Charge(background.BatchTrace, time.Duration(searches)*searchCost)
 		}
 		lines[i].row, lines[i].found = sent.reply(fault, result)
 		return err
@@ -198,15 +194,4 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines
 	}
 	s.rows.Add(float64(p.Answered - before))
 	return nil
-}
-
-// reserve takes an interval of the node's pace, and returns how long it is until that begins. Timers fire late, so up to two
-// milliseconds that were not used are made up for.
-func (s *server) reserve(interval time.Duration) time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	wait := max(s.free.Sub(now), -2*time.Millisecond)
-	s.free = now.Add(wait + interval)
-	return wait
 }

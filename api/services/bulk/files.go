@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"vertebra/api/framework/service"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -130,7 +131,7 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	if _, err := lines.Peek(1); err != nil { // while it can still be said
 		return err
 	}
-	out := &paced{ctx: ctx, call: c, moments: s.edge.Moments(), since: time.Now()}
+	out := &paced{ctx: ctx, call: c, scheduler: s.edge.Scheduler(), since: time.Now()}
 	if o.Parquet && f.list == outputList {
 		c.Set("Content-Type", parquetType)
 		out.to = c.Begin(200)
@@ -187,16 +188,16 @@ func acceptsGzip(header string) bool {
 
 // paced writes an answer. The time between two writes is work, which counts against the node's share.
 type paced struct {
-	ctx     context.Context
-	call    call
-	moments service.Moments
-	to      io.Writer
-	since   time.Time
+	ctx       context.Context
+	call      call
+	scheduler *background.Scheduler
+	to        io.Writer
+	since     time.Time
 }
 
 // Write implements io.Writer.
 func (p *paced) Write(b []byte) (int, error) {
-	if err := p.moments.Rest(p.ctx, time.Since(p.since)); err != nil {
+	if err := p.scheduler.Spend(p.ctx, background.Export, time.Since(p.since)); err != nil {
 		return 0, err
 	}
 	p.call.Moving()

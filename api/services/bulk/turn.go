@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -75,12 +76,10 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 	}
 	next = j.Cursor
 	for began := time.Now(); err == nil && !next.Ended() && time.Since(began) < turnTime && x.files.bytes < turnBytes; {
-		paged := time.Now()
 		if next, err = x.page(ctx, next); err != nil {
 			break
 		}
-		worked := time.Since(paged) // what follows waits for the log
-		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.edge, next, false), s.edge.Moments().Rest(ctx, worked))
+		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.edge, next, false), ctx.Err())
 	}
 	if err == nil && next.Ended() && o.Parquet {
 		err = x.warnOfOmittedColumns(ctx)
@@ -120,8 +119,12 @@ func (x *extraction) warnOfOmittedColumns(ctx context.Context) error {
 
 // page visits the next few people.
 func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.Cursor, err error) {
+	worker := x.edge.Scheduler().Worker(background.Export)
 	if x.People == nil {
 		return x.edge.Moments().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
+			if err := worker.Pace(ctx); err != nil {
+				return err
+			}
 			if n, ok := fhir.ParseNumber(string(subject)); ok {
 				return x.visit(ctx, r, n)
 			}
@@ -135,6 +138,9 @@ func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.
 	next = record.Cursor{Slot: record.Slots}
 	for _, n := range x.People[at:min(at+listedAtOnce, len(x.People))] {
 		if err := x.at(ctx, record.Subject(n), func(r record.Reader) error { return x.visit(ctx, r, n) }); err != nil {
+			return from, err
+		}
+		if err := worker.Pace(ctx); err != nil {
 			return from, err
 		}
 		next = behind(n)

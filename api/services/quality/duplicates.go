@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -21,10 +22,11 @@ const (
 	duplicateScore, candidateScore = 0.90, 0.80
 	// maxDuplicates bounds those that are noted for one person.
 	maxDuplicates = 10
-	// A slot's queue of loaded people is worked off by queueBatch every queueInterval: 400 a second in a cluster.
-	queueBatch, queueInterval = 4, 40 * time.Second
-	// busyInterval stands for queueInterval while calls wait for the node's cores.
-	busyInterval = 10 * queueInterval
+	// A slot's queue of loaded patients gets its first turn within queueInterval. A turn checks queueBatch patients and
+	// writes one mutation. While more are queued, turns follow every backlogInterval: 400 patients a second in a cluster.
+	queueBatch, queueInterval, backlogInterval = 16, 40 * time.Second, 160 * time.Second
+	// checkCost estimates the CPU time of one check.
+	checkCost = 700 * time.Microsecond
 )
 
 // Tasks implements service.Worker.
@@ -56,6 +58,9 @@ func detailsOf(patient []byte) matching.Details {
 
 // check brings a person's possible duplicates up to date, and has those check theirs that are added or removed.
 func (s *server) check(ctx context.Context, n fhir.Number) error {
+	if err := s.edge.Scheduler().Spend(ctx, background.Quality, checkCost); err != nil {
+		return err
+	}
 	var read state
 	var own matching.Details // none for a number that is no person's own
 	err := s.edge.Within(0)(ctx, record.Subject(n), func(r record.Reader) error {
@@ -200,12 +205,12 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 				return ended(err)
 			}
 		}
-		return workedOff(done, s.edge.Busy())
+		return workedOff(done)
 	}, nil
 }
 
 // workedOff removes some entries of a queue, and says when its next turn is.
-func workedOff(done []record.Write, busy bool) service.Timer {
+func workedOff(done []record.Write) service.Timer {
 	return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 		old, _, err := r.Get(key)
 		if err != nil {
@@ -226,8 +231,8 @@ func workedOff(done []record.Write, busy bool) service.Timer {
 			next = record.Write{Key: key}
 		case left <= len(done):
 			next.Body = []byte(queueClosing)
-		case busy:
-			next = head(key, next.Version, queueOpen, now.Add(busyInterval))
+		default:
+			next = head(key, next.Version, queueOpen, now.Add(backlogInterval))
 		}
 		return record.Mutation{Subject: key.Subject, Writes: append(slices.Clone(done), next)}, nil
 	}

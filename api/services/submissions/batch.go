@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -27,8 +28,11 @@ const (
 )
 
 // readBatch parses the next lines, and reports whether the file has ended with them.
-func readBatch(f *file, organisation string) (lines []*line, ended bool, err error) {
+func readBatch(ctx context.Context, w *background.Worker, f *file, organisation string) (lines []*line, ended bool, err error) {
 	for cost, from := 0, f.at.Offset; cost < batchLines && f.at.Offset-from < batchBytes; {
+		if err := w.Pace(ctx); err != nil {
+			return nil, false, err
+		}
 		text, tooLong, err := f.next()
 		switch {
 		case err == io.EOF:

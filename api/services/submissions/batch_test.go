@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -99,7 +100,7 @@ func TestBatchesAgainstAModel(t *testing.T) {
 		var batches []string
 		run := func(i int) ([]*line, error) {
 			f, _ := openFile((&counted{bytes: []byte(batches[i])}).stored, place{})
-			lines, _, _ := readBatch(f, "RR8")
+			lines, _, _ := readBatch(t.Context(), background.New(1).Worker(background.Submission), f, "RR8")
 			_, err := s.storeBatch(t.Context(), lines, uint64(1+i), sender{"CLINIC", "RR8"}, 0)
 			return lines, err
 		}

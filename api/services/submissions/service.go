@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/textlines"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -28,8 +29,8 @@ const (
 	turnTime = 10 * time.Second
 	// surveyBytes is how much of a file is surveyed between two saves.
 	surveyBytes = 64 << 20
-	// A node stores one batch at a time, and takes at least lineInterval for each line: 10,000 a second leave room for clinicians.
-	lineInterval = 100 * time.Microsecond
+	// lineCost estimates the CPU time to store one line after it has been parsed.
+	lineCost = 50 * time.Microsecond
 )
 
 // Service declares submissions. since is the cluster version that brought them.
@@ -237,8 +238,8 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	start, from := time.Now(), sender{l.From.Application, l.From.Organisation}
-	lines, ended, err := readBatch(f, from.organisation)
+	from := sender{l.From.Application, l.From.Organisation}
+	lines, ended, err := readBatch(ctx, s.edge.Scheduler().Worker(background.Submission), f, from.organisation)
 	if err != nil {
 		return err
 	}
@@ -269,5 +270,5 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 		s.files.WithLabelValues("read").Inc()
 		return nil
 	}
-	return service.Pause(ctx, time.Duration(len(lines))*lineInterval-time.Since(start))
+	return s.edge.Scheduler().Spend(ctx, background.Submission, time.Duration(len(lines))*lineCost)
 }

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -23,10 +24,6 @@ const (
 	indexEvery = 10 * time.Minute
 	// indexTold is how long other nodes may take to know that all heed an index.
 	indexTold = 10 * time.Second
-	// Where there is more to do at once, as after an upgrade with years of blocks, a step rests for as long as it took while
-	// goroutines wait for a core longer than indexWait, and else for one part in indexRest of that time.
-	indexRest = 4
-	indexWait = time.Millisecond
 )
 
 // errIndexChanged: another node makes the index now.
@@ -47,11 +44,8 @@ func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
 type Indexer struct {
 	Cluster backend.Cluster
 	Log     *slog.Logger
-	// CoreWait is how long goroutines have waited for a core since it was last called.
-	CoreWait func() time.Duration
 
-	mu    sync.Mutex // held while a step is made
-	begun bool
+	mu sync.Mutex // held while a step is made
 }
 
 // Due is the cluster.TimerTask of record.AuditIndexes.
@@ -64,11 +58,9 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 		began := time.Now()
 		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.UsualSteps, x.Log)
 		if err == nil && step.More {
-			step.Rest = time.Since(began) // as long as the step took, and less where cores are free
-			if waited := x.CoreWait(); x.begun && waited <= indexWait {
-				step.Rest /= indexRest
-			}
-			x.begun = true // the first wait is of all the time before
+			step.Rest = time.Millisecond
+			// The step is complete, so it is recorded even if ctx ends during the wait.
+			_ = backend.SchedulerOf(x.Cluster).Spend(ctx, background.AuditIndex, time.Since(began))
 		}
 		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
 			if err != nil {

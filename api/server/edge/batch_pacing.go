@@ -1,0 +1,54 @@
+package edge
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"vertebra/cluster/background"
+	"vertebra/storage/record"
+)
+
+const (
+	// loadCost estimates the CPU time to propose, replicate and audit a record that is loaded as part of a group, and
+	// singleLoadCost the whole cost of a record that needs a transaction of its own.
+	loadCost, singleLoadCost = 30 * time.Microsecond, 500 * time.Microsecond
+	// maxRuleWait bounds the wait after a load's rule, during which other writes to the group's patients wait too.
+	maxRuleWait = 10 * time.Millisecond
+)
+
+// classify marks the tasks of a batch as background work if all of them load records. Any other batch is a request.
+func (s *batches) classify(tasks []task) {
+	if slices.ContainsFunc(tasks, func(t task) bool { return t.Loading == nil && t.Refused == nil }) {
+		s.edge.scheduler.NoteRequest()
+		return
+	}
+	for i := range tasks {
+		tasks[i].background = true
+	}
+}
+
+// admitLoad waits until a group of loaded records may begin, or ctx ends. The caller calls done after the group.
+func (s *batches) admitLoad(ctx context.Context, records int) (done func()) {
+	select {
+	case s.edge.loadGroups <- struct{}{}:
+		_ = s.edge.scheduler.Spend(ctx, background.Load, time.Duration(records)*loadCost) // the group checks ctx itself
+		return func() { <-s.edge.loadGroups }
+	case <-ctx.Done():
+		return func() {}
+	}
+}
+
+// pacedAsk returns the transaction of a task. If the task is background work, its rule draws on the scheduler.
+func (s *batches) pacedAsk(ctx context.Context, t *task) Ask {
+	ask := t.decision.ask()
+	if rule := ask.Rule; t.background && s.edge.scheduler.Pacing() {
+		ask.Rule = func(r record.Reader) (record.Mutation, error) {
+			began := time.Now()
+			m, err := rule(r)
+			_ = s.edge.scheduler.SpendWithin(ctx, background.Load, time.Since(began), maxRuleWait)
+			return m, err
+		}
+	}
+	return ask
+}

@@ -1,0 +1,16 @@
+// Package background schedules the work that no request waits for, so that it leaves most of a node's CPU to requests.
+//
+// A node has one Scheduler. While requests arrive, all background work shares a fixed part of the cores, divided
+// equally among the kinds of work that want it. While none arrive, nothing waits. Requests never wait for the scheduler.
+//
+// Work reports its cost in one of four ways:
+//
+//   - A loop that only computes uses a Worker, which measures the time between its calls.
+//   - Work that also waits for other nodes calls Spend with an estimate, because its elapsed time is mostly not CPU time.
+//   - Work that is measured in bytes calls WaitBytes, which also enforces the node's copy rate.
+//   - Work that must not wait, such as applying the log, calls Charge. This leaves less for the other kinds.
+//
+// Workers sleep instead of yielding, because Go polls the network promptly only when a processor is idle.
+//
+// The package imports nothing else from this repository, so services may use it.
+package background
