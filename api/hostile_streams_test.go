@@ -210,7 +210,7 @@ func TestHostileCalls(t *testing.T) {
 		t.Errorf("a method that is not there: %v", err)
 	}
 	packed := &healthv1.HealthCheckRequest{Service: strings.Repeat("a", 1<<20)} // compresses to 1 KB; the real binary also links gzip
-	if _, err := health.Check(t.Context(), packed, grpc.UseCompressor(gzip.Name)); code(err) != codes.Internal {
+	if _, err := health.Check(t.Context(), packed, grpc.UseCompressor(gzip.Name)); code(err) != codes.Unimplemented {
 		t.Errorf("packed by gzip: %v", err)
 	}
 	for name, test := range map[string]struct {

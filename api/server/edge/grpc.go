@@ -2,8 +2,6 @@ package edge
 
 import (
 	"context"
-	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -64,8 +62,6 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 		grpc.ConnectionTimeout(connectionTimeout),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingsApart, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pongWithin}),
-		//lint:ignore SA1019 what replaces it is for the whole program, and traces are sent packed
-		grpc.RPCDecompressor(packed{}),
 		grpc.NumStreamWorkers(callWorkers),
 		grpc.InTapHandle(receipts.begin),
 		grpc.StreamInterceptor(receipts.stream),
@@ -74,39 +70,33 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 	return s
 }
 
-// packed refuses messages that gzip has packed. A server unpacks what any package of the program has registered
-// a way for, and the one that sends traces has registered gzip: 4 KB from anybody became 4 MiB.
-type packed struct{}
-
-// Do implements grpc.Decompressor.
-func (packed) Do(io.Reader) ([]byte, error) { return nil, errPacked }
-
-// Type implements grpc.Decompressor.
-func (packed) Type() string { return "gzip" }
-
-var errPacked = errors.New("messages are taken as they are")
-
 // RegisterGRPC adds the services, server reflection and the standard health
 // service to a gRPC server. ready is asked at each health
 // check; nil means always.
 func (e *Edge) RegisterGRPC(s reflection.GRPCServer, ready func() error) {
+	s = uncompressed{s}
 	for _, service := range e.services {
 		service.Calls(s)
 	}
-	healthv1.RegisterHealthServer(s, &healthServer{ready: ready, watching: map[string]int{}})
+	healthv1.RegisterHealthServer(s, &healthServer{ready: ready, services: sync.OnceValue(s.GetServiceInfo), watching: map[string]int{}})
 	reflection.Register(s)
 }
 
 // healthServer answers with what the node says of itself at that moment.
 type healthServer struct {
 	healthv1.UnimplementedHealthServer
-	ready func() error
+	ready    func() error
+	services func() map[string]grpc.ServiceInfo
 
 	mu       sync.Mutex
 	watching map[string]int // by the address that a connection came from
 }
 
-func (h *healthServer) status() healthv1.HealthCheckResponse_ServingStatus {
+// status returns the status of a service. The empty name stands for the whole server.
+func (h *healthServer) status(service string) healthv1.HealthCheckResponse_ServingStatus {
+	if _, known := h.services()[service]; !known && service != "" {
+		return healthv1.HealthCheckResponse_SERVICE_UNKNOWN
+	}
 	if h.ready != nil && h.ready() != nil {
 		return healthv1.HealthCheckResponse_NOT_SERVING
 	}
@@ -114,8 +104,22 @@ func (h *healthServer) status() healthv1.HealthCheckResponse_ServingStatus {
 }
 
 // Check implements the standard health service.
-func (h *healthServer) Check(context.Context, *healthv1.HealthCheckRequest) (*healthv1.HealthCheckResponse, error) {
-	return &healthv1.HealthCheckResponse{Status: h.status()}, nil
+func (h *healthServer) Check(_ context.Context, r *healthv1.HealthCheckRequest) (*healthv1.HealthCheckResponse, error) {
+	now := h.status(r.GetService())
+	if now == healthv1.HealthCheckResponse_SERVICE_UNKNOWN {
+		return nil, status.Error(codes.NotFound, "unknown service")
+	}
+	return &healthv1.HealthCheckResponse{Status: now}, nil
+}
+
+// List implements the standard health service. Every service has the status of the node.
+func (h *healthServer) List(context.Context, *healthv1.HealthListRequest) (*healthv1.HealthListResponse, error) {
+	node := &healthv1.HealthCheckResponse{Status: h.status("")}
+	statuses := map[string]*healthv1.HealthCheckResponse{"": node}
+	for name := range h.services() {
+		statuses[name] = node
+	}
+	return &healthv1.HealthListResponse{Statuses: statuses}, nil
 }
 
 // healthEvery is how often the node is asked for who watches.
@@ -139,7 +143,7 @@ func (h *healthServer) watch(from string, one int) bool {
 }
 
 // Watch implements the standard health service: clients that balance their calls go by it.
-func (h *healthServer) Watch(_ *healthv1.HealthCheckRequest, stream healthv1.Health_WatchServer) error {
+func (h *healthServer) Watch(r *healthv1.HealthCheckRequest, stream healthv1.Health_WatchServer) error {
 	from := ""
 	if client, ok := peer.FromContext(stream.Context()); ok {
 		from = client.Addr.String()
@@ -151,7 +155,7 @@ func (h *healthServer) Watch(_ *healthv1.HealthCheckRequest, stream healthv1.Hea
 	ticker := time.NewTicker(healthEvery)
 	defer ticker.Stop()
 	for told := healthv1.HealthCheckResponse_UNKNOWN; ; {
-		if now := h.status(); now != told {
+		if now := h.status(r.GetService()); now != told {
 			if err := stream.Send(&healthv1.HealthCheckResponse{Status: now}); err != nil {
 				return err
 			}

@@ -277,7 +277,8 @@ func (c *conn) readCall(first *http2.HeadersFrame) error {
 		return err
 	}
 	var direct *call
-	message, frames, whole := wholeMessage(in.buffered(), id)
+	credit, skipped := leadingWindowUpdate(in.buffered(), id)
+	message, frames, whole := wholeMessage(in.buffered()[skipped:], id)
 	if whole && !ended && in.fieldsRoom >= 0 && len(message) <= config.MessageBytes {
 		direct = c.newCall(id, in.fields, message)
 	}
@@ -301,13 +302,14 @@ func (c *conn) readCall(first *http2.HeadersFrame) error {
 	in.lastID = id
 	full := len(c.calls)+len(c.streams) >= config.Streams
 	if direct != nil && !full && c.running < mostRunning && c.err == nil && !c.draining && c.client.ordinary() {
+		direct.credit = credit
 		c.begin(direct)
 		if in.taken += messageHeadBytes + len(message); in.taken >= config.WindowBytes/8 {
 			c.out.queue(appendWord(c.out.buffer(), http2.FrameWindowUpdate, 0, uint32(in.taken)))
 			in.taken = 0
 			c.throttle()
 		}
-		_, err := in.socket.Discard(frames)
+		_, err := in.socket.Discard(skipped + frames)
 		return err
 	}
 	if full {
@@ -417,4 +419,17 @@ func wholeMessage(b []byte, id uint32) (message []byte, frames int, ok bool) {
 		return nil, 0, false
 	}
 	return message[messageHeadBytes:], frames, true
+}
+
+// leadingWindowUpdate returns the increment and the length of a valid WINDOW_UPDATE frame for the stream, if b begins
+// with one. Clients built on gRPC's C core, such as Python's, send one between a request's header and its message.
+func leadingWindowUpdate(b []byte, id uint32) (increment int64, length int) {
+	h, payload, whole := cutFrame(b)
+	if !whole || h.Type != http2.FrameWindowUpdate || h.StreamID != id || len(payload) != 4 {
+		return 0, 0
+	}
+	if increment = int64(binary.BigEndian.Uint32(payload) &^ (1 << 31)); increment == 0 {
+		return 0, 0
+	}
+	return increment, frameHeadBytes + len(payload)
 }

@@ -116,6 +116,11 @@ func TestSameAsGRPC(t *testing.T) {
 			_ = c.frames.WriteData(id, false, framed("a"))
 			c.data(id, nil)
 		}},
+		{"window update before the message", 1, with(http2.SettingInitialWindowSize, 3, func(c *client) {
+			id := c.headers(requestOf("/test/Unary"))
+			c.grant(id, 5)
+			c.data(id, framed("abc"))
+		})},
 		{"padding", 0, func(c *client) {
 			_ = c.frames.WriteDataPadded(c.headers(requestOf("/test/Unary")), true, framed("a"), []byte{0, 0})
 		}},
