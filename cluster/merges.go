@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
@@ -65,6 +66,7 @@ func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 		return err
 	}
 	h.Log.Info("erasing what is left of a shard that was absorbed", "shard", id)
+	defer faultpoint.Reach(ctx, faultpoint.MergeErased)
 	return h.erase(ctx, id, holding{})
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -106,6 +107,7 @@ func (h *holder) inherit(s *shard.Shard) error {
 		return err
 	}
 	if err = shard.SeedLog(h.Store, r.State); err == nil {
+		faultpoint.Reach(h.Ctx, faultpoint.SplitOpening)
 		err = h.noteHolding(s.ID, holding{How: added})
 	}
 	if err == nil {

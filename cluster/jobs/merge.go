@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -72,6 +73,7 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 	if err != nil {
 		return err
 	}
+	faultpoint.Reach(ctx, faultpoint.MergeReady)
 	index, err := j.proposeDrained(ctx, members.Index, func(ctx context.Context) (freeze record.Command, err error) {
 		if j.State.AppliedIndex() > into.State.AppliedIndex()+freezeGap {
 			return freeze, errors.New("the other shard's log is behind")
@@ -85,6 +87,7 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 		return record.Command{Kind: record.KindFreeze, Merge: record.Merge{Generation: planned.Generation, With: uint16(planned.Into)}}, err
 	})
 	if err == nil {
+		faultpoint.Reach(ctx, faultpoint.MergeFrozen)
 		j.Host.Log.Info("a shard is frozen for a merge", "shard", j.ID, "into", planned.Into, "index", index)
 	}
 	return err
@@ -191,6 +194,7 @@ func (j *jobs) absorb(frozen *jobs) error {
 	if command.Mutation, err = j.takeOver(ours, frozen, theirs, waiting); err != nil {
 		return err
 	}
+	faultpoint.Reach(ctx, faultpoint.MergeAbsorbing)
 	if now := j.Group().Members(); now.Index != members.Index || !now.Committed {
 		return errServersChanging
 	}
@@ -198,6 +202,7 @@ func (j *jobs) absorb(frozen *jobs) error {
 	if err == nil && result.Conflict != nil {
 		return fmt.Errorf("the merge at %d was refused", result.Index)
 	} else if err == nil {
+		faultpoint.Reach(ctx, faultpoint.MergeCommitted)
 		j.Host.Log.Info("a shard is merged", "shard", frozen.ID, "into", j.ID, "index", result.Index)
 	}
 	return err
