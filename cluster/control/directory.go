@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -35,6 +36,7 @@ type Entries struct {
 	Knows     map[string]int   // the newest cluster version that a node knows, by its id
 	Version   int              // the cluster version: what all nodes know
 	Leasing   map[string]bool  // the nodes that heed read leases, by id
+	ancestors []Ancestor
 	kept      map[shard.ShardID]keptLeader
 	Stored    bool // by the control group, and not worked out from the founders
 }
@@ -176,6 +178,11 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 		if p, err = placement.DecodePlacement(body); err == nil {
 			g.Learn(claimsIn(p)...) // first: every shard of the directory has its routes
 			g.Directory.update(func(e *Entries) { e.Placement, e.Stored = p, true })
+		}
+	case key == ancestorsKey():
+		var all []Ancestor
+		if err = json.Unmarshal(body, &all); err == nil {
+			g.Directory.update(func(e *Entries) { e.ancestors = all })
 		}
 	case key == barredKey():
 		err = arrival{g}.gossipBarred(body)

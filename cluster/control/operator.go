@@ -38,8 +38,10 @@ func (g *Control) Status(ctx context.Context) (placement.Status, error) {
 	s.Notice(notices...)
 	if gossip := g.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
+		risks, foreign := ancestorNodes(gossip.Strangers(), g.Directory.Load().ancestors)
+		s.Notice(risks...)
 		s.Problems = append(s.Problems, unreached(members, nodes, s.At)...) // notes come last
-		s.Problems = append(s.Problems, strangers(append(members, gossip.Strangers()...), nodes, g.Clock.Base.Now())...)
+		s.Problems = append(s.Problems, strangers(append(members, foreign...), nodes, g.Clock.Base.Now())...)
 	} else if settings.Voters != 1 { // it is meant to have company, and who joins it would wait for ever
 		s.Problems = append(s.Problems, placement.Problem{Severity: placement.Note, Node: s.From, Text: fmt.Sprintf(
 			"%s was started to stand alone, and no node can join it: start it again with join, which may name its own gossip address", s.From)})

@@ -87,6 +87,7 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	put(placementKey(), places.Version, body, failed)
 	id, _, failed := v.Get(ClusterIDKey())
 	put(ClusterIDKey(), id.Version, strconv.AppendUint(nil, cluster, 16), failed)
+	err = errors.Join(err, addAncestor(&l.Change, v, id.Body, cluster))
 	claims := shard.ClaimsOf(states)
 	note, failed := json.Marshal(formed)
 	routes, _ := json.Marshal(claims) // numbers

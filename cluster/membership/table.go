@@ -42,6 +42,8 @@ type Member struct {
 	RoundTrip time.Duration
 	// Heard is when the node last answered this one; zero until it did.
 	Heard time.Time
+	// Cluster is the id of the node's cluster. It is set only for nodes of other clusters.
+	Cluster uint64
 }
 
 // EventKind is what happened.
@@ -171,6 +173,7 @@ func (t *table) stranger(c card, address string) bool {
 		m.Since = now
 	}
 	m.Node, m.Address, m.Liveness, m.Heard = c.node, address, Alive, now
+	m.Cluster = c.founding.cluster
 	if len(t.strangers) >= maxMembers {
 		clear(t.strangers) // they are heard again
 	}

@@ -1,0 +1,40 @@
+package control
+
+import (
+	"errors"
+	"fmt"
+
+	"vertebra/cluster/placement"
+)
+
+// Rejoining returns an error while this node has replaced its disk and the votes of its former disk are still missing.
+// An orchestrator that replaces machines one at a time waits for nothing but readiness. If it went on now, shards
+// would lose their majority for good. A node that only waits for `cluster add` is not rejoining.
+func (g *Control) Rejoining() error {
+	e := g.Directory.Load()
+	if self, _ := e.Node(g.identity.Node); self.Server() != g.identity {
+		return errors.New("the node has not caught up with the control group")
+	}
+	if shards := missingVotes(e.Placement, g.identity); shards > 0 {
+		return fmt.Errorf("the node has a new disk and does not vote yet in %d of its shards: stop no other node", shards)
+	}
+	return nil
+}
+
+// missingVotes counts the shards in which an earlier incarnation of a server is a voter, or is being replaced as one.
+// A move removes a dead voter before it promotes the successor, so the replicas alone do not tell.
+func missingVotes(p placement.Placement, self placement.Server) int {
+	isFormer := func(s placement.Server) bool { return s.Node == self.Node && s != self }
+	shards := map[placement.ShardID]bool{}
+	for _, r := range p.Replicas {
+		if isFormer(r.Server) && r.Role == placement.Voter {
+			shards[r.Shard] = true
+		}
+	}
+	for _, m := range p.Moves {
+		if isFormer(m.Remove) && m.As == placement.Voter {
+			shards[m.Shard] = true
+		}
+	}
+	return len(shards)
+}
