@@ -37,8 +37,7 @@ type diskReading struct{ *os.File }
 
 func (r diskReading) Size() (int64, error) { return r.Seek(0, io.SeekEnd) }
 
-// BenchmarkAppend writes accesses down on a real file: one at a time, many at once, and as
-// a batch of a hundred.
+// BenchmarkAppend appends to a real file sequentially, concurrently, and in batches of 100.
 func BenchmarkAppend(b *testing.B) {
 	open := func(b *testing.B) *Log {
 		return openLog(b, Options{FS: diskFS{}, Dir: filepath.Join(b.TempDir(), "audit"), Name: "n1@ab", Secret: testSecret(), Random: rand.Reader, Now: time.Now})

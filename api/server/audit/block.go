@@ -13,14 +13,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Block is what one node writes to one shard at a time: its accesses to people of that
-// shard between two numbers of its log. Log, After and Part name it; writing it again
-// changes nothing.
+// Block is a batch of one node's audit entries for the patients of one shard. Log, After and Part identify it, which
+// makes writing it idempotent.
 type Block struct {
 	Log string
-	// After and Through: the block has what the log has above the one and up to the other.
+	// The block covers the log's sequence numbers in (After, Through].
 	After, Through uint64
-	// Part counts the blocks of the same numbers in one shard, from 0.
+	// Part distinguishes a shard's blocks for the same range, starting at 0.
 	Part  int
 	Lines []Line
 }
@@ -28,9 +27,9 @@ type Block struct {
 const (
 	// blockBytes bounds the entries of a block, before they are compressed.
 	blockBytes = 512 << 10
-	// blockVersion is the form of a block's bytes. 1 had each entry whole.
+	// blockVersion is the current encoding. Version 1 did not use prefix compression.
 	blockVersion = 2
-	// maxBlockBytes bounds what a block is decompressed to.
+	// maxBlockBytes limits the decompressed size of a block.
 	maxBlockBytes = 4 << 20
 )
 
@@ -57,8 +56,7 @@ func (b *Block) last() time.Time {
 	return time.UnixMicro(last)
 }
 
-// encode is the record's body: a version, the log's name, the numbers, then the entries,
-// compressed.
+// encode returns the record body: the version, the log's name, the range, and the compressed entries.
 func (b *Block) encode() ([]byte, error) {
 	var plain []byte
 	before := Line{Number: b.After}
@@ -92,7 +90,7 @@ func DecodeBlock(body []byte) (b Block, err error) {
 	}
 	c = record.Cutter{Rest: plain}
 	before, size := Line{Number: b.After}, 0
-	for len(c.Rest) > 0 && size <= maxBlockBytes { // lines that repeat take little room
+	for len(c.Rest) > 0 && size <= maxBlockBytes { // prefix compression can also expand greatly
 		if version == 1 {
 			before = cutLine(&c, b.After)
 		} else {
@@ -107,7 +105,7 @@ func DecodeBlock(body []byte) (b Block, err error) {
 	return b, nil
 }
 
-// IsIn reports whether a record's body has the lines of the block, whichever build wrote it.
+// IsIn reports whether a stored body has the same lines as b, in any encoding version.
 func (b *Block) IsIn(body []byte) bool {
 	kept, err := DecodeBlock(body)
 	return err == nil && kept.Log == b.Log && slices.EqualFunc(kept.Lines, b.Lines, func(k, l Line) bool {
@@ -115,16 +113,15 @@ func (b *Block) IsIn(body []byte) bool {
 	})
 }
 
-// Question asks for accesses: to a person, by a user, or all, within a time.
+// Question selects audit entries by time, and optionally by patient or user.
 type Question struct {
 	Person record.Subject
 	User   string
-	// From and To bound the time of the accesses, both included; zero is open.
+	// From and To are inclusive time bounds. A zero value means no bound.
 	From, To time.Time
 }
 
-// Answers returns the accesses of a block that are asked for. Of an access to several
-// people only the one who was asked about is told.
+// Answers returns the entries of b that match q. If q names a patient, other patients are removed from each entry.
 func (q *Question) Answers(b *Block) (answers []Record, err error) {
 	for _, l := range b.Lines {
 		if !bytes.Contains(l.entry, []byte(q.Person)) {

@@ -12,22 +12,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// A block is found by its time, by the people in it and by its users. Names go into postings
-// in groups: a posting is a key in three replicas, and with one for each person looked at
-// these keys cost a third of all that reads cost. A name is a mark of eight hexadecimal
-// digits, a group those with the same first digits; which digits those are is what the
-// posting begins with. Two names may have one mark: whoever reads the block sees it.
+// Blocks are indexed by time, patient and user. One posting per patient would be about a third of the cost of a read,
+// because each posting is a key on every replica. Instead, each name is hashed to a mark of eight hex digits, and marks
+// with a common prefix share one posting that starts with that prefix. Marks can collide, so readers must filter the
+// block's entries.
 
-// The fields of a block's search document. The numbers are on disk: never reused.
+// The fields of a block's search document. The numbers are stored, and must not be reused.
 const (
 	fieldBlock       index.Field = 1 // subject and rest of its key, as ParseFound reads it
-	fieldPerson      index.Field = 2 // of blocks before 2026-12-19, with a posting for each
+	fieldPerson      index.Field = 2 // only in old blocks, which have one posting per name
 	fieldUser        index.Field = 3 // likewise
 	fieldTime        index.Field = 4 // of the last entry, as timeForm
 	fieldPersonGroup index.Field = 5
 	fieldPersonMarks index.Field = 6
 	fieldUserGroup   index.Field = 7
-	fieldUserMarks   index.Field = 8 // of names as UserName makes them
+	fieldUserMarks   index.Field = 8 // marks of Entry.UserName
 )
 
 const (
@@ -36,7 +35,7 @@ const (
 	postingTime        uint16 = 7502
 	postingPersonGroup uint16 = 7503
 	postingUserGroup   uint16 = 7504
-	// timeForm makes times whose text order is their order.
+	// timeForm is a time layout that sorts chronologically as text.
 	timeForm = "20060102150405"
 )
 
@@ -51,22 +50,22 @@ func profile() *index.Profile {
 }
 
 const (
-	// fewDigits tell the groups of a block with few names apart, so that hardly two names
-	// share one: who is looked for there must not be asked about in every block. manyDigits do
-	// in a block with at least manyNames: every such block is asked, and it has hundreds of accesses.
+	// fewDigits is the prefix length in a block with few names. It is long enough that a search skips most unrelated
+	// blocks. manyDigits applies from manyNames names on: searches then check every such block, but each covers
+	// hundreds of accesses.
 	fewDigits, manyDigits = 4, 2
 	manyNames             = 512
-	// groupMost bounds the marks of one posting, which is part of a key.
+	// groupMost limits the marks in one posting, because a posting is part of a key.
 	groupMost = 64
 )
 
-// mark stands for a name.
+// mark returns the 32-bit hash of an NHS number or user ID.
 func mark(name []byte) uint32 { return crc32.ChecksumIEEE(name) }
 
-// group is some marks of a block that begin alike.
+// group holds marks with a common prefix.
 type group struct{ begin, marks string }
 
-// groups divides the distinct marks. It sorts them.
+// groups sorts and deduplicates marks in place, and groups them by prefix.
 func groups(marks []uint32) (all []group) {
 	slices.Sort(marks)
 	marks = slices.Compact(marks)
@@ -90,13 +89,12 @@ func groups(marks []uint32) (all []group) {
 	return all
 }
 
-// Key names the block's record. home is a subject of its shard.
+// Key returns the key of the block's record. home is the subject that holds the shard's blocks.
 func (b *Block) Key(home record.Subject) record.Key {
 	return record.Key{Subject: home, Table: record.AuditBlocks, Rest: blockRest(b.Log, b.After, uint64(b.Part))}
 }
 
-// Write is the write of the block's record: its entries compressed, found by its people,
-// its users and its time, and due to be forgotten after a while.
+// Write returns the write that stores and indexes the block. The record expires keep after its last entry.
 func (b *Block) Write(home record.Subject, keep time.Duration) (record.Write, error) {
 	body, err := b.encode()
 	if err != nil {
@@ -131,20 +129,19 @@ func (b *Block) Write(home record.Subject, keep time.Duration) (record.Write, er
 
 // blockTime is the time of the last access in a block, to the second.
 func blockTime(w record.Write) time.Time {
-	at, _ := time.Parse(timeForm, index.Document(w.Document).First(fieldTime)) // which Write made
+	at, _ := time.Parse(timeForm, index.Document(w.Document).First(fieldTime)) // Block.Write formatted it
 	return at
 }
 
 func (g group) value(at string) []byte { return []byte(g.begin + "\x00" + at + "\x00" + g.marks) }
 
-// separator stands between a block's home and its rest: no home has it.
+// separator joins the parts of a block's key in a search result. It never occurs in a home subject.
 const separator = "|"
 
-// blockSpan is how much later a block may end than the earliest of its accesses. A node that could not write to
-// a shard for longer writes more blocks.
+// blockSpan limits the time between a block's first and last entries. A longer backlog is split into several blocks.
 const blockSpan = 48 * time.Hour
 
-// Blocks is the time in which the blocks end that may hold what is asked for.
+// Blocks returns the range of end times of the blocks that may match q.
 func (q *Question) Blocks() (from, to time.Time) {
 	return q.From, q.To.Add(blockSpan)
 }
@@ -152,17 +149,16 @@ func (q *Question) Blocks() (from, to time.Time) {
 const (
 	// QueryBlocks is the name of the query for blocks; MakeBlocks makes it on another node.
 	QueryBlocks = "audit/blocks/2"
-	// QueryBlocksBefore is what builds before 2026-12-19 call it. They are given what has
-	// been written since, too.
+	// QueryBlocksBefore is the name that earlier releases use for the query. It also finds blocks in the current
+	// format.
 	QueryBlocksBefore = "audit/blocks"
 )
 
-// passedFor is how many blocks a search may pass by for each that it may find: a question asks for less time then, and so is
-// answered step by step where there are many.
+// passedFor is the number of blocks that a search may scan per permitted result. Beyond that, the caller must narrow
+// the time range.
 const passedFor = 8
 
-// Query asks for blocks that end in (after, to], at most limit of them. A block may hold
-// nothing that the question admits.
+// Query returns a search for up to limit blocks that end between from and to. A result may contain no matching entry.
 func (q *Question) Query(from, to time.Time, limit int) *index.Query {
 	args := strings.Join([]string{string(q.Person), q.User, from.UTC().Format(timeForm), to.UTC().Format(timeForm), strconv.Itoa(limit)}, "\x00")
 	return makeBlocks(string(q.Person), q.User, from.UTC().Format(timeForm), to.UTC().Format(timeForm), limit, []byte(args))
@@ -191,7 +187,7 @@ func makeBlocks(person, user, from, to string, limit int, args []byte) *index.Qu
 	return q
 }
 
-// named asks for the groups that a name may be in, and for its mark in them.
+// named returns the criteria that find a name's mark under either prefix length.
 func named(begin, marks index.Field, name string) []index.Criterion {
 	text := fmt.Sprintf("%08x", mark([]byte(name)))
 	return []index.Criterion{
@@ -218,13 +214,13 @@ func MakeBlocks(args []byte) (*index.Query, error) {
 	return makeBlocks(parts[0], parts[1], parts[2], parts[3], limit, slices.Clone(args)), nil
 }
 
-// FoundBlock is a block that a search has found, and when its last access was, in seconds since 1970.
+// FoundBlock is a search result: a block's key and the time of its last entry, in Unix seconds.
 type FoundBlock struct {
 	Key  record.Key
 	Time int64
 }
 
-// ParseFound reads what block a match stands for. Matches in the order of their text are in the order of the blocks' times.
+// ParseFound decodes a search match. Sorting matches as text sorts the blocks by time.
 func ParseFound(of string) (b FoundBlock, ok bool) {
 	parts := strings.SplitN(of, separator, 3)
 	if len(parts) != 3 {

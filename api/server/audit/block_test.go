@@ -26,7 +26,7 @@ func recordsOf(n int) (all []Record) {
 	return all
 }
 
-// linesOf are the records as a log has them.
+// linesOf encodes records as lines.
 func linesOf(records []Record) (lines []Line) {
 	for _, r := range records {
 		lines = append(lines, Line{r.Number, r.Time, appendEntry(nil, &r.Entry, r.Subjects)})
@@ -34,8 +34,7 @@ func linesOf(records []Record) (lines []Line) {
 	return lines
 }
 
-// TestABlockIsWhatWentIn holds blocks to what was put into them, and their search
-// documents to what the queries for them ask.
+// Blocks round-trip, and their search documents match the queries for them.
 func TestABlockIsWhatWentIn(t *testing.T) {
 	records := recordsOf(5000)
 	blocks := Blocks("n1@ab", 99, 5100, linesOf(records))
@@ -109,7 +108,7 @@ func leadsTo(t testing.TB, q *index.Query, postings []record.Posting) bool {
 	return false
 }
 
-// TestWhoIsInABlockFindsIt, and who is not is hardly ever led to it, however many are in it.
+// A search finds a block for each of its patients, with few false positives at any block size.
 func TestWhoIsInABlockFindsIt(t *testing.T) {
 	for _, count := range []int{1, 20, manyNames - 1, manyNames, 6000} {
 		var records []Record

@@ -8,11 +8,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// Entry is one access: who asked for what about whom, and what was answered.
+// Entry records one access: the caller, the operation, the patients and the outcome.
 type Entry struct {
-	// Time is when it was answered, in microseconds of the cluster's clock since 1970.
+	// Time is the time of the response on the cluster's clock, in Unix microseconds.
 	Time int64
-	// Mode is how the caller was identified; "" when nobody was.
+	// Mode is the caller's access mode, or "" if the caller was not authenticated.
 	Mode         string
 	Application  string
 	User         string
@@ -21,21 +21,20 @@ type Entry struct {
 	// Patient is the caller's own number in patient access.
 	Patient            string
 	Service, Operation string
-	// Changes: the operation is one that may change something.
+	// Changes is true if the operation can modify data.
 	Changes bool
 	// Kinds are the kinds of record that a Locator read returned. It is empty for all other operations.
 	Kinds Kinds
-	// Subjects are the people whose data the operation looked at or asked for.
+	// Subjects lists the patients whose data was read or requested.
 	Subjects []record.Subject
-	// Request is the request's own id, Source the address that it came from, and Reason
-	// the purpose that it gave; each as sent, or "".
+	// Request is the request ID, Source the client's address, and Reason the stated purpose. Each may be empty.
 	Request, Source, Reason string
-	// Status is the HTTP status of the answer, Code what an error was called.
+	// Status is the HTTP status of the response, and Code its error code.
 	Status int
 	Code   string
 }
 
-// Record is an entry with its place in a log: log and number name it for ever.
+// Record is an entry with its permanent identity: the log's name and its sequence number.
 type Record struct {
 	Log    string
 	Number uint64
@@ -43,27 +42,27 @@ type Record struct {
 }
 
 const (
-	// maxText bounds each text of an entry, which clients choose: what is longer is cut off.
+	// maxText is the length at which an entry's strings are truncated, because clients control them.
 	maxText = 256
-	// maxSubjects bounds the people of one frame; an access to more takes more frames.
+	// maxSubjects limits the patients in one frame. An entry with more is split across frames.
 	maxSubjects = 64
-	// entryVersion is the form of an entry's bytes.
+	// entryVersion is the current encoding of entries.
 	entryVersion = 1
 )
 
-// ErrCorrupt: bytes that are not what this package writes.
+// ErrCorrupt is returned for data that cannot be decoded.
 var ErrCorrupt = errors.New("audit: corrupt")
 
-// appendText appends a text, cut.
+// appendText appends a length-prefixed string, truncated to maxText.
 func appendText[T ~string](b []byte, s T) []byte {
 	end := min(len(s), maxText)
-	for end > 0 && end < len(s) && !utf8.RuneStart(s[end]) { // no character is cut in two
+	for end > 0 && end < len(s) && !utf8.RuneStart(s[end]) { // cut at a character boundary
 		end--
 	}
 	return record.AppendBytes(b, s[:end])
 }
 
-// The texts of an entry, and where among them those are that it is found by.
+// The number of strings in an entry, and the positions of those used for indexing.
 const (
 	entryTexts      = 12
 	textApplication = 1
@@ -71,7 +70,7 @@ const (
 	textPatient     = 5
 )
 
-// texts are the texts of an entry in the order in which they are written.
+// texts returns the entry's strings in encoding order.
 func (e *Entry) texts() [entryTexts]*string {
 	return [...]*string{&e.Mode, &e.Application, &e.User, &e.Role, &e.Organisation, &e.Patient,
 		&e.Service, &e.Operation, &e.Request, &e.Source, &e.Reason, &e.Code}

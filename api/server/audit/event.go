@@ -74,12 +74,12 @@ const (
 	systemOperation    = "urn:vertebra:operation"
 )
 
-// EventID is the id of the AuditEvent of a line: FHIR ids have no @.
+// EventID returns the ID of an entry's AuditEvent. It replaces @, which FHIR IDs may not contain.
 func EventID(log string, number uint64) string {
 	return strings.ReplaceAll(log, "@", ".") + "." + strconv.FormatUint(number, 10)
 }
 
-// AppendEvent appends a record as a FHIR R4 AuditEvent in JSON, without a line's end.
+// AppendEvent appends r as a FHIR R4 AuditEvent in JSON, without a trailing newline.
 func AppendEvent(b []byte, r *Record) ([]byte, error) {
 	outcome := "0" // success, minor failure, serious failure (audit-event-outcome)
 	if r.Status >= 500 {
@@ -119,7 +119,7 @@ func AppendEvent(b []byte, r *Record) ([]byte, error) {
 	return append(b, text...), err
 }
 
-// agents are who asked: the user, the application, the organisation.
+// agents returns the user, application and organisation behind an access.
 func agents(r *Record) []agent {
 	var all []agent
 	add := func(system, value string, requestor bool) {

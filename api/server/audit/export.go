@@ -12,9 +12,8 @@ import (
 	"strconv"
 )
 
-// An export is AuditEvents, one a line, each with an extension that chains it to the lines
-// before, and a Provenance as the last line that says how many there are and is signed with
-// the key of the node that wrote the export.
+// An export has one AuditEvent per line, each with an extension that hash-chains it to the earlier lines. The last line
+// is a Provenance with the event count, signed with the exporting node's key.
 const (
 	chainURL  = "urn:vertebra:audit-chain"
 	chainHead = `,"extension":[{"url":"` + chainURL + `","valueString":"`
@@ -24,7 +23,7 @@ const (
 	maxLine = 1 << 20
 )
 
-// ExportWriter writes an export. One goroutine uses it.
+// ExportWriter writes a signed export. It is not safe for concurrent use.
 type ExportWriter struct {
 	w     io.Writer
 	last  link
@@ -32,7 +31,7 @@ type ExportWriter struct {
 	count uint64
 }
 
-// NewExportWriter writes an export to w, which is best buffered.
+// NewExportWriter returns an ExportWriter for w, which should be buffered.
 func NewExportWriter(w io.Writer) *ExportWriter { return &ExportWriter{w: w} }
 
 // Write writes one record.
@@ -42,7 +41,7 @@ func (x *ExportWriter) Write(r *Record) (err error) {
 	}
 	x.last = linkOf(x.last, x.line)
 	x.count++
-	x.line = x.line[:len(x.line)-1] // the brace comes behind the extension
+	x.line = x.line[:len(x.line)-1] // chainTail restores the closing brace
 	x.line = append(x.line, chainHead...)
 	x.line = hex.AppendEncode(x.line, x.last[:])
 	x.line = append(append(x.line, chainTail...), '\n')
@@ -98,9 +97,8 @@ func (x *ExportWriter) Close(l *Log, recorded string) error {
 	return err
 }
 
-// VerifyExport checks an export: that every line is there, once, in its place and as it was
-// written. key is the signing node's as it is known from elsewhere; nil to go by what the
-// export says itself. Findings name the line as Number.
+// VerifyExport checks that no line of an export was changed, added, removed or moved. key is the exporting node's
+// public key. If it is nil, the key in the export is trusted. The Number of a finding is a line number.
 func VerifyExport(r io.Reader, key ed25519.PublicKey) (Report, error) {
 	report := Report{Key: key, First: 1}
 	lines := bufio.NewScanner(r)
@@ -166,7 +164,7 @@ func (v *exportVerifier) close(text []byte) {
 		return
 	}
 	v.Log = p.Agent[0].Who.Display
-	own, _ := hex.DecodeString(p.Extension[2].ValueString) // what is no key verifies nothing
+	own, _ := hex.DecodeString(p.Extension[2].ValueString) // an invalid key fails verification below
 	if v.Key == nil {
 		v.Key = own
 	}

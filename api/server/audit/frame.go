@@ -11,43 +11,43 @@ import (
 	"vertebra/storage/record"
 )
 
-// A segment is frames, one behind the other:
+// A segment is a sequence of frames:
 //
-//	size    4 bytes   of all that follows
+//	size    4 bytes   length of the rest of the frame
 //	kind    1
-//	number  8         one more than that of the frame before, through all segments of a log
+//	number  8         sequence number, consecutive across segments
 //	body
-//	link    32        SHA-256 of the link before, and of all of this frame in front of it
+//	link    32        SHA-256 of the previous link and this frame's other fields
 //
-// Numbers are big-endian. The first frame of a segment is its head.
+// Integers are big-endian. The first frame of a segment is its header.
 const (
 	kindHead       byte = 1
 	kindAccess     byte = 2
 	kindCheckpoint byte = 3
-	kindShipping   byte = 4 // all through a number is about to be written to the shards
-	kindShipped    byte = 5 // and has been
+	kindShipping   byte = 4 // shipping has started, up to a sequence number
+	kindShipped    byte = 5 // shipping has finished, up to a sequence number
 
 	linkBytes     = sha256.Size
 	frameOverhead = 4 + 1 + 8 + linkBytes
-	// maxFrame bounds a frame: twelve texts and so many people take less.
+	// maxFrame limits the size of a frame. It exceeds the largest entry that maxText and maxSubjects allow.
 	maxFrame = 32 << 10
 )
 
-// link is what chains a frame to the ones before.
+// link is a hash in the chain of frames.
 type link [linkBytes]byte
 
-// frame is one frame of a segment. body is the segment's.
+// frame is a decoded frame. Its slices alias the segment's data.
 type frame struct {
-	at     int64 // where in the segment it begins
-	size   int   // of all of it
+	at     int64 // offset in the segment
+	size   int   // total length
 	kind   byte
 	number uint64
 	body   []byte
-	raw    []byte // all in front of the link
+	raw    []byte // the bytes before the link
 	link   link
 }
 
-// errTorn: there is less than a frame.
+// errTorn means that the data ends within a frame.
 var errTorn = errors.New("audit: torn frame")
 
 // cutFrame reads the frame that b begins with.
@@ -69,11 +69,11 @@ func cutFrame(b []byte, at int64) (frame, error) {
 	}, nil
 }
 
-// chain makes links. One goroutine uses it.
+// chain numbers frames and computes their links. It is not safe for concurrent use.
 type chain struct {
 	hash hash.Hash
 	last link
-	// number is that of the last frame.
+	// number is the sequence number of the last frame.
 	number uint64
 }
 
@@ -81,14 +81,14 @@ func newChain(last link, number uint64) *chain {
 	return &chain{hash: sha256.New(), last: last, number: number}
 }
 
-// begin appends the front of the next frame.
+// begin appends the size placeholder, kind and number of the next frame.
 func (c *chain) begin(b []byte, kind byte) []byte {
 	c.number++
 	b = append(b, 0, 0, 0, 0, kind)
 	return binary.BigEndian.AppendUint64(b, c.number)
 }
 
-// end completes the frame that begins at that place of b.
+// end sets the size of the frame that starts at b[at], and appends its link.
 func (c *chain) end(b []byte, at int) []byte {
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4+linkBytes))
 	c.hash.Reset()
@@ -109,18 +109,16 @@ func linkOf(before link, raw []byte) link {
 type head struct {
 	log     string
 	segment uint64
-	// time is when it was begun, in microseconds of the machine's clock since 1970.
+	// time is the segment's creation time on the local clock, in Unix microseconds.
 	time int64
 	salt [32]byte
-	// before is the link of the last frame of the segment before, and bytes how much of
-	// that segment counts: what a write left behind it that failed, or that a crash tore, is
-	// given up.
+	// before is the last link of the previous segment, and beforeBytes its valid length. Any further bytes come from a
+	// failed or torn write, and are ignored.
 	before      link
 	beforeBytes uint64
-	// beforeSegment is which one that is; 0: this is the log's first.
+	// beforeSegment is the number of the previous segment, or 0 if there is none.
 	beforeSegment uint64
-	// shipped is the number through which all was written to the shards; shipping through
-	// which that was begun, or 0.
+	// shipped is the last sequence number stored in the shards. shipping is the end of the round in progress, or 0.
 	shipped, shipping uint64
 	key               ed25519.PublicKey
 }
@@ -136,7 +134,7 @@ func (h *head) append(b []byte) []byte {
 	return append(b, h.key...)
 }
 
-// cutHead reads a head, and what of its body was signed.
+// cutHead decodes a segment header, and also returns its signed bytes and their signature.
 func cutHead(body []byte) (h head, signed, signature []byte, err error) {
 	c := record.Cutter{Rest: body}
 	version := c.Byte()
@@ -153,7 +151,7 @@ func cutHead(body []byte) (h head, signed, signature []byte, err error) {
 	return h, body[:len(body)-len(signature)], signature, nil
 }
 
-// What is signed begins with what it is, so that no signature stands for another thing.
+// Domain separation prefixes, so that a signature is valid for only one purpose.
 const (
 	signsHead       = "vertebra audit head\n"
 	signsCheckpoint = "vertebra audit checkpoint\n"
@@ -176,8 +174,8 @@ func signedText(what string, parts [][]byte) []byte {
 	return text
 }
 
-// A checkpoint's body: the time, whether it closes the log, and the signature of both, of
-// the log's name and of the link in front, which stands for everything before.
+// appendCheckpoint appends the body of a checkpoint: the time, a flag for a clean close, and a signature. The signature
+// also covers the log's name and the previous link, and therefore all earlier frames.
 func appendCheckpoint(b []byte, key ed25519.PrivateKey, log string, before link, time int64, closing bool) []byte {
 	at := len(b)
 	b = binary.BigEndian.AppendUint64(b, uint64(time))

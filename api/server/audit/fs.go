@@ -2,20 +2,20 @@ package audit
 
 import "io"
 
-// FS is the file system under a log. Its methods may be called from any goroutine.
+// FS is the file system that holds a log. Implementations must be safe for concurrent use.
 type FS interface {
-	// MakeDir makes a folder and those above it; one that is there is none the worse.
+	// MakeDir creates a directory and its parents, unless they exist.
 	MakeDir(path string) error
-	// List returns the names in a folder.
+	// List returns the names in a directory.
 	List(path string) ([]string, error)
-	// Create makes a file, which must not be there, for writing from its beginning.
+	// Create creates a file for writing. The file must not exist.
 	Create(path string) (File, error)
-	// Open opens a file for reading. What is written to it meanwhile can be read. ErrCorrupt: the
-	// file is damaged so that nothing of it can be read.
+	// Open opens a file for reading, including data appended later. It returns ErrCorrupt if none of the file is
+	// readable.
 	Open(path string) (Reading, error)
 	// Remove removes a file.
 	Remove(path string) error
-	// SyncDir makes the names in a folder durable.
+	// SyncDir makes a directory's entries durable.
 	SyncDir(path string) error
 	// Join joins elements of a path.
 	Join(elements ...string) string
@@ -24,26 +24,26 @@ type FS interface {
 // File is a file that is being written.
 type File interface {
 	io.Writer
-	// Sync makes durable what was written before it was called.
+	// Sync makes all earlier writes durable.
 	Sync() error
 	Close() error
 }
 
-// Reading is a file that is being read.
+// Reading is a file open for reading.
 type Reading interface {
 	io.ReaderAt
-	// Size is how long the file is now.
+	// Size returns the file's current length.
 	Size() (int64, error)
 	Close() error
 }
 
-// ReadWhole reads a file of at most that many bytes.
+// ReadWhole returns the contents of a file, truncated to most bytes.
 func ReadWhole(fs FS, path string, most int64) (data []byte, err error) {
 	r, err := fs.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close() // nothing was written through it
+	defer r.Close()
 	size, err := r.Size()
 	if err != nil {
 		return nil, err

@@ -7,8 +7,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Line is an access as a log has it: its entry stays encoded until somebody is to see it.
-// Hardly any is ever seen; all are moved from the log into blocks.
+// Line is an audit entry in encoded form. Every entry is copied from the log to a block, but few are ever viewed, so
+// decoding is deferred.
 type Line struct {
 	Number uint64
 	// Time is Entry.Time.
@@ -16,14 +16,14 @@ type Line struct {
 	entry []byte // as appendEntry writes it
 }
 
-// Record decodes the access. log is whose it is.
+// Record decodes the entry. log is the name of the log that it came from.
 func (l Line) Record(log string) (Record, error) {
 	e, err := cutEntry(l.entry)
 	e.Time = l.Time
 	return Record{Log: log, Number: l.Number, Entry: e}, err
 }
 
-// AppendSubjects appends the people whom the access is about.
+// AppendSubjects appends the entry's patients to people.
 func (l Line) AppendSubjects(people []record.Subject) []record.Subject {
 	names := l.names()
 	for name := names.person(); name != nil; name = names.person() {
@@ -32,22 +32,22 @@ func (l Line) AppendSubjects(people []record.Subject) []record.Subject {
 	return people
 }
 
-// About returns the access with these people alone.
+// About returns a copy of l with its patients replaced.
 func (l Line) About(people []record.Subject) (Line, error) {
 	e, err := cutEntry(l.entry)
 	l.entry = appendEntry(nil, &e, people)
 	return l, err
 }
 
-// names are what an access is found by. They alias the line.
+// names holds the indexed fields of an entry. They alias the line.
 type names struct {
 	user    []byte // as UserName makes it
-	patient []byte // who asked, in patient access
+	patient []byte // the caller, in patient access
 	people  record.Cutter
-	count   uint64 // of people that are left
+	count   uint64 // subjects remaining
 }
 
-// names reads them without making the texts of a whole entry.
+// names extracts the indexed fields without decoding the whole entry.
 func (l Line) names() names {
 	c := record.Cutter{Rest: l.entry}
 	c.Take(2) // version and flags
@@ -60,7 +60,7 @@ func (l Line) names() names {
 	return names{userName(texts[textUser], texts[textPatient], texts[textApplication]), texts[textPatient], c, count}
 }
 
-// person returns the next of the people, nil behind the last.
+// person returns the next subject, or nil at the end.
 func (n *names) person() []byte {
 	if n.count == 0 || n.people.Bad {
 		return nil
@@ -69,8 +69,8 @@ func (n *names) person() []byte {
 	return n.people.Bytes()
 }
 
-// UserName is what a user is looked for by: the user's id, or the application's where no
-// user was named, or the patient's own number.
+// UserName returns the name under which the caller is indexed: the user ID, or else the calling patient's NHS number,
+// or else the application.
 func (e *Entry) UserName() string { return userName(e.User, e.Patient, e.Application) }
 
 func userName[T ~string | ~[]byte](user, patient, application T) T {
@@ -83,13 +83,13 @@ func userName[T ~string | ~[]byte](user, patient, application T) T {
 	return application
 }
 
-// cutLine reads what appendLine wrote. The line aliases it.
+// cutLine decodes a line without prefix compression, whose number is relative to from. The result aliases the input.
 func cutLine(c *record.Cutter, from uint64) Line {
 	return Line{Number: from + c.Uvarint(), Time: c.Varint(), entry: c.Bytes()}
 }
 
-// appendAfter appends a line as it is kept in blocks: as what it has beyond the line before.
-// Callers and operations repeat, and a compressor takes longer to find that out.
+// appendAfter appends l as a delta from the previous line. Callers and operations repeat, and removing the common
+// prefix is cheaper than leaving it to the compressor.
 func appendAfter(b []byte, l, before Line) []byte {
 	same := 0
 	for same < min(len(l.entry), len(before.entry)) && l.entry[same] == before.entry[same] {
@@ -102,7 +102,7 @@ func appendAfter(b []byte, l, before Line) []byte {
 	return append(b, l.entry[same:]...)
 }
 
-// cutAfter reads what appendAfter wrote.
+// cutAfter decodes the output of appendAfter.
 func cutAfter(c *record.Cutter, before Line) Line {
 	l := Line{Number: before.Number + c.Uvarint(), Time: before.Time + c.Varint()}
 	same, rest := c.Uvarint(), c.Bytes()

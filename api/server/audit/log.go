@@ -14,57 +14,55 @@ import (
 	"time"
 )
 
-// ErrUnwritable: an access could not be written down, so it must not be answered.
+// ErrUnwritable means that an audit entry could not be written. The response must be withheld.
 var ErrUnwritable = errors.New("audit: the log cannot be written")
 
 const (
-	// syncEvery is how long what was written waits to be made durable.
+	// syncEvery is the delay between a write and its fsync.
 	syncEvery = 50 * time.Millisecond
-	// checkpointEvery is how long frames wait to be signed for.
+	// checkpointEvery is the interval between signed checkpoints.
 	checkpointEvery = time.Second
-	// stalledAfter is how long a write or a sync may take before accesses are refused at
-	// once, and not after they have waited for it too.
+	// stalledAfter is how long a write or sync may take before appends fail immediately instead of waiting for it.
 	stalledAfter = 3 * time.Second
-	// maxPending bounds the bytes that wait for the file.
+	// maxPending limits the bytes buffered for writing.
 	maxPending = 8 << 20
-	// retryAfter is how often a file is tried anew after one that could not be written.
+	// retryAfter is the interval between attempts to start a new segment after a failure.
 	retryAfter = time.Second
-	// defaultSegment is how long segments get.
+	// defaultSegment is the default size at which a segment is rotated.
 	defaultSegment = 64 << 20
 )
 
-// Options are what a log is made of. FS, Dir, Name, Secret, Random and Now are required.
+// Options configures a Log. FS, Dir, Name, Secret, Random and Now are required.
 type Options struct {
 	FS  FS
 	Dir string
-	// Name is whose log it is: the node with its incarnation.
+	// Name identifies the log, in the form node@incarnation.
 	Name string
-	// Secret is the cluster's, of SecretBytes.
+	// Secret is the cluster's audit secret, of length SecretBytes.
 	Secret []byte
 	Random io.Reader
 	// Now is the machine's clock.
 	Now func() time.Time
-	// AtLeast is the number of a frame that the log is known to have had. Where it is not
-	// there any more the numbers go on behind it, so that the gap stays to be seen.
+	// AtLeast is a sequence number that the log is known to have reached. If the log ends earlier, numbering resumes
+	// after AtLeast, so that the gap remains detectable.
 	AtLeast uint64
-	// SegmentBytes is how long segments get; 0 means 64 MiB.
+	// SegmentBytes is the size at which a segment is rotated. The default is 64 MiB.
 	SegmentBytes int64
-	// Logger is told of faults; nil for nobody.
+	// If set, Logger receives warnings and errors.
 	Logger *slog.Logger
 }
 
-// Log is the audit log of one node. Append returns when the accesses are in the file, so
-// that the process may be killed then; within a tenth of a second they are on the disk.
-// It is safe for concurrent use. Close it.
+// Log is one node's audit log. An entry survives a process crash once Append returns, and is synced to disk within
+// about 100 ms. A Log is safe for concurrent use, and must be closed.
 type Log struct {
 	options Options
 	key     ed25519.PrivateKey
-	// hasher has the key for those of the drafts, which are kept in a pool.
+	// hasher supplies the key for the hashers of the pooled drafts.
 	hasher *hasher
 	drafts sync.Pool
 	disk
 
-	mu      sync.Mutex // guards all that follows but the channels
+	mu      sync.Mutex // guards the fields below, except the channels
 	changed sync.Cond
 	encoder
 	files
@@ -72,7 +70,7 @@ type Log struct {
 	failing
 	closed bool
 
-	nudged  chan struct{} // holds one: there is something to sync
+	nudged  chan struct{} // capacity 1; wakes the sync loop
 	ended   chan struct{}
 	syncing sync.WaitGroup
 	counts  Counts
@@ -82,39 +80,41 @@ type Log struct {
 	strangers strangers
 }
 
-// disk is whether the disk answers. It is read without the log's lock, which a write under way may hold.
+// disk tracks whether the disk is responding. It is read without the log's lock, which stalled I/O may be holding.
 type disk struct {
-	// writeBegan and syncBegan are when the write and the sync under way began, by elapsed; 0: none is.
+	// writeBegan and syncBegan hold the value of elapsed at the start of the current write and sync, or 0 if there is
+	// none.
 	writeBegan, syncBegan atomic.Int64
 	opened                time.Time
 	healthy               atomic.Bool
 }
 
-// encoder makes frames.
+// encoder holds the state for building frames.
 type encoder struct {
 	buf   []byte // encoded and not yet written
 	spare []byte
-	// company waits for buf to be written; nil while no caller has taken that on. flying waits for the write under way.
+	// company is the group waiting for buf to be written, or nil if it has no leader yet. flying is the group whose
+	// write is in progress.
 	company, flying *company
 	chain           *chain
 	seal            cipher.AEAD
 	nonce           [12]byte
 }
 
-// files are where frames go.
+// files tracks the log's segment files.
 type files struct {
 	file *sharedFile
-	// segments are those that are there, the one that is written last.
+	// segments lists the existing segments. The last is the active one.
 	segments []segment
-	next     uint64 // the number of the next one
+	next     uint64 // number of the next segment
 	writing  bool
-	// rotating: a segment ends. What waits is of its chain and goes into it; nothing is added.
+	// rotating blocks appends while the active segment is finished. Frames already buffered still go to that segment.
 	rotating bool
-	// late wakes callers that wait for the disk when it does not answer.
+	// late wakes waiting callers when the disk stalls.
 	late *time.Timer
 }
 
-// progress is how far frames have come.
+// progress tracks how far the log has been written, signed and shipped.
 type progress struct {
 	// written is the number of the last frame in the file, writtenLink its link.
 	written     uint64
@@ -126,16 +126,16 @@ type progress struct {
 	shipping    uint64
 }
 
-// failing is what became of writes that failed.
+// failing tracks write failures.
 type failing struct {
-	epoch  uint64 // counts them
-	broken error  // why nothing can be written now
+	epoch  uint64 // incremented by each failure
+	broken error  // non-nil while the log is unwritable
 	retry  time.Time
 }
 
-// Counts are what a log has done since it was opened.
+// Counts holds a log's statistics since it was opened.
 type Counts struct {
-	// Accesses is how many frames of accesses were written, Writes in how many writes.
+	// Accesses counts entry frames, Writes file writes, and Bytes their total size.
 	Accesses, Writes, Bytes uint64
 	// Failures is how many writes and syncs failed.
 	Failures uint64
@@ -144,22 +144,22 @@ type Counts struct {
 // segment is one file of the log.
 type segment struct {
 	number uint64
-	first  uint64 // the number of its head's frame
-	end    int64  // how much of it counts
-	time   int64  // when it was begun, microseconds
+	first  uint64 // sequence number of the header frame
+	end    int64  // valid length in bytes
+	time   int64  // creation time, in Unix microseconds
 	salt   [32]byte
 }
 
-// Append writes accesses down, in this order. When it returns nil they are in the file; of refusals of callers whom nobody
-// knows some are only counted (strangers).
-// The error is ErrUnwritable with its cause: they are not known to be, and must not be
-// answered.
+// Append writes entries in order, and returns once they are in the file. Rejections of unauthenticated callers are only
+// counted once they exceed a daily limit.
+//
+// Any error wraps ErrUnwritable. The entries may then be missing, so the responses must be withheld.
 func (l *Log) Append(entries ...Entry) error {
 	d := l.draft(entries...)
 	l.mu.Lock()
 	err := l.admit()
 	for i := 0; err == nil && i < len(entries); i++ {
-		if e := &entries[i]; e.Mode != "" || e.Status < 400 { // all but refusals of callers that were not identified
+		if e := &entries[i]; e.Mode != "" || e.Status < 400 { // anything but an unauthenticated rejection
 			l.encode(d, i)
 		} else if now := l.options.Now(); l.strangers.take(now) {
 			l.encode(d, i)
@@ -178,21 +178,20 @@ func (l *Log) Append(entries ...Entry) error {
 	if err != nil {
 		return err
 	}
-	if len(l.buf) == 0 { // all were only counted
+	if len(l.buf) == 0 { // every entry was only counted
 		return l.await(l.epoch, l.chain.number)
 	}
 	c := &company{}
 	l.company = c
 	err = l.await(l.epoch, l.chain.number)
-	if l.company == c { // it gave up before the write began
+	if l.company == c { // failed before the write began
 		l.company = nil
 	}
 	c.release(err)
 	return err
 }
 
-// Ready returns nil when accesses can be written down now, as far as can be told, and
-// ErrUnwritable when not. It is what keeps an operation from beginning.
+// Ready returns ErrUnwritable if the log is known to be failing. Callers check it before they start an operation.
 func (l *Log) Ready() error {
 	if err := l.stalled(); err != nil {
 		return err
@@ -205,7 +204,7 @@ func (l *Log) Ready() error {
 	return l.admit()
 }
 
-// stalled returns ErrUnwritable while the disk does not answer.
+// stalled returns ErrUnwritable if a write or sync has been running for longer than stalledAfter.
 func (l *Log) stalled() error {
 	for _, began := range [...]int64{l.writeBegan.Load(), l.syncBegan.Load()} {
 		if began != 0 && l.elapsed()-began > int64(stalledAfter) {
@@ -215,10 +214,10 @@ func (l *Log) stalled() error {
 	return nil
 }
 
-// elapsed is how many nanoseconds the log has been open, at least 1. A time of day that is set meanwhile does not change it.
+// elapsed returns the monotonic time since Open in nanoseconds, at least 1.
 func (l *Log) elapsed() int64 { return int64(l.options.Now().Sub(l.opened)) + 1 }
 
-// wait waits for something to change, unless the disk does not answer.
+// wait waits on l.changed, or fails if the disk has stalled. l.mu must be held.
 func (l *Log) wait() error {
 	if err := l.stalled(); err != nil {
 		return err
@@ -227,8 +226,8 @@ func (l *Log) wait() error {
 	return nil
 }
 
-// admit returns whether something may be written now. After a failure it begins a new
-// segment, once in a while.
+// admit returns nil if frames may be appended. After a failure, it tries to start a new segment at most once per
+// retryAfter. l.mu must be held.
 func (l *Log) admit() error {
 	for l.rotating || l.broken != nil && l.writing {
 		if err := l.wait(); err != nil {
@@ -261,7 +260,7 @@ func (l *Log) admit() error {
 	return nil
 }
 
-// encode appends the frames of one access of a draft to what is to be written.
+// encode encrypts and chains the frames of one entry of d, and appends them to l.buf.
 func (l *Log) encode(d *draft, access int) {
 	for _, f := range d.framesOf(access) {
 		at, plain := len(l.buf), d.data[f.plain:f.end]
@@ -274,9 +273,8 @@ func (l *Log) encode(d *draft, access int) {
 	}
 }
 
-// await returns when the frames through a number are in the file. Whoever finds nobody
-// writing writes for all who came meanwhile: alone that is one write and no other
-// goroutine, and beside others one write for many.
+// await returns once the frames up to number are in the file. It implements group commit: a caller that finds no write
+// in progress writes the whole buffer itself. l.mu must be held.
 func (l *Log) await(epoch, number uint64) error {
 	for l.epoch == epoch && l.written < number {
 		if !l.writing {
@@ -291,8 +289,8 @@ func (l *Log) await(epoch, number uint64) error {
 	return nil
 }
 
-// writeOut writes what waits, without the lock. Everybody who is ready to run has had his
-// turn before: those whom one proof let read come together, and share a write.
+// writeOut writes the buffer, releasing l.mu during the write. It yields first, so that reads released by the same
+// leadership confirmation share one write.
 func (l *Log) writeOut() {
 	l.writing = true
 	l.mu.Unlock()
@@ -337,21 +335,21 @@ func (l *Log) nudge() {
 	}
 }
 
-// fail gives the file up: nobody knows what of a failed write is in it. The next segment
-// says how much of this one counts.
+// fail abandons the active segment, whose tail is unknown after an I/O error. The next segment's header records its
+// valid length.
 func (l *Log) fail(err error) {
 	if l.broken == nil {
 		l.logger().Error("the audit log cannot be written: accesses are refused", "error", err)
 		if l.file != nil {
-			_ = l.file.release() // what it holds is said by the next segment's head
+			_ = l.file.release() // the segment is abandoned anyway
 		}
 	}
 	l.healthy.Store(false)
 	l.counts.Failures++
 	l.epoch++
 	l.broken, l.retry, l.file = err, l.options.Now().Add(retryAfter), nil
-	l.company = nil   // its first caller tells the others
-	l.buf = l.buf[:0] // the next segment begins its chain at what was written
+	l.company = nil   // its leader releases the others
+	l.buf = l.buf[:0] // the next segment chains from the last written frame
 	l.recent.giveUp(l.written)
 	l.changed.Broadcast()
 }
@@ -363,13 +361,13 @@ func (l *Log) logger() *slog.Logger {
 	return l.options.Logger
 }
 
-// Key is the node's public key.
+// Key returns the node's public signing key.
 func (l *Log) Key() ed25519.PublicKey { return l.key.Public().(ed25519.PublicKey) }
 
-// Name is whose log it is.
+// Name returns the log's name.
 func (l *Log) Name() string { return l.options.Name }
 
-// Counts returns what the log has done.
+// Counts returns the log's statistics.
 func (l *Log) Counts() Counts {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,26 +2,27 @@ package audit
 
 import "encoding/binary"
 
-// draft is what can be made of accesses without the log's lock: all of their frames but the number, the seal and the link, which
-// depend on the order.
+// draft holds the parts of frames that can be prepared without the log's lock. Numbering, encryption and chaining
+// depend on the order, and happen later.
 type draft struct {
 	hasher *hasher
 	data   []byte
 	frames []draftFrame
-	// ends has, for each access, where its frames end.
+	// ends[i] is the index in frames just after the frames of entry i.
 	ends []int
 }
 
-// draftFrame says where in the data the part of a frame begins that stays in the clear, and where the part that is to be sealed.
+// draftFrame locates a frame in a draft: data[front:plain] stays in the clear, and data[plain:end] will be encrypted.
 type draftFrame struct {
 	front, plain, end int
 	time              int64
 }
 
-// maxKeptDraft bounds the bytes of a draft that is used again.
+// maxKeptDraft limits the size of a draft that is returned to the pool.
 const maxKeptDraft = 1 << 20
 
-// draft makes a frame for every maxSubjects people of each access. Give it to keep afterwards.
+// draft prepares the frames for entries, with up to maxSubjects patients in each. Pass the result to [Log.keep] when
+// done.
 func (l *Log) draft(entries ...Entry) *draft {
 	d, _ := l.drafts.Get().(*draft) // nil at first
 	if d == nil {
@@ -61,8 +62,8 @@ func (l *Log) keep(d *draft) {
 	}
 }
 
-// company is the callers whose frames go into the same write. The first sees to that write, and tells the others how it went, so they
-// do not take the log's lock again. That lock guards a company until it is released.
+// company is the group of callers that share one write. The first is the leader: it waits for the write and passes the
+// result to the others, so they need not take the log's lock again. That lock guards the group until it is released.
 type company struct {
 	done     chan struct{} // made by the second caller
 	released bool
@@ -76,7 +77,7 @@ func (c *company) join() <-chan struct{} {
 	return c.done
 }
 
-// release lets the callers go on. The first result counts.
+// release wakes the group with err. Only the first call has an effect.
 func (c *company) release(err error) {
 	if c == nil || c.released {
 		return

@@ -44,8 +44,7 @@ func segmentNumbers(fs FS, dir string) (numbers []uint64, err error) {
 	return numbers, nil
 }
 
-// Open opens the log of a folder, or makes one, and begins a new segment: what a crash
-// left behind the last whole frame is given up, of which nobody was answered.
+// Open opens or creates the log in o.Dir, and starts a new segment. It ignores a torn frame at the end of the log.
 func Open(o Options) (_ *Log, err error) {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = defaultSegment
@@ -56,12 +55,12 @@ func Open(o Options) (_ *Log, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if err := l.stalled(); err != nil && l.writing {
-			l.flying.release(err) // its first caller may be the one that is stuck in the write
+			l.flying.release(err) // the leader may itself be stuck in the write
 		}
 		l.changed.Broadcast()
 	})
 	err = o.FS.MakeDir(o.Dir)
-	if err == nil { // the folder's own name has to be on the disk, or the whole log goes with the power
+	if err == nil { // otherwise a power failure could lose the whole directory
 		err = o.FS.SyncDir(o.FS.Join(o.Dir, ".."))
 	}
 	if err != nil {
@@ -97,9 +96,9 @@ func Open(o Options) (_ *Log, err error) {
 	return l, nil
 }
 
-// recover reads where the log ends: all segments are known by their heads, and of the last
-// that has one every frame is read. A segment without a head is what a start or a disk that
-// was full left behind, or is damaged; nothing is in it, or Verify says so.
+// recover finds the end of the log by reading each segment's header, and then all frames of the last valid segment. It
+// skips a segment without a valid header, which is either an empty leftover of a crash or full disk, or corruption that
+// Verify reports.
 func (l *Log) recover(numbers []uint64) error {
 	for _, number := range numbers {
 		l.next = number + 1
@@ -120,7 +119,7 @@ func (l *Log) recover(numbers []uint64) error {
 		case n == 0:
 		case l.segments[n-1].number == h.beforeSegment:
 			l.segments[n-1].end = int64(h.beforeBytes)
-		default: // the one between them has no head, which said how much of this one counts
+		default: // the header with the previous segment's valid length is unreadable
 			if err := l.recoverLast(); err != nil {
 				return err
 			}
@@ -140,8 +139,7 @@ func (l *Log) recoverLast() error {
 	if err != nil {
 		return err
 	}
-	// A frame that was changed is for Verify to name. Here it only must not keep a node from starting, nor make it take for
-	// shipped what is not.
+	// Verify reports altered frames. Here they only must not prevent startup, or mark unshipped entries as shipped.
 	s := &l.segments[len(l.segments)-1]
 	at := int64(0)
 	for {
@@ -150,7 +148,7 @@ func (l *Log) recoverLast() error {
 			break
 		}
 		if at > 0 {
-			f.number = l.written + 1 // whatever it says
+			f.number = l.written + 1 // do not trust the stored number
 		}
 		if (f.kind == kindShipping || f.kind == kindShipped) && len(f.body) == 8 && linkOf(l.writtenLink, f.raw) == f.link {
 			l.marked(f.kind, binary.BigEndian.Uint64(f.body))
@@ -173,7 +171,7 @@ func (l *Log) read(number uint64, most int64) ([]byte, error) {
 	return data, nil
 }
 
-// beginSegment makes the next segment, with its head.
+// beginSegment creates the next segment and makes it the active one.
 func (l *Log) beginSegment() error {
 	number := max(l.next, 1)
 	h := head{log: l.options.Name, segment: number, time: l.options.Now().UnixMicro(), before: l.writtenLink,
@@ -196,7 +194,7 @@ func (l *Log) beginSegment() error {
 	l.next = number + 1
 	file, err := l.create(number, b)
 	if err != nil {
-		return errors.Join(err, l.options.FS.Remove(l.path(number))) // what is left of it is no segment
+		return errors.Join(err, l.options.FS.Remove(l.path(number))) // remove the partial file
 	}
 	l.segments = append(l.segments, segment{number: number, first: c.number, end: int64(len(b)), time: h.time, salt: h.salt})
 	l.seal, l.file, l.chain, l.dirty = seal, &sharedFile{file, 1}, c, false
@@ -204,7 +202,7 @@ func (l *Log) beginSegment() error {
 	return nil
 }
 
-// create makes a segment's file with its head in it, durable.
+// create durably creates a segment file that contains head.
 func (l *Log) create(number uint64, head []byte) (File, error) {
 	file, err := l.options.FS.Create(l.path(number))
 	if err != nil {
@@ -226,8 +224,8 @@ func (l *Log) create(number uint64, head []byte) (File, error) {
 	return file, nil
 }
 
-// nodeKey reads the node's key, or makes one. It is sealed with the cluster's secret: who
-// has the folder alone cannot sign another log.
+// nodeKey reads the node's signing key, or generates one if the log is fresh. The key is encrypted with the cluster's
+// secret, so access to the directory is not enough to forge a log.
 func nodeKey(o Options, fresh bool) (ed25519.PrivateKey, error) {
 	path := o.FS.Join(o.Dir, keyName)
 	key, err := hkdf.Key(sha256.New, o.Secret, nil, "vertebra audit node key", 32)
@@ -253,7 +251,7 @@ func nodeKey(o Options, fresh bool) (ed25519.PrivateKey, error) {
 	if !fresh {
 		return nil, fmt.Errorf("audit: the key of the log is not to be read: %w", errors.Join(ErrCorrupt, err))
 	}
-	if err == nil { // half-made
+	if err == nil { // left incomplete by a crash
 		if err := o.FS.Remove(path); err != nil {
 			return nil, fmt.Errorf("audit: %w", err)
 		}

@@ -13,8 +13,7 @@ import (
 // readBytes is how much of a segment is read at a time.
 const readBytes = 1 << 20
 
-// reader is where the log was last read: who ships reads on from there. One goroutine
-// uses it.
+// reader is the shipper's position in the log. Only one goroutine uses it.
 type reader struct {
 	segment uint64
 	at      int64
@@ -23,14 +22,12 @@ type reader struct {
 	file    Reading
 }
 
-// Unreadable is the code of a record whose frame was changed on the disk: that it was
-// there is kept.
+// Unreadable is the Code of the placeholder entry that is shipped in place of a corrupt frame.
 const Unreadable = "UNREADABLE"
 
-// Read returns accesses that are in the file and have numbers above after, in order, and
-// the number through which it has read: after itself when there is no more. The latest are
-// given away from memory; of those before, about readBytes are read. One goroutine calls it
-// at a time.
+// Read returns written entries with sequence numbers above after, in order, and the last number covered. That number
+// equals after at the end of the log. Recent entries come from memory, and older ones from disk, about 1 MiB at a time.
+// Read must not be called concurrently.
 func (l *Log) Read(after uint64) (lines []Line, through uint64, err error) {
 	l.mu.Lock()
 	segments, last := append([]segment(nil), l.segments...), l.written
@@ -55,7 +52,7 @@ func (l *Log) Read(after uint64) (lines []Line, through uint64, err error) {
 	return nil, after, nil
 }
 
-// readSegment reads on in one segment, of which the last frame has the number ends.
+// readSegment continues reading s, whose last sequence number is ends.
 func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through uint64, err error) {
 	r := &l.reader
 	if r.file == nil || r.segment != s.number || r.number > after {
@@ -67,7 +64,7 @@ func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through
 	for through == after && r.at < s.end {
 		data := make([]byte, min(s.end-r.at, readBytes+maxFrame))
 		if n, err := r.file.ReadAt(data, r.at); n < len(data) {
-			_ = r.file.Close() // the file may be another by now: one that was encrypted anew
+			_ = r.file.Close() // reopen next time, because re-encryption replaces the file
 			*r = reader{}
 			return nil, after, fmt.Errorf("audit: segment %d: %w", s.number, errors.Join(err, io.ErrUnexpectedEOF))
 		}
@@ -76,13 +73,13 @@ func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through
 			if errors.Is(err, errTorn) && r.at+int64(len(data)) < s.end {
 				break // the rest is read next
 			}
-			if err != nil { // changed on the disk: what is behind cannot be told apart any more
+			if err != nil { // corruption hides all later frame boundaries
 				l.logger().Error("THE AUDIT LOG WAS CHANGED", "segment", s.number, "at", r.at)
 				lines = append(lines, Line{Number: r.number + 1, entry: appendEntry(nil, &Entry{Code: Unreadable}, nil)})
 				r.at, r.number, through = s.end, ends, ends
 				break
 			}
-			f.number = r.number + 1 // whatever it says: all up to there would be taken for shipped
+			f.number = r.number + 1 // a corrupt number could make the shipper skip entries
 			if f.number > after && f.kind == kindAccess {
 				lines = append(lines, open(r.seal, f))
 			}
@@ -97,7 +94,7 @@ func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through
 func (l *Log) openReader(s *segment) error {
 	r := &l.reader
 	if r.file != nil {
-		_ = r.file.Close() // nothing was written through it
+		_ = r.file.Close() // read-only
 	}
 	*r = reader{segment: s.number, number: s.first - 1}
 	file, err := l.options.FS.Open(l.path(s.number))
@@ -109,7 +106,7 @@ func (l *Log) openReader(s *segment) error {
 	return err
 }
 
-// open reads an access out of its frame.
+// open decrypts an entry frame. It returns an Unreadable placeholder on failure.
 func open(seal cipher.AEAD, f frame) Line {
 	c := record.Cutter{Rest: f.body}
 	at := int64(c.Uint64())

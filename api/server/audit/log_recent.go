@@ -6,36 +6,34 @@ import (
 	"vertebra/storage/record"
 )
 
-// recentBytes bounds what is remembered: some seconds of a busy node.
+// recentBytes limits the cache of recent entries to a few seconds of a busy node's traffic.
 const recentBytes = 4 << 20
 
-// recent are the latest accesses in memory: who ships them to the shards need not read and
-// open the file, which cost as much as writing it.
+// recent caches the latest entries for the shipper. Reading and decrypting them from the file would cost as much as
+// writing them.
 type recent struct {
-	// data are the accesses above after, as appendLine writes them; last is the number of the
-	// last of them.
+	// data holds the entries with sequence numbers in (after, last], in the format that cutLine reads.
 	data        []byte
 	after, last uint64
 }
 
-// note remembers an access. When there is too much all is forgotten: it is in the file.
+// note adds an entry. If the cache is full it is emptied first, and the shipper falls back to the file.
 func (r *recent) note(l Line) {
 	if len(r.data)+len(l.entry) > recentBytes {
 		r.data, r.after = r.data[:0], r.last
 	}
-	// Its number, its time, and its entry with its length.
 	r.data = binary.AppendVarint(binary.AppendUvarint(r.data, l.Number), l.Time)
 	r.data, r.last = record.AppendBytes(r.data, l.entry), l.Number
 }
 
-// giveUp forgets what is above a number: it did not get into the file.
+// giveUp discards the entries above a sequence number, after their write has failed.
 func (r *recent) giveUp(above uint64) {
 	_, rest := r.through(above)
 	r.data = r.data[:len(r.data)-len(rest)]
 	r.last = min(r.last, above)
 }
 
-// through returns the accesses through a number, and the data of the others.
+// through returns the entries up to number, and the encoded remainder.
 func (r *recent) through(number uint64) (lines []Line, rest []byte) {
 	c := record.Cutter{Rest: r.data}
 	for len(c.Rest) > 0 {
@@ -49,8 +47,8 @@ func (r *recent) through(number uint64) (lines []Line, rest []byte) {
 	return lines, nil
 }
 
-// take gives away the accesses above a number and through another, and forgets those
-// before. It returns false when not all of them are here.
+// take returns the entries in (after, through], and removes them and all earlier ones. It returns false if some are no
+// longer cached.
 func (r *recent) take(after, through uint64) (lines []Line, here bool) {
 	if after < r.after {
 		return nil, false
@@ -58,7 +56,7 @@ func (r *recent) take(after, through uint64) (lines []Line, here bool) {
 	if len(r.data) > 0 {
 		var rest []byte
 		lines, rest = r.through(through)
-		// As much will come until the next time.
+		// The returned lines alias the old buffer. Size the new one for a similar volume.
 		r.data = append(make([]byte, 0, len(r.data)+len(r.data)/4), rest...)
 	}
 	for len(lines) > 0 && lines[0].Number <= after {

@@ -12,8 +12,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestWhatIsRememberedIsInTheFile reads as shipping does, while the disk comes and goes, and
-// holds it to what the files have: a block that is made again after a crash must be the same.
+// Under intermittent disk failures, the cached entries must equal those in the files, so that a block rebuilt after a
+// crash is identical.
 func TestWhatIsRememberedIsInTheFile(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		fs := newMemoryFS()
@@ -48,7 +48,7 @@ func TestWhatIsRememberedIsInTheFile(t *testing.T) {
 					}
 					entries = append(entries, e)
 				}
-				_ = l.Append(entries...) // refused, or in the file
+				_ = l.Append(entries...) // either outcome is valid
 			case "read":
 				read()
 			case "fail":
@@ -63,7 +63,7 @@ func TestWhatIsRememberedIsInTheFile(t *testing.T) {
 				_ = l.Shipping(shipped)
 			}
 		}
-		// The next segment says how much of one counts in which a write failed.
+		// Start a segment, whose header records the valid length of the failed one.
 		fs.fault = nil
 		if err := l.Append(anAccess(0)); err != nil {
 			r.Fatal(err)
@@ -96,7 +96,7 @@ func TestWhatIsRememberedIsInTheFile(t *testing.T) {
 	})
 }
 
-// TestMoreThanIsRemembered: what is forgotten is read, and nothing comes twice.
+// After the cache overflows, Read falls back to the file without duplicates.
 func TestMoreThanIsRemembered(t *testing.T) {
 	l := openLog(t, testOptions(newMemoryFS()))
 	start, _ := l.End()

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// slowFS is a memoryFS on a disk that takes its time.
+// slowFS is a memoryFS with delays.
 type slowFS struct {
 	*memoryFS
-	write time.Duration // of each write but a segment's first
-	sync  chan struct{} // nil, or what a sync waits for
+	write time.Duration // delay of each write after the header
+	sync  chan struct{} // if set, Sync blocks on it
 	// late counts the syncs of files that were closed.
 	late int
 }
@@ -56,7 +56,7 @@ func (f *slowFile) Close() error {
 	return f.File.Close()
 }
 
-// TestSegmentsChangeBesideAppends: whatever waits to be written when a segment ends is in the log, whole.
+// Frames buffered during a rotation are written intact.
 func TestSegmentsChangeBesideAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &slowFS{memoryFS: newMemoryFS(), write: 300 * time.Microsecond}
@@ -73,7 +73,7 @@ func TestSegmentsChangeBesideAppends(t *testing.T) {
 				}
 			})
 		}
-		for range 2 { // the log itself, and who ships it
+		for range 2 { // the sync loop and the shipper
 			work.Go(func() {
 				for range each {
 					if err := l.Sync(); err != nil {
@@ -98,7 +98,7 @@ func TestSegmentsChangeBesideAppends(t *testing.T) {
 	})
 }
 
-// TestASegmentEndsByItself: nobody calls Sync, and what is written is signed for and durable all the same.
+// Entries become signed and durable across rotations without an explicit Sync.
 func TestASegmentEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMemoryFS()
@@ -112,15 +112,15 @@ func TestASegmentEndsByItself(t *testing.T) {
 			l.mu.Lock()
 			written, signed, dirty := l.written, l.checked, l.dirty
 			l.mu.Unlock()
-			if signed < written-1 || dirty { // a segment's head is signed itself
+			if signed < written-1 || dirty { // a segment header has its own signature
 				t.Fatalf("after %d accesses: written through %d, signed through %d, dirty %v", i*10+10, written, signed, dirty)
 			}
 		}
 	})
 }
 
-// TestADiskThatHangs: whoever wants to write something down is told, also while a segment ends, and can
-// when the disk answers again. A sync that comes back late, of a segment that has ended meanwhile, is no failure.
+// Appends fail while the disk hangs, even during a rotation, and succeed when it recovers. A late sync of a rotated
+// segment is not a failure.
 func TestADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &slowFS{memoryFS: newMemoryFS()}
@@ -150,8 +150,7 @@ func TestADiskThatHangs(t *testing.T) {
 	})
 }
 
-// TestADiskThatFailsAndHangs: while one call finds out whether the log can be written again, no other begins to wait
-// for a disk that does not answer.
+// While one call probes a failed disk that now hangs, other calls do not block.
 func TestADiskThatFailsAndHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &slowFS{memoryFS: newMemoryFS()}
@@ -198,8 +197,7 @@ func TestAWriteFailsDuringASync(t *testing.T) {
 	})
 }
 
-// TestClosedWhileASegmentIsFull: nothing comes behind the line that says that the log was closed, neither
-// a checkpoint that is due nor the next segment.
+// Neither a due checkpoint nor a new segment may follow the closing checkpoint.
 func TestClosedWhileASegmentIsFull(t *testing.T) {
 	for _, due := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -225,7 +223,7 @@ func TestClosedWhileASegmentIsFull(t *testing.T) {
 	}
 }
 
-// TestADamagedHeadKeepsNobodyFromStarting: which line was changed is Verify's to say.
+// A corrupt segment header does not prevent startup. Reporting it is left to Verify.
 func TestADamagedHeadKeepsNobodyFromStarting(t *testing.T) {
 	fs := newMemoryFS()
 	for i := range 2 {
@@ -243,7 +241,7 @@ func TestADamagedHeadKeepsNobodyFromStarting(t *testing.T) {
 	_ = l.Close()
 }
 
-// TestADamagedHeadHidesNoOtherSegment: what is in front of it was not in the shards yet, and is still read.
+// Unshipped segments before a corrupt header are still read.
 func TestADamagedHeadHidesNoOtherSegment(t *testing.T) {
 	fs := newMemoryFS()
 	for i := range 3 {
@@ -259,8 +257,8 @@ func TestADamagedHeadHidesNoOtherSegment(t *testing.T) {
 	}
 }
 
-// TestAnyChangedByte: whichever byte of the log changes while its node is away, what is written after is read, and
-// nothing that is not in the shards is taken for shipped.
+// Whichever byte is altered while the node is down, later entries are readable and no unshipped entry counts as
+// shipped.
 func TestAnyChangedByte(t *testing.T) {
 	fs := newMemoryFS()
 	for i := range 2 {
@@ -309,7 +307,7 @@ func TestAnyChangedByte(t *testing.T) {
 	}
 }
 
-// Callers that share a write which hangs are told so, although the caller that makes the write cannot tell them.
+// Callers that share a hung write get an error, even though their leader is blocked.
 func TestASharedWriteHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &heldFS{memoryFS: newMemoryFS()}

@@ -5,25 +5,24 @@ import (
 	"time"
 )
 
-// strangers bounds what callers that were not identified can have written down: anybody can be refused, as often as they like, and
-// each line is kept for years. The first refusals are lines of their own; of further ones the log says how many there were,
-// once in a while. An identified caller has a line for each access, and can be called to account for them.
+// strangers limits the audit entries for rejected, unauthenticated requests, which cost an attacker nothing but are
+// retained for years. Beyond a token bucket, only a periodic count is logged. Authenticated callers are accountable,
+// and are never limited.
 type strangers struct {
-	// room is how many lines there is room for at the time of at. unlisted refusals had none, since the time of since.
+	// room is the number of tokens at the time at. unlisted counts the entries dropped after the time since.
 	room      float64
 	at, since time.Time
 	unlisted  uint64
 }
 
 const (
-	// strangersDaily is how many of their refusals are lines of their own: at once, and anew in a day. With texts of
-	// maxText a line takes a kilobyte.
+	// strangersDaily is both the bucket's capacity and its daily refill. An entry takes up to about 1 KB.
 	strangersDaily = 10_000
-	// strangersCounted is how often the log says how many more there were.
+	// strangersCounted is the interval between the entries that report the count.
 	strangersCounted = time.Minute
 )
 
-// take reports whether there is room for one more line, and counts the refusal when there is none.
+// take reports whether another entry may be logged. If not, it counts the entry as dropped.
 func (s *strangers) take(now time.Time) bool {
 	if s.at.IsZero() {
 		s.room = strangersDaily
@@ -41,7 +40,7 @@ func (s *strangers) take(now time.Time) bool {
 	return false
 }
 
-// countStrangers appends how many refusals were not listed, where that is due or at once.
+// countStrangers appends an entry with the number of dropped entries, if one is due or atOnce is set.
 func (l *Log) countStrangers(now time.Time, atOnce bool) {
 	s := &l.strangers
 	if s.unlisted == 0 || !atOnce && now.Sub(s.since) < strangersCounted {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestStrangersFillNoDisk: callers that were not identified are refused all day long, and what they can make the log keep is bounded; how many
-// they were it says. Refusals of callers who are known are all there.
+// A day of unauthenticated rejections adds a bounded number of entries, with a count of the rest. Every authenticated
+// rejection is logged.
 func TestStrangersFillNoDisk(t *testing.T) {
 	synctest.Test(t, testStrangersFillNoDisk)
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// sharedFile is the segment that is written. It is synced without the lock, and a failed write may give it up meanwhile: so the
-// last user closes it. The log's lock guards users.
+// sharedFile is the reference-counted file of the active segment. A failed write may abandon it during a sync, which
+// runs without the lock, so the last user closes it. The log's lock guards users.
 type sharedFile struct {
 	File
 	users int
@@ -21,7 +21,7 @@ func (f *sharedFile) release() error {
 	return f.Close()
 }
 
-// run makes durable what is written, signs for it, and begins segments, until Close.
+// run syncs, checkpoints and rotates the log until Close.
 func (l *Log) run() {
 	for {
 		select {
@@ -34,14 +34,15 @@ func (l *Log) run() {
 		case <-l.ended:
 			return
 		}
-		_ = l.settle(false) // what fails is told to whoever appends
+		_ = l.settle(false) // Append reports any failure
 	}
 }
 
-// Sync makes durable what was written before it was called.
+// Sync signs all earlier entries and makes them durable.
 func (l *Log) Sync() error { return l.settle(true) }
 
-// settle syncs the file. A checkpoint is due once in a while, or now.
+// settle syncs the active segment, or rotates it if it is full. It first writes a checkpoint if one is due or
+// requested.
 func (l *Log) settle(checkpoint bool) error {
 	l.mu.Lock()
 	l.steady()
@@ -65,7 +66,7 @@ func (l *Log) settle(checkpoint bool) error {
 	file, epoch, dirty := l.file, l.epoch, l.dirty || checkpoint
 	l.dirty = false
 	if l.checked < l.written {
-		l.nudge() // for its checkpoint
+		l.nudge() // come back to write the checkpoint
 	}
 	if !dirty {
 		l.mu.Unlock()
@@ -76,7 +77,7 @@ func (l *Log) settle(checkpoint bool) error {
 	return l.sync(file, epoch)
 }
 
-// steady waits until no segment is being ended.
+// steady waits until no rotation is in progress.
 func (l *Log) steady() {
 	for l.rotating {
 		l.changed.Wait()
@@ -102,7 +103,7 @@ func (l *Log) sync(file *sharedFile, epoch uint64) error {
 	return fmt.Errorf("%w: %w", ErrUnwritable, err)
 }
 
-// checkpoint signs for all that was written or waits to be, and writes it.
+// checkpoint writes a checkpoint that signs all written and buffered frames.
 func (l *Log) checkpoint(now time.Time, closing bool) error {
 	at, before := len(l.buf), l.chain.last
 	b := l.chain.begin(l.buf, kindCheckpoint)
@@ -116,7 +117,7 @@ func (l *Log) checkpoint(now time.Time, closing bool) error {
 	return nil
 }
 
-// rotate closes the segment and begins the next. Whoever appends waits: it is seldom.
+// rotate syncs the active segment and starts the next. It blocks appends, which is acceptable because it is rare.
 func (l *Log) rotate() error {
 	l.rotating = true
 	defer func() {
@@ -134,8 +135,8 @@ func (l *Log) rotate() error {
 	l.mu.Unlock()
 	err := old.Sync()
 	l.mu.Lock()
-	_ = old.release()    // it is closed only where the log has given it up
-	if l.broken != nil { // by a sync that began before
+	_ = old.release()    // closes the file only if the log has abandoned it
+	if l.broken != nil { // an earlier sync failed
 		return errors.Join(ErrUnwritable, l.broken)
 	}
 	if err == nil {
@@ -148,16 +149,16 @@ func (l *Log) rotate() error {
 	return old.release()
 }
 
-// Shipping notes that everything through a number is about to be written to the shards,
-// and returns when that is durable: after a crash the same is written again.
+// Shipping durably records that the entries up to through are about to be shipped, so that identical blocks are rebuilt
+// after a crash.
 func (l *Log) Shipping(through uint64) error { return l.mark(kindShipping, through) }
 
-// Shipped notes that it has been.
+// Shipped records that the entries up to through are stored in the shards.
 func (l *Log) Shipped(through uint64) error { return l.mark(kindShipped, through) }
 
 func (l *Log) mark(kind byte, through uint64) error {
 	if err := l.appendMark(kind, through); err != nil || kind == kindShipped {
-		return err // a lost note that it was shipped has it shipped again, as the same
+		return err // losing a shipped mark only repeats idempotent writes
 	}
 	return l.Sync()
 }
@@ -186,15 +187,14 @@ func (l *Log) marked(kind byte, through uint64) {
 	}
 }
 
-// Unshipped returns the number through which everything is in the shards, and through
-// which it is being written to them: 0 when that is not under way.
+// Unshipped returns the last shipped sequence number, and the end of the round in progress, or 0 if there is none.
 func (l *Log) Unshipped() (shipped, shipping uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.shipped, l.shipping
 }
 
-// Trim removes segments that are wholly in the shards and ended before a time.
+// Trim removes fully shipped segments that ended before the given time.
 func (l *Log) Trim(before time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,7 +207,7 @@ func (l *Log) Trim(before time.Time) error {
 	return nil
 }
 
-// Close writes what waits, signs that the log was closed, and closes it.
+// Close flushes the log, writes a closing checkpoint and closes the file.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	l.steady()
@@ -215,7 +215,7 @@ func (l *Log) Close() error {
 		l.mu.Unlock()
 		return nil
 	}
-	l.closed = true // before the last line, so that nothing comes behind it
+	l.closed = true // set first, so that no frame follows the closing checkpoint
 	l.healthy.Store(false)
 	var err error
 	if l.broken == nil {

@@ -120,7 +120,7 @@ func TestWhatIsAppendedIsRead(t *testing.T) {
 	}
 }
 
-// TestNobodyIsNamed: neither numbers nor users are to be read in the files.
+// The files contain no NHS numbers or user IDs in plain text.
 func TestNobodyIsNamed(t *testing.T) {
 	fs := newMemoryFS()
 	l := openLog(t, testOptions(fs))
@@ -138,8 +138,7 @@ func TestNobodyIsNamed(t *testing.T) {
 	}
 }
 
-// TestAKillLosesNothingAppended opens what a killed process leaves, again and again, with
-// torn ends, and finds all that Append had returned for.
+// Every acknowledged entry survives repeated crashes with torn writes.
 func TestAKillLosesNothingAppended(t *testing.T) {
 	fs := newMemoryFS()
 	done := 0
@@ -163,7 +162,7 @@ func TestAKillLosesNothingAppended(t *testing.T) {
 	}
 }
 
-// TestPowerFails: what was appended a tenth of a second ago is on the disk.
+// An entry survives a power failure 100 ms after it was appended.
 func TestPowerFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMemoryFS()
@@ -179,8 +178,7 @@ func TestPowerFails(t *testing.T) {
 	})
 }
 
-// TestCheckpointsAreSigned: after a second everything is signed for, and then a log that
-// rests does nothing.
+// All entries are signed within a second, and an idle log then stops writing.
 func TestCheckpointsAreSigned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMemoryFS()
@@ -200,8 +198,7 @@ func TestCheckpointsAreSigned(t *testing.T) {
 	})
 }
 
-// TestADiskThatFailsStopsAccess: every access is refused whose frame is not in the file, and
-// when the disk is back the log goes on, whole.
+// Append fails for every entry that is not in the file, and the log resumes intact when the disk recovers.
 func TestADiskThatFailsStopsAccess(t *testing.T) {
 	for _, fault := range []struct {
 		name string
@@ -263,8 +260,7 @@ func TestADiskThatFailsStopsAccess(t *testing.T) {
 	}
 }
 
-// TestASyncThatFails: it is not known what is on the disk, so accesses are refused until
-// another file can be synced.
+// After a failed sync, appends fail until a new segment has been synced.
 func TestASyncThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMemoryFS()
@@ -287,8 +283,7 @@ func TestASyncThatFails(t *testing.T) {
 	})
 }
 
-// TestManyAppendAtOnce: each is in the file when its Append returns, and Append's error says
-// nothing that is not so, while the disk comes and goes.
+// With concurrent appends and intermittent disk failures, every acknowledged entry is in the file.
 func TestManyAppendAtOnce(t *testing.T) {
 	fs := newMemoryFS()
 	o := testOptions(fs)
@@ -341,8 +336,7 @@ func TestManyAppendAtOnce(t *testing.T) {
 	t.Logf("%d acknowledged of %d, %d in the log, %+v", len(acknowledged), 1600, len(seen), l.Counts())
 }
 
-// TestAfterALongQueue: once more had waited for the disk than room is kept for, what comes during a write does not get
-// into what is being written.
+// After an oversized buffer has been dropped, new frames must not overwrite the buffer being written.
 func TestAfterALongQueue(t *testing.T) {
 	fs := newMemoryFS()
 	l := openLog(t, testOptions(fs))
@@ -350,7 +344,7 @@ func TestAfterALongQueue(t *testing.T) {
 	for i := range queue {
 		queue[i] = anAccess(i)
 	}
-	// The few before it leave room for the ones behind it.
+	// The small batches allocate the buffers that later appends reuse.
 	if err := errors.Join(l.Append(queue[:9]...), l.Append(queue[9:18]...), l.Append(queue[18:]...)); err != nil {
 		t.Fatal(err)
 	}
@@ -426,7 +420,7 @@ func TestSegmentsAreTrimmed(t *testing.T) {
 	}
 }
 
-// TestALogThatWasCutOff goes on behind what it is known to have had, so that the gap stays.
+// A truncated log resumes after its anchor, so the gap remains detectable.
 func TestALogThatWasCutOff(t *testing.T) {
 	fs := newMemoryFS()
 	l := openLog(t, testOptions(fs))

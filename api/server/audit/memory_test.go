@@ -11,14 +11,13 @@ import (
 
 var errDisk = errors.New("the disk is gone")
 
-// memoryFS is a file system in memory that can be told to fail.
+// memoryFS is an in-memory file system with fault injection.
 type memoryFS struct {
 	mu    sync.Mutex
 	files map[string]*memoryFile
-	// made are the folders whose names are not durable.
+	// made lists the directories whose creation is not yet durable.
 	made []string
-	// fault is asked before each write, create and sync; it says how much of a write is
-	// done, and the error.
+	// fault is called before each write, create and sync. It returns the number of bytes to write, and the error.
 	fault func(op string, n int) (int, error)
 }
 
@@ -93,7 +92,7 @@ func (fs *memoryFS) SyncDir(dir string) error {
 
 func (fs *memoryFS) Join(elements ...string) string { return path.Join(elements...) }
 
-// clone is the files as a kill leaves them, or, synced, as a power failure does.
+// clone returns the files as they would be after a process crash or, if synced is set, a power failure.
 func (fs *memoryFS) clone(synced bool) *memoryFS {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()

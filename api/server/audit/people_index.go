@@ -13,50 +13,51 @@ import (
 	"vertebra/storage/record"
 )
 
-// PeopleIndex says in which blocks of a shard people are, so that a question about one costs by that person's
-// accesses and not by everybody's. It is made beside the shard's other work, by the node that leads it, from the
-// blocks that are there: whichever build wrote them, and without a write for any access.
+// PeopleIndex maps patients to the blocks of one shard, so that the cost of a query depends on one patient's accesses
+// rather than on total traffic. The shard's leader builds it in the background from the stored blocks, so it adds no
+// write per access and covers blocks from any release.
 //
-// It is a log-structured merge tree of places. A step takes the next blocks up into a run, sorted by person, and
-// runs of like size are merged, up to a month: after years there are some hundred runs, and a question reads one
-// piece of each. Blocks that are in no run yet are found by their own search records, as all once were.
+// It is a log-structured merge tree. Each step indexes the next blocks into a run sorted by patient, and runs of
+// similar size are merged until they span a month. After years there are a few hundred runs, and a query reads one
+// piece of each.
 //
-// What is certain is this: a block whose last access was at or before Through is in a run, unless it is found by a later
-// time too. So a question asks the runs, and the search for what is later. Through moves on in two steps:
+// The invariant is that a block that ends at or before Through is either in a run, or also has postings for a later
+// time. A query therefore reads the runs, and searches the postings only for times after Through. Through advances in
+// two phases:
 //
-//  1. Closed is set. Whoever writes a block reads the index, and has the write fail if that changes meanwhile. From then on
-//     a block with accesses of before Closed is found by a time behind it too (Admit).
-//  2. The blocks that are found by times up to Closed are taken up, the oldest first. Through follows with each step, so
-//     that an index of years of blocks is of use long before it has them all.
+//  1. Closed is raised. Every block write has the index record as a precondition, so from then on [Admit] gives a
+//     block that ends at or before Closed additional postings just after it.
+//  2. The blocks with postings up to Closed are indexed, oldest first. Through advances with each step, so a partly
+//     built index is already useful.
 //
-// The index says of a person a mark of 32 bits, which three people in ten thousand of a country share with another, and when
-// and through which node somebody had to do with them; not who, and not what for. A run goes with the last of its blocks.
+// The index stores only a 32-bit hash of the NHS number, a time and a node. It does not store the caller or the
+// purpose. A run is deleted when its last block expires.
 type PeopleIndex struct {
 	Heed
-	// Through: see above. In seconds since 1970.
+	// Through is the time up to which the index is complete, in Unix seconds.
 	Through int64 `json:"through"`
 	Runs    []Run `json:"runs"`
-	// Merge is under way; nil when none is.
+	// Merge is the merge in progress, if any.
 	Merge *Merge `json:"merge,omitempty"`
 	// Next is the number of the next run.
 	Next uint64 `json:"next"`
-	// Filling: Closed is as it was when the first block was taken up. What came late since is found at one second: the
-	// one behind Closed.
+	// Filling is set during the initial build. Closed has then not moved since the first block was indexed, so all late
+	// blocks have postings at exactly Closed+1.
 	Filling bool `json:"filling,omitempty"`
-	// Span is of how many seconds the next step may take the blocks up, about; 0 is any number.
+	// Span is the approximate number of seconds that the next step should cover. Zero means no limit.
 	Span int64 `json:"span,omitempty"`
-	// Check is there after a step of an earlier build (see byName).
+	// Check is set only by earlier releases. See byTime.
 	Check *struct {
 		Taken map[string]string `json:"taken"`
 	} `json:"check,omitempty"`
 }
 
-// Heed is what of the index whoever writes a block goes by. It is in the record's attributes, so that the rest need
-// not be read.
+// Heed is the part of the index that block writers need. It is stored in the record's attributes, so that they need not
+// decode the body.
 type Heed struct {
 	Closed int64 `json:"closed"`
-	// Taken is for nodes of earlier builds, which take blocks up in the order of their names: the rest of the key of the last
-	// one that they need not, for each log.
+	// Taken is the cursor of earlier releases, which index blocks in key order. It maps each log to the key of the last
+	// block that they may skip.
 	Taken map[string]string `json:"taken"`
 }
 
@@ -64,8 +65,8 @@ type Heed struct {
 type Run struct {
 	Number uint64 `json:"number"`
 	Level  int    `json:"level"`
-	// First and Last are when the accesses were, in seconds since 1970; Newest is the rest of a key: of the block of
-	// the last ones.
+	// First and Last bound the times of the run's entries, in Unix seconds. Newest is the Key.Rest of the block with
+	// the latest entry.
 	First  int64  `json:"first"`
 	Last   int64  `json:"last"`
 	Newest string `json:"newest"`
@@ -73,35 +74,37 @@ type Run struct {
 	Bits   int    `json:"bits"` // see bitsFor
 }
 
-// Merge makes one run of several, some pieces at a time.
+// Merge is the state of an incremental merge of several runs.
 type Merge struct {
 	Into Run      `json:"into"`
 	Of   []uint64 `json:"of"`
-	// Piece is the next one to be made.
+	// Piece is the next piece to write.
 	Piece uint32 `json:"piece"`
 }
 
-// StepSizes bound the steps that make an index.
+// StepSizes limits the work of an indexing step.
 type StepSizes struct {
-	// Places and Blocks bound a step, and so the memory that it takes.
+	// Places and Blocks limit a step's index entries and blocks, and so its memory.
 	Places, Blocks int
-	// Few blocks are not worth a run: to find them by their search records costs a question less than a millisecond.
+	// Few is the minimum number of blocks for a run. Searching the postings of fewer blocks takes under a millisecond.
 	Few int
-	// Merge is how many runs of a level are merged, and from how many runs on blocks wait for that.
+	// Merge is the number of runs merged at a time. Once the index has Runs runs, merging takes priority over new
+	// blocks.
 	Merge, Runs int
 }
 
-// UsualSteps are those of nodes.
+// UsualSteps holds the sizes used in production.
 var UsualSteps = StepSizes{Places: 1 << 18, Blocks: 1 << 13, Few: 512, Merge: 16, Runs: 512}
 
 const (
-	// mergeSpan bounds the time of a merged run in seconds, since a run goes only when all of its blocks have gone.
+	// mergeSpan limits the seconds that a merged run covers, because a run is deleted only when all its blocks have
+	// expired.
 	mergeSpan = 31 * 24 * 3600
 	// removeAtOnce bounds the records that a step removes.
 	removeAtOnce = 1000
-	// spanRise is how many times as much time is taken up next where little was found.
+	// spanRise is the factor by which the time range grows when it contains few blocks.
 	spanRise = 4
-	// writeBytes bounds the records that are written together.
+	// writeBytes limits the size of one mutation of index records.
 	writeBytes = 512 << 10
 )
 
@@ -110,12 +113,12 @@ func IndexKey(home record.Subject) record.Key {
 	return record.Key{Subject: home, Table: record.AuditIndexes}
 }
 
-// NewPeopleIndex is the index of a shard that has none.
+// NewPeopleIndex returns an empty index.
 func NewPeopleIndex(now time.Time) PeopleIndex {
 	return PeopleIndex{Heed: Heed{Closed: now.Unix()}, Next: 1, Filling: true}
 }
 
-// DecodePeopleIndex reads what Write wrote.
+// DecodePeopleIndex decodes the record stored by [PeopleIndex.Write].
 func DecodePeopleIndex(rec record.Record) (x PeopleIndex, err error) {
 	if err := json.Unmarshal(rec.Body, &x); err != nil {
 		return x, fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -131,20 +134,20 @@ func decodeHeed(rec record.Record) (h Heed, err error) {
 	return h, nil
 }
 
-// Write is the write of the index's record; the next step is due at a time.
+// Write returns the write that stores the index record and schedules the next step for due.
 func (x *PeopleIndex) Write(home record.Subject, version uint64, due time.Time) (record.Write, error) {
 	heed, err := json.Marshal(x.Heed)
 	if err != nil {
 		return record.Write{}, err
 	}
 	whole := *x
-	whole.Heed = Heed{} // once is enough
+	whole.Heed = Heed{} // already in the attributes
 	body, err := json.Marshal(whole)
 	return record.Write{Key: IndexKey(home), Version: version, Attributes: heed, Body: body, Postings: []record.Posting{record.Due(due)}}, err
 }
 
-// Admit makes the write of a new block one that the index, as its record is now, will not miss. It may add a write of that
-// record.
+// Admit adjusts the write of a new block so that the index cannot miss it. indexed is the current index record. The
+// result may include an update to that record.
 func Admit(block record.Write, indexed record.Record) (writes []record.Write, err error) {
 	heed, err := decodeHeed(indexed)
 	if err != nil {
@@ -152,7 +155,7 @@ func Admit(block record.Write, indexed record.Record) (writes []record.Write, er
 	}
 	writes = []record.Write{block}
 	if last := blockTime(block); !last.After(time.Unix(heed.Closed, 0)) {
-		// The block is found by a later time too, as well by its people as by its time.
+		// The block is late. Duplicate its search postings at a time just after Closed.
 		w := &writes[0]
 		own, also := index.Document(w.Document).First(fieldTime), time.Unix(heed.Closed+1, 0).UTC().Format(timeForm)
 		w.Document = index.Document(slices.Clone(w.Document)).With(fieldTime, also)
@@ -167,10 +170,10 @@ func Admit(block record.Write, indexed record.Record) (writes []record.Write, er
 	if taken, any := heed.Taken[log]; !any || taken < block.Key.Rest {
 		return writes, nil
 	}
-	// A log that lost its end gives numbers again, so the name stands before blocks that were taken up. Taking those up
-	// again does no harm.
+	// A truncated log reuses sequence numbers, so this key sorts before the cursor. Rewind the cursor. Indexing a block
+	// twice is harmless.
 	heed.Taken = maps.Clone(heed.Taken)
-	heed.Taken[log] = strings.TrimRight(block.Key.Rest, "0123456789abcdef") // before this block, behind all earlier ones
+	heed.Taken[log] = strings.TrimRight(block.Key.Rest, "0123456789abcdef") // sorts just before this block
 	attributes, err := json.Marshal(heed)
 	return append(writes, record.Write{
 		Key: indexed.Key, Version: indexed.Version + 1, Attributes: attributes, Body: indexed.Body,
@@ -178,13 +181,13 @@ func Admit(block record.Write, indexed record.Record) (writes []record.Write, er
 	}), err
 }
 
-// Finder finds the blocks of the shard that end in a time, both ends included, by what has been written until now. It returns
-// some of them, and false, where there are more than limit.
+// Finder returns the shard's blocks that end in [from, to], including all committed writes. If there are more than
+// limit, it returns a subset and false.
 type Finder func(from, to time.Time, limit int) (blocks []FoundBlock, all bool, err error)
 
-// Step takes the next blocks up, or merges, or removes what is not needed any more, and reports whether there is more to be
-// done soon. write writes some of the index's records, unless the index was changed meanwhile; the index itself is written by
-// the caller, behind them. damaged counts blocks that cannot be read.
+// Step performs one unit of indexing, merging or cleanup, and reports whether more work is ready. write stores run
+// records, and must fail if the index record has changed. The caller stores the index record afterwards. damaged is the
+// number of corrupt blocks skipped.
 func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (more bool, damaged int, err error) {
 	x.byTime(now)
 	if removed, err := x.remove(v, home, write); removed > 0 || err != nil {
@@ -196,7 +199,7 @@ func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, 
 	if x.Merge == nil && len(x.Runs) >= sizes.Runs {
 		x.Merge = x.nextMerge(sizes.Merge)
 	}
-	if x.Merge == nil { // blocks before merges: what is in no run makes questions dearer than many runs do
+	if x.Merge == nil { // index first, because unindexed blocks slow queries more than extra runs do
 		if more, damaged, err := x.take(v, home, now, sizes, find, write); more || err != nil {
 			return more, damaged, err
 		}
@@ -210,10 +213,10 @@ func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, 
 	return true, 0, x.merge(v, home, sizes, write)
 }
 
-// byTime makes the index one whose blocks are taken up by time. Earlier builds do so by name, and know only at the end through
-// which time they have all: what one of them has begun is begun anew. They may lead the shard again, and go by Taken then.
+// byTime converts state left by an earlier release, which indexes in key order and learns Through only at the end. An
+// unfinished initial build is restarted. Taken stays valid, because such a node may lead the shard again.
 func (x *PeopleIndex) byTime(now time.Time) {
-	if x.Check != nil { // of what was taken up last they had yet to see whether that was all
+	if x.Check != nil { // rewind past the last batch, which was not yet confirmed as complete
 		for log, last := range x.Taken {
 			if before, known := x.Check.Taken[log]; known {
 				x.Taken[log] = min(before, last)
@@ -229,8 +232,7 @@ func (x *PeopleIndex) byTime(now time.Time) {
 	}
 }
 
-// remove removes records of runs that the index does not have: those that were merged, that went with their blocks, or whose
-// step was cut off.
+// remove deletes the records of runs that were merged, have expired, or were left by an interrupted step.
 func (x *PeopleIndex) remove(v record.Reader, home record.Subject, write func([]record.Write) error) (int, error) {
 	known := map[string]bool{}
 	for _, r := range x.Runs {
@@ -247,7 +249,7 @@ func (x *PeopleIndex) remove(v record.Reader, home record.Subject, write func([]
 				return 0, err
 			}
 			if run, _, _ := strings.Cut(rec.Key.Rest, "/"); known[run] {
-				next = run + "0" // which is behind all of it
+				next = run + "0" // skip the run, because '0' sorts after '/'
 				break
 			}
 			if gone = append(gone, record.Write{Key: rec.Key}); len(gone) == removeAtOnce {
@@ -262,8 +264,8 @@ func (x *PeopleIndex) remove(v record.Reader, home record.Subject, write func([]
 	return len(gone), write(gone)
 }
 
-// expire leaves the oldest run out if its blocks have all been forgotten. The newest of them is mostly the last to go, but not
-// where blocks are kept for less time than they once were.
+// expire drops the oldest run if all its blocks have expired. Checking the newest block is not enough, because the
+// retention period may have been shortened.
 func (x *PeopleIndex) expire(v record.Reader, home record.Subject, find Finder) error {
 	if x.Merge != nil || len(x.Runs) == 0 {
 		return nil
@@ -280,9 +282,9 @@ func (x *PeopleIndex) expire(v record.Reader, home record.Subject, find Finder) 
 	return err
 }
 
-// take takes up the oldest blocks that are in no run, and reports whether there were any that are worth it.
+// take indexes the oldest unindexed blocks, and reports whether there were enough to do so.
 func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (taken bool, damaged int, err error) {
-	// The next blocks, and through when they go: as much time as the last step had, or more where that holds few.
+	// Start with the previous step's time span, and widen it until it has enough blocks.
 	var blocks []FoundBlock
 	var through int64
 	for to, span := int64(0), x.Span; err == nil && through == to && to < x.Closed && len(blocks) < sizes.Few; span *= spanRise {
@@ -301,7 +303,7 @@ func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, 
 	}
 	next, cut := runMaker{index: x, home: home, write: write}, false
 	for i, b := range blocks {
-		// Where a second ends the step may. Those that are found by a later time than theirs come first.
+		// A step can end only between two seconds. Late blocks sort first, by their own time, and cannot end it.
 		if len(next.places) >= sizes.Places {
 			if b.Time > x.Through && b.Time > blocks[i-1].Time {
 				through, cut = b.Time-1, true
@@ -315,7 +317,7 @@ func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, 
 		if err != nil {
 			return false, damaged, err
 		}
-		if !found { // forgotten, or so late that it is found by a later time
+		if !found { // expired, or so late that it also has later postings
 			continue
 		}
 		block, err := DecodeBlock(rec.Body)
@@ -338,7 +340,8 @@ func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, 
 	return true, damaged, nil
 }
 
-// oldestBlocks finds the blocks of the first part of a time, in the order of their times, and through when that part goes.
+// oldestBlocks narrows [from, to] until it has at most limit blocks or is a single second. It returns the blocks in
+// time order, and the new end of the range.
 func oldestBlocks(find Finder, from, to int64, limit int) (blocks []FoundBlock, through int64, err error) {
 	for from <= to {
 		blocks, all, err := find(time.Unix(from, 0), time.Unix(to, 0), limit)
@@ -349,7 +352,7 @@ func oldestBlocks(find Finder, from, to int64, limit int) (blocks []FoundBlock, 
 			limit *= 2
 			continue
 		}
-		// Mostly the oldest were found, and there are as many as are wanted until the last of them.
+		// A truncated result usually holds the oldest blocks, so its last time is a good new bound.
 		last := int64(0)
 		if len(blocks) > 0 {
 			last = blocks[len(blocks)-1].Time - 1
@@ -413,7 +416,7 @@ func (m *runMaker) finish() error {
 	return nil
 }
 
-// placeWriter writes pieces, some together.
+// placeWriter writes the pieces of a run in batches.
 type placeWriter struct {
 	home    record.Subject
 	write   func([]record.Write) error
@@ -473,8 +476,8 @@ func (x *PeopleIndex) nextMerge(n int) *Merge {
 	return nil
 }
 
-// merge makes the next pieces of the merge under way. A run is divided into no fewer pieces than any that it is made of, so
-// all of one piece comes from one piece of each.
+// merge writes the next pieces of the merge in progress. The output has at least as many pieces as any input, so each
+// output piece needs only one piece of each input.
 func (x *PeopleIndex) merge(v record.Reader, home record.Subject, sizes StepSizes, write func([]record.Write) error) error {
 	m := x.Merge
 	var from []*pieceReader
@@ -512,10 +515,10 @@ type pieceReader struct {
 	run    Run
 	read   bool
 	piece  uint32
-	places []Place // that are left of it
+	places []Place // contents of the current piece
 }
 
-// within returns the places that are in a piece of a finer division.
+// within returns the entries that belong to the given piece of a run with 1<<bits pieces.
 func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32, bits int) ([]Place, error) {
 	if coarse := piece >> (bits - r.run.Bits); !r.read || r.piece != coarse {
 		var err error
@@ -532,11 +535,11 @@ func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32,
 	return r.places[from:to], nil
 }
 
-// readPiece reads all places of a piece, or those of one mark.
+// readPiece returns the entries of a piece. If only is set, it returns just those with that mark.
 func readPiece(v record.Reader, home record.Subject, run uint64, piece uint32, only *uint32) (places []Place, err error) {
 	for n, more := 0, true; more; n++ {
 		rec, found, err := v.Get(placeKey(home, run, piece, n))
-		if err != nil || !found { // nobody is in it
+		if err != nil || !found { // an empty piece has no record
 			return places, err
 		}
 		var some []Place
@@ -548,8 +551,8 @@ func readPiece(v record.Reader, home record.Subject, run uint64, piece uint32, o
 	return places, nil
 }
 
-// Find returns the blocks in which there may be accesses to a person within a time, oldest first; those with only the
-// person's own beside the others. It returns false when there are too many to be listed.
+// Find returns the blocks that may match q, oldest first, including those with only the patient's own accesses. It
+// returns false if the patient is in too many blocks for the index to list.
 func (x *PeopleIndex) Find(v record.Reader, home record.Subject, q *Question) (places []Place, listed bool, err error) {
 	wanted := mark([]byte(q.Person))
 	from, to := q.Blocks()

@@ -15,19 +15,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// prefix is where people ask who looked at their record.
+// prefix is the base path of the access record service.
 const prefix = "/access-record/FHIR/R4"
 
-// MostShown bounds the accesses of one answer. A person whom others looked at more often asks for a shorter time.
+// MostShown limits the accesses in one response. A patient with more accesses by others must request a shorter period.
 const MostShown = 200
 
 var words = fhir.SpineWords
 
-// table is who may do what. Auditors ask the admin port, which shows more.
+// table is the service's access policy. Auditors use the admin port, which returns more detail.
 var table = access.Table{{Operation: "FindAccesses", Patient: access.Own, APIs: []string{"access-record"}}}
 
-// ParseOwn reads the parameters of a patient's question: patient, which has to be the
-// caller, and date, up to twice, as ge or le and a day or an instant.
+// ParseOwn parses a patient's query. The patient parameter must be the caller. Each date parameter is ge or le followed
+// by a day or an instant.
 func ParseOwn(parameters map[string][]string, caller access.Caller, now time.Time) (q Question, err error) {
 	for name := range parameters {
 		if name != "patient" && name != "date" {
@@ -41,7 +41,7 @@ func ParseOwn(parameters map[string][]string, caller access.Caller, now time.Tim
 	case string(number) != caller.Patient:
 		return q, words.Forbidden("Only a patient may ask who looked at their own record")
 	}
-	q = Question{Person: record.Subject(number), From: now.AddDate(-100, 0, 0), To: now.Add(time.Hour)} // clocks of nodes differ
+	q = Question{Person: record.Subject(number), From: now.AddDate(-100, 0, 0), To: now.Add(time.Hour)} // allow for clock skew
 	for _, date := range parameters["date"] {
 		if !q.bound(date) {
 			return q, words.InvalidValue(date, "date")
@@ -53,7 +53,7 @@ func ParseOwn(parameters map[string][]string, caller access.Caller, now time.Tim
 	return q, nil
 }
 
-// bound bounds the time by one date, and reports whether it is one.
+// bound applies one date parameter to q, and reports whether it is valid.
 func (q *Question) bound(date string) bool {
 	at, after := strings.CutPrefix(date, "ge")
 	at, before := strings.CutPrefix(at, "le")
@@ -76,32 +76,32 @@ func (q *Question) bound(date string) bool {
 	return true
 }
 
-// TooMany: more accesses than are shown at once.
+// TooMany returns the error for a query that matches more than MostShown accesses.
 func TooMany() error {
 	return words.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results",
 		fmt.Sprintf("There are more than %d accesses: ask for a shorter time with 'date'", MostShown))
 }
 
-// PersonView is what a person is told of the accesses to their record: the one place that says so. They are told
-// when, which service, organisation and application. What they are not told is left out before anything is
-// counted, so that no count tells of it.
+// PersonView builds the response that shows patients the accesses to their record, and is the only code that decides
+// their visibility. A patient sees the time, service, organisation and application. Hidden entries are dropped before
+// counting, so no count reveals them.
 //
-// Their own questions and reads are told too, as somebody else may have made them with their login, but only as
-// far as others' accesses leave room: so a client that asks each day is never refused for having asked.
+// The patient's own accesses are included, because they may reveal a stolen login. They only fill the space that other
+// accesses leave, so daily polling never exceeds the limit.
 type PersonView struct {
 	numbers     []record.Subject
 	others, own []Record
-	known       map[string]struct{} // events by id: one access may be found under several numbers
+	known       map[string]struct{} // event IDs seen, because an access may be under several numbers
 	since       time.Time           // see Continue
 	next        string
 }
 
-// NewPersonView makes the view of a person with these numbers.
+// NewPersonView returns an empty view for the patient with the given NHS numbers.
 func NewPersonView(numbers []record.Subject) *PersonView {
 	return &PersonView{numbers: numbers, known: map[string]struct{}{}}
 }
 
-// Add takes the next access. It returns false when there are more than can be told.
+// Add adds an access. It returns false once there are too many to show.
 func (v *PersonView) Add(r *Record) bool {
 	id := EventID(r.Log, r.Number)
 	if _, known := v.known[id]; known {
@@ -122,8 +122,8 @@ func (v *PersonView) Add(r *Record) bool {
 	return true
 }
 
-// AddExtract takes an extract that the person was in. The log has one line for all of its people, which names none. Like the
-// person's own accesses, extracts are told as far as others leave room: one each day must not make the question too wide.
+// AddExtract adds a bulk export that included the patient. The audit log has only one entry per export, without
+// patients. Like the patient's own accesses, exports only fill spare space, so a daily export cannot exceed the limit.
 func (v *PersonView) AddExtract(e service.Extracted, person record.Subject) {
 	r := Record{Log: "extracts", Number: uint64(e.Time.UnixMilli()), Entry: Entry{
 		Time: e.Time.UnixMicro(), Mode: string(access.Application), Application: e.Application, Organisation: e.Organisation,
@@ -135,17 +135,17 @@ func (v *PersonView) AddExtract(e service.Extracted, person record.Subject) {
 	v.own = append(v.own, r)
 }
 
-// told is an access as the person is told of it; false when they are not.
+// told returns r as the patient may see it, or false if it is hidden.
 //
-//   - Questions about child protection: who lives with a child may be who it has to be protected from.
-//   - Refusals of callers who were not identified: nobody looked, and anybody could write to the person so.
-//   - Members of staff, other patients, and the reasons that clients gave: free text may name anybody.
+//   - Child protection queries are hidden, because the child may need protection from a member of the household.
+//   - Rejected unauthenticated requests are hidden, because they read nothing and would let anyone add entries.
+//   - Staff, other patients and stated reasons are removed, because free text may identify a third party.
 func (v *PersonView) told(r Record) (Record, bool) {
 	if r.Service == "safeguarding" || r.Mode == "" && r.Status >= 400 {
 		return r, false
 	}
 	r.User, r.Role, r.Source, r.Request, r.Reason = "", "", "", "", ""
-	if strings.Contains(r.Code, ".") { // the name of an error in this program, where the answer had no code
+	if strings.Contains(r.Code, ".") { // a Go error name, used when the response had no code
 		r.Code = "not answered"
 		if r.Status < 500 {
 			r.Code = "refused"
@@ -168,8 +168,8 @@ func newerFirst(a, b Record) int {
 	return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(a.Log, b.Log), cmp.Compare(b.Number, a.Number))
 }
 
-// Continue has the answer end at a moment, since not all accesses of before it were looked for, and say where the others are
-// asked for. asked and dates are those of the question.
+// Continue marks the response as partial. It drops the accesses up to since, where the search is incomplete, and adds a
+// link to them. asked and dates are the original query's parameters.
 func (v *PersonView) Continue(since time.Time, asked record.Subject, dates []string) {
 	question := url.Values{"patient": {systemNumber + "|" + string(asked)}}
 	for _, date := range dates {
@@ -183,7 +183,7 @@ func (v *PersonView) Continue(since time.Time, asked record.Subject, dates []str
 	v.others, v.own = slices.DeleteFunc(v.others, before), slices.DeleteFunc(v.own, before)
 }
 
-// Answer makes the searchset, the newest first.
+// Answer returns the searchset, newest first.
 func (v *PersonView) Answer() (fhir.Answer, error) {
 	if len(v.others) > MostShown {
 		return fhir.Answer{}, TooMany()
@@ -205,9 +205,9 @@ func (v *PersonView) Answer() (fhir.Answer, error) {
 	bundle := struct {
 		ResourceType string  `json:"resourceType"`
 		Type         string  `json:"type"`
-		Total        *int    `json:"total,omitempty"` // of all there are
+		Total        *int    `json:"total,omitempty"` // only in a complete response
 		Link         []link  `json:"link,omitempty"`
-		Entry        []entry `json:"entry"` // there and empty when nothing is found: apps go through it at once
+		Entry        []entry `json:"entry"` // present even if empty, because apps iterate over it unchecked
 	}{ResourceType: "Bundle", Type: "searchset", Entry: []entry{}}
 	for i := range records {
 		event, err := AppendEvent(nil, &records[i])
@@ -221,7 +221,7 @@ func (v *PersonView) Answer() (fhir.Answer, error) {
 		bundle.Total = &total
 	} else {
 		bundle.Link = []link{{"next", v.next}}
-		// Said in words too, for clients that follow no links.
+		// Also add a warning, for clients that ignore links.
 		at := v.since.UTC().Format(time.RFC3339)
 		bundle.Entry = append(bundle.Entry, entry{fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "incomplete",
 			Diagnostics: "Accesses until " + at + " are not in this answer: ask for them with 'date=le" + at + "'"}), &mode{"outcome"}})

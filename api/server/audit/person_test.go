@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestPersonView: what a person is told of an access, and what counts.
+// TestPersonView checks which accesses a patient sees, and which count towards the limit.
 func TestPersonView(t *testing.T) {
 	const me, formerly, another = "9000000009", "9990000018", "9990000034"
 	access := func(change func(*audit.Entry)) audit.Entry {
@@ -26,7 +26,7 @@ func TestPersonView(t *testing.T) {
 	for name, c := range map[string]struct {
 		entry audit.Entry
 		times int
-		total int64 // -1: refused
+		total int64 // -1 means an error
 	}{
 		"read by staff":                      {access(func(*audit.Entry) {}), 1, 1},
 		"refused to staff":                   {access(func(e *audit.Entry) { e.Status = 403 }), 1, 1},
@@ -46,7 +46,7 @@ func TestPersonView(t *testing.T) {
 			if !view.Add(&r) && c.total >= 0 {
 				t.Errorf("%s: refused at %d", name, i)
 			}
-			view.Add(&r) // as it is found again
+			view.Add(&r) // a duplicate
 		}
 		answer, err := view.Answer()
 		if c.total < 0 {
@@ -69,7 +69,7 @@ func TestPersonView(t *testing.T) {
 	}
 }
 
-// TestPersonViewWithBoth: others' accesses come first, and the person's own as far as there is room.
+// Accesses by others take priority over the patient's own.
 func TestPersonViewWithBoth(t *testing.T) {
 	view := audit.NewPersonView([]record.Subject{"9000000009"})
 	for i := range 3 * audit.MostShown {

@@ -13,24 +13,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// Place is a block in which somebody's accesses are. It says who by the mark alone: whoever reads the block sees
-// whether it is they.
+// Place is an index entry that links a patient's mark to a block. Marks can collide, so readers must filter the block's
+// entries.
 type Place struct {
 	Mark uint32
-	// Own: all that the block has of the person are the person's own questions and reads.
+	// Own is set if the block has only the patient's own accesses to the record.
 	Own bool
-	// Crowded stands for all places of a person who is in more blocks than are listed: the other fields but Mark
-	// say nothing then.
+	// Crowded marks a placeholder for a patient with too many blocks to list. Only Mark is then meaningful.
 	Crowded bool
-	// Time is that of the block's last access, in seconds since 1970.
+	// Time is the time of the block's last entry, in Unix seconds.
 	Time int64
-	// Log, After and Part are the block's name.
+	// Log, After and Part identify the block.
 	Log   string
 	After uint64
 	Part  uint64
 }
 
-// Rest is the rest of the key of the place's block.
+// Rest returns the Key.Rest of the block.
 func (p Place) Rest() string { return blockRest(p.Log, p.After, p.Part) }
 
 func blockRest(log string, after, part uint64) string {
@@ -54,7 +53,8 @@ func cutRest(rest string) (log string, after, part uint64, ok bool) {
 	return rest[:at], after, part, err == nil
 }
 
-// Places lists the people of a block that is kept under a key, each once, and the time in which its accesses were.
+// Places returns one index entry for each distinct mark in the block stored under rest, and the times of its first and
+// last accesses.
 func (b *Block) Places(rest string) (places []Place, first, last int64) {
 	log, after, part, ok := cutRest(rest)
 	if !ok || len(b.Lines) == 0 {
@@ -70,13 +70,13 @@ func (b *Block) Places(rest string) (places []Place, first, last int64) {
 		}
 	}
 	sortPlaces(places)
-	return slices.CompactFunc(places, func(a, b Place) bool { return a.Mark == b.Mark }), first, last // others' before their own
+	return slices.CompactFunc(places, func(a, b Place) bool { return a.Mark == b.Mark }), first, last // Own sorts last, so another caller's access wins
 }
 
-// sortPlaces puts places in the order in which pieces have them.
+// sortPlaces sorts index entries into their stored order.
 func sortPlaces(places []Place) {
 	slices.SortFunc(places, func(a, b Place) int {
-		if a.Mark != b.Mark { // nearly always: the rest costs several times as much
+		if a.Mark != b.Mark { // fast path
 			return cmp.Compare(a.Mark, b.Mark)
 		}
 		own := func(p Place) int {
@@ -89,27 +89,27 @@ func sortPlaces(places []Place) {
 	})
 }
 
-// A run of places is divided into pieces by the first bits of the marks, so that a person is found with one read. A
-// piece is a record, or several where its marks are uneven.
+// A run is divided into pieces by the leading bits of the mark, so a look-up needs one read. A piece is one record, or
+// several if it is unusually large.
 const (
-	// piecePlaces is how many places a piece has, about.
+	// piecePlaces is the target number of entries in a piece.
 	piecePlaces = 1024
-	// chunkBytes is how long a record of a piece gets, about: a person has crowdedPlaces at most.
+	// chunkBytes is the target size of a record. One mark's entries are never split, and may exceed it.
 	chunkBytes = 128 << 10
-	// crowdedPlaces is in how many blocks of a run a person may be to have them listed. Of whom there are more, blocks
-	// are found by their own search records.
+	// crowdedPlaces limits the blocks listed for one mark in a run. Beyond it, queries fall back to the blocks'
+	// postings.
 	crowdedPlaces = 4096
-	// placesVersion is the form of a piece's bytes.
+	// placesVersion is the current encoding of pieces.
 	placesVersion = 1
 )
 
-// bitsFor says into how many pieces a run of so many places is divided: two to the power of it.
+// bitsFor returns log2 of the number of pieces for a run with the given number of entries.
 func bitsFor(places uint64) int { return bits.Len64(places / piecePlaces) }
 
-// pieceOf is the number of the piece in which a mark is.
+// pieceOf returns the number of the piece that holds mark.
 func pieceOf(mark uint32, bits int) uint32 { return uint32(uint64(mark) >> (32 - bits)) }
 
-// encodePlaces makes the records of one piece out of its places, which it sorts. A piece without any has none.
+// encodePlaces sorts a piece's entries in place and encodes them as records. An empty piece has no records.
 func encodePlaces(places []Place) (records [][]byte) {
 	sortPlaces(places)
 	var body []byte
@@ -137,7 +137,7 @@ func encodePlaces(places []Place) (records [][]byte) {
 		body = table.appendPerson(body, slices.Compact(places[:n]))
 		if places = places[n:]; len(body) >= chunkBytes || len(places) == 0 {
 			if len(places) > 0 {
-				body[1] = 1 // there is another
+				body[1] = 1 // another record follows
 			}
 			records, body = append(records, body), nil
 		}
@@ -145,15 +145,15 @@ func encodePlaces(places []Place) (records [][]byte) {
 	return records
 }
 
-// placeTable is what places of a record count from.
+// placeTable holds the base values for a record's delta encoding.
 type placeTable struct {
 	logs  []string
 	after []uint64 // the lowest of each log
 	time  int64    // the lowest
-	mark  uint32   // of the person before
+	mark  uint32   // the previous mark
 }
 
-// appendPerson appends the places of one person.
+// appendPerson appends the entries of one mark.
 func (t *placeTable) appendPerson(b []byte, places []Place) []byte {
 	b = binary.AppendUvarint(b, uint64(places[0].Mark-t.mark))
 	t.mark = places[0].Mark
@@ -177,7 +177,8 @@ func (t *placeTable) appendPerson(b []byte, places []Place) []byte {
 	return b
 }
 
-// decodePlaces returns the places of one record, all or those of one mark, and whether the piece has another record.
+// decodePlaces decodes a record, keeping just one mark if only is set. It reports whether the piece's next record must
+// be read too.
 func decodePlaces(body []byte, only *uint32) (places []Place, more bool, err error) {
 	c := record.Cutter{Rest: body}
 	version := c.Byte()
@@ -204,7 +205,7 @@ func decodePlaces(body []byte, only *uint32) (places []Place, more bool, err err
 				places = append(places, p)
 			}
 		}
-		if only != nil && t.mark >= *only { // a person is in one record
+		if only != nil && t.mark >= *only { // a mark never spans records
 			more = false
 			break
 		}

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestPlaces: what is put into the records of a piece comes out of them, all and by person, and of who is in too many
-// blocks it is said that they are.
+// Pieces round-trip, both whole and by mark, and a mark with too many blocks is flagged.
 func TestPlaces(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, c := range []struct{ places, people, logs int }{{0, 1, 1}, {1, 1, 1}, {900, 300, 3}, {60_000, 9_000, 5}, {9_000, 3, 2}, {crowdedPlaces, 1, 1}, {crowdedPlaces + 1, 1, 1}} {
@@ -58,7 +57,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// FuzzPlaces: damaged records of the index are errors, and never more than they hold.
+// A corrupt record causes an error, and never decodes to more entries than it could hold.
 func FuzzPlaces(f *testing.F) {
 	for _, body := range encodePlaces([]Place{{Mark: 1, Time: 5, Log: "n1@ab", After: 7}, {Mark: 9, Time: 4, Log: "n2@ab", Part: 4096, Own: true}}) {
 		f.Add(body)

@@ -15,14 +15,14 @@ import (
 // SecretBytes is the length of a cluster's audit secret.
 const SecretBytes = 32
 
-// hashBytes is how much is kept of a person's keyed hash: nobody meets in 128 bits.
+// hashBytes is the length of a truncated keyed hash. Collisions are negligible at 128 bits.
 const hashBytes = 16
 
-// SubjectHash is what stands for a person in a node's log: who has not the cluster's secret
-// cannot tell whom, though all the numbers there are can be tried.
+// SubjectHash is the keyed hash that represents a patient in a node's log. The key prevents recovering it by trying
+// every NHS number.
 type SubjectHash [hashBytes]byte
 
-// hasher makes keyed hashes. One goroutine uses it.
+// hasher computes keyed hashes. It is not safe for concurrent use.
 type hasher struct {
 	key     []byte
 	mac     hash.Hash
@@ -47,9 +47,8 @@ func (h *hasher) append(b []byte, s record.Subject) []byte {
 	return append(b, h.mac.Sum(h.scratch[:0])[:hashBytes]...)
 }
 
-// newSeal returns the cipher of one segment. Each segment has a salt and so a key of its
-// own: a frame's number is never used twice as a nonce with one key, although a number is
-// given again after a write has failed.
+// newSeal returns the cipher for a segment. Sequence numbers are the nonces, and are reused after a failed write. That
+// is safe because each segment derives its own key from its salt.
 func newSeal(secret, salt []byte) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, secret, salt, "vertebra audit frames", 32)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Service declares the service by which people see who looked at their record.
+// Service declares the access record service, which shows patients the accesses to their record.
 func Service() service.Service {
 	return service.Service{
 		Name: "audit", Prefix: prefix, Words: words, Types: []string{"application/fhir+json"}, Access: table,
@@ -28,16 +28,16 @@ func Service() service.Service {
 	}
 }
 
-// Archive is the accesses that the cluster keeps.
+// Archive queries the audit entries stored in the cluster.
 type Archive interface {
-	// Numbers are those under which accesses to a person are written down.
+	// Numbers returns all NHS numbers under which a patient's accesses may be recorded.
 	Numbers(ctx context.Context, person record.Subject) ([]record.Subject, error)
-	// Newest yields the accesses that a question asks for, the newest first, under one number after the other, until yield
-	// returns false. It returns behind which moment it has yielded all of them; the zero time where it has all.
+	// Newest yields the entries that match q for each number in turn, newest blocks first, until yield returns false.
+	// If it runs out of time, the results are complete only after since. Otherwise since is zero.
 	Newest(ctx context.Context, q Question, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
 }
 
-// Serve returns the service's operation.
+// Serve returns the service's implementation.
 func Serve(e service.Edge, all Archive, extracts service.Extracts) vertebrav1.AccessRecordServer {
 	return &server{edge: e, archive: all, extracts: extracts}
 }

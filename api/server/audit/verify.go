@@ -10,66 +10,66 @@ import (
 	"slices"
 )
 
-// Finding is one thing that is wrong with a log.
+// Finding is an integrity violation in a log or an export.
 type Finding struct {
-	// Segment and At are where: the file's number and the byte in it.
+	// Segment and At are the segment number and the byte offset.
 	Segment uint64
 	At      int64
-	// Number is that of the frame, or of the one that was expected there.
+	// Number is the sequence number of the affected or missing frame.
 	Number uint64
 	What   string
 }
 
-// String is the finding as a line for people.
+// String formats the finding for an operator.
 func (f Finding) String() string {
 	return fmt.Sprintf("segment %d, byte %d, line %d: %s", f.Segment, f.At, f.Number, f.What)
 }
 
-// Report is what Verify found.
+// Report is the result of Verify or VerifyExport.
 type Report struct {
-	// Log is whose log it is, Key what its signatures were checked with.
+	// Log is the log's name, and Key the key used to check its signatures.
 	Log      string
 	Key      ed25519.PublicKey
 	Segments int
 	// First and Last are the numbers of the first and the last line.
 	First, Last uint64
 	Accesses    uint64
-	// Closed: the log ends with a checkpoint that says that it was closed. A node that runs
-	// or was killed leaves one that does not.
+	// Closed is set if the log ends with a closing checkpoint. It is false for a running or crashed node.
 	Closed bool
-	// Signed is the number of the last line that a checkpoint stands behind.
+	// Signed is the sequence number of the last checkpoint.
 	Signed   uint64
 	Findings []Finding
-	// Notes are what is no fault: bytes that were given up.
+	// Notes describes harmless irregularities, such as abandoned writes.
 	Notes []string
 
 	anchor Anchor
 }
 
-// Anchor is a line of a log that is known from elsewhere. The zero value is none.
+// Anchor is a frame's number and link from an independent source, used to detect truncation. The zero value disables
+// the check.
 type Anchor struct {
 	Number uint64
 	Link   []byte
 }
 
-// maxFindings bounds the findings: the first ones.
+// maxFindings limits the findings in a report.
 const maxFindings = 1000
 
-// maxSegment bounds what is read of one segment.
+// maxSegment limits the bytes read from one segment.
 const maxSegment = 1 << 30
 
-// Verify checks the log in a folder: that every line is there, once, in its place and as
-// it was written, and that the node's key signed for it. key is the node's as the cluster
-// knows it, nil to go by what the log says itself; anchor is a line that the log must
-// have. It needs no secret and changes nothing. The error is that the folder could not
-// be read.
+// Verify checks that no frame of the log in dir was changed, added, removed or moved, that its signatures are valid,
+// and that it contains anchor. key is the node's public key. If it is nil, the key in the log is trusted.
+//
+// Verify needs no secret and modifies nothing. It reports violations as findings, and returns an error only if it
+// cannot read the files.
 func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, error) {
 	numbers, err := segmentNumbers(fs, dir)
 	if err != nil {
 		return Report{}, err
 	}
 	v := &verifier{Report: Report{Key: key, anchor: anchor}}
-	if len(numbers) == 0 { // a node begins one before it serves, and keeps the last
+	if len(numbers) == 0 { // a node always has at least one segment
 		v.found(0, 1, "there is no segment: all of the log was removed")
 	}
 	for _, number := range numbers {
@@ -84,7 +84,7 @@ func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, er
 		}
 		v.segment(number, data)
 	}
-	// The log must have what is known of it from elsewhere.
+	// The log must reach the anchor.
 	v.Last = v.last
 	if v.Segments > 0 && v.last < v.anchor.Number {
 		v.found(0, v.last+1, "the log was cut off: lines %d to %d are missing, which the cluster knows", v.last+1, v.anchor.Number)
@@ -96,20 +96,19 @@ func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, er
 type verifier struct {
 	Report
 	number uint64 // of the segment
-	// headless are segments that look as if they were never begun.
+	// headless lists the segments whose creation appears to have been interrupted.
 	headless []uint64
 	// last and chained are the number and the link of the frame before.
 	last    uint64
 	chained link
-	// before is the segment before: what it holds behind the last frame that its successor
-	// counts is seen only when that is read.
+	// before describes the previous segment, whose valid length is known only from the next header.
 	before struct {
 		number uint64
 		ends   []ending
 	}
 }
 
-// ending is a place where a segment may end.
+// ending is a frame boundary.
 type ending struct {
 	at     int64
 	number uint64
@@ -180,7 +179,7 @@ func (v *verifier) head(f frame, h head, signed, signature []byte) {
 	if v.Segments == 0 && slices.Contains(v.headless, h.beforeSegment) {
 		v.found(0, f.number-1, "segment %d was emptied", h.beforeSegment)
 	}
-	if v.Segments == 0 { // the ones before were removed when their time had come
+	if v.Segments == 0 { // earlier segments have been trimmed
 		v.last, v.chained = f.number-1, h.before
 		return
 	}
@@ -198,7 +197,7 @@ func (v *verifier) head(f frame, h head, signed, signature []byte) {
 	v.chained = h.before
 }
 
-// goBack gives up what the segment before has behind what its successor counts of it.
+// goBack rewinds the chain to end, the valid length of the previous segment.
 func (v *verifier) goBack(end int64) {
 	n := len(v.before.ends)
 	if n == 0 || v.before.ends[n-1].at == end {
@@ -236,8 +235,7 @@ func (v *verifier) frames(data []byte) {
 	}
 }
 
-// wasWhole reports whether what looks like a part of a frame, as a crash leaves it, is
-// whole frames whose first says a wrong size.
+// wasWhole reports whether an apparently torn tail is really complete frames, the first of which has an altered size.
 func (v *verifier) wasWhole(rest []byte) bool {
 	if len(rest) >= maxFrame {
 		return true
@@ -257,8 +255,8 @@ func (v *verifier) wasWhole(rest []byte) bool {
 	return false
 }
 
-// frame checks one frame. The next one is held against the link that this one has, right
-// or not: so each fault is named once, where it is.
+// frame checks one frame. The chain continues from its stored link even if that is wrong, so each violation is reported
+// once, at its location.
 func (v *verifier) frame(f frame) {
 	switch {
 	case f.number <= v.last:

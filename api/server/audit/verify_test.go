@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// written is a log of several segments, closed, and its last line.
+// written returns a closed log of several segments, and its anchor.
 func written(t testing.TB, entries int) (*memoryFS, Anchor) {
 	t.Helper()
 	fs := newMemoryFS()
@@ -46,8 +46,7 @@ func framesOf(t testing.TB, data []byte) (frames []frame) {
 
 func whole(data []byte, f frame) []byte { return data[f.at : f.at+int64(f.size)] }
 
-// relink is what somebody does who changes a line and has no key: all links behind it are
-// made anew.
+// relink recomputes the links from a frame onwards, as an attacker without the signing key could.
 func relink(data []byte, frames []frame, from int, before link) {
 	for _, f := range frames[from:] {
 		raw := data[f.at : f.at+int64(f.size)-linkBytes]
@@ -56,8 +55,7 @@ func relink(data []byte, frames []frame, from int, before link) {
 	}
 }
 
-// TestEveryChangeIsFound does one thing to one line of a log, in every way and place that
-// rapid thinks of, and has Verify find it.
+// Verify detects every randomly generated alteration of one frame.
 func TestEveryChangeIsFound(t *testing.T) {
 	original, anchor := written(t, 40)
 	if report := verified(t, original, anchor); len(report.Findings) > 0 {
@@ -81,7 +79,7 @@ func TestEveryChangeIsFound(t *testing.T) {
 		case "flip":
 			at := f.at + int64(rapid.IntRange(0, f.size-1).Draw(r, "byte"))
 			data[at] ^= byte(rapid.IntRange(1, 255).Draw(r, "by"))
-			if at >= f.at+13 { // size and number in front make it another line
+			if at >= f.at+13 { // altering the size or number changes which frame is reported
 				wantNumber = f.number
 			}
 		case "duplicate":
@@ -122,7 +120,7 @@ func TestEveryChangeIsFound(t *testing.T) {
 	})
 }
 
-// TestALineIsNamedAlone: a line that was changed is the only one that is named.
+// Only the altered frame is reported.
 func TestALineIsNamedAlone(t *testing.T) {
 	fs, anchor := written(t, 20)
 	data := fs.files["audit/"+segmentName(1)].data
@@ -134,8 +132,7 @@ func TestALineIsNamedAlone(t *testing.T) {
 	}
 }
 
-// TestAWrongSizeIsNoCrash: a last line whose size was changed looks like one that a crash
-// tore, and is told from it.
+// A last frame with an altered size is distinguished from a torn write.
 func TestAWrongSizeIsNoCrash(t *testing.T) {
 	fs, _ := written(t, 3)
 	numbers, _ := segmentNumbers(fs, "audit")
@@ -148,7 +145,7 @@ func TestAWrongSizeIsNoCrash(t *testing.T) {
 	}
 }
 
-// TestAnotherKey: a log that somebody made anew with a key of their own is not this node's.
+// A log forged with another key is rejected.
 func TestAnotherKey(t *testing.T) {
 	mine, _ := written(t, 5)
 	other, _ := written(t, 5)
@@ -162,7 +159,7 @@ func TestAnotherKey(t *testing.T) {
 	}
 }
 
-// FuzzVerify: whatever is in the files, the check ends and finds something.
+// Verify terminates on any input and reports alterations.
 func FuzzVerify(f *testing.F) {
 	fs, _ := written(f, 10)
 	data := fs.files["audit/"+segmentName(1)].data
@@ -179,8 +176,7 @@ func FuzzVerify(f *testing.F) {
 	})
 }
 
-// TestANewChainIsNotSigned: who changes a line and makes all links behind it anew is found by
-// the checkpoints and the heads, though nothing else is known of the log.
+// Checkpoint and header signatures expose a recomputed chain, even without an anchor.
 func TestANewChainIsNotSigned(t *testing.T) {
 	fs := newMemoryFS()
 	l := openLog(t, testOptions(fs))

@@ -24,7 +24,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Kind is the kind of the tasks of events: URLs may be slow, many at once, and hold up nothing else.
+// Kind classifies a task. Webhooks get their own pool, so that slow endpoints cannot delay other tasks.
 func (*Outbox) Kind(key record.Key) cluster.TaskKind {
 	if key.Table == record.Hooks && !events.IsTransfer(key) {
 		return cluster.TaskKind{Name: "webhooks", Places: hookPlaces}
@@ -33,42 +33,42 @@ func (*Outbox) Kind(key record.Key) cluster.TaskKind {
 }
 
 const (
-	// followAge is how long after a change of what operators set a node may go by the old.
+	// followAge is the maximum staleness of operator settings.
 	followAge = time.Second
-	// contentTypeCloudEvent is what signals are sent in.
+	// contentTypeCloudEvent is the media type of webhook requests.
 	contentTypeCloudEvent = "application/cloudevents+json"
-	// hookPlaces is how many URLs a shard sends to at once. Each costs some 50 KB, and nothing else while it is slow.
+	// hookPlaces limits a shard's concurrent webhook requests. A waiting request costs about 50 KB.
 	hookPlaces = 256
-	// hookSlow is how long a request may take of a URL that is not slow, and slowPerHost is how many requests a
-	// node has at once with the slow URLs of one host. Its others do not wait for them.
+	// hookSlow is the response time above which a webhook counts as slow. slowPerHost limits a node's concurrent
+	// requests to one host's slow webhooks, without affecting its fast ones.
 	hookSlow    = 2 * time.Second
 	slowPerHost = 4
-	// slowFirst and slowMost are the rests after tries that were slow, although the URL took what it was sent.
+	// slowFirst and slowMost are the initial and maximum backoff after a slow attempt, even a successful one.
 	slowFirst = time.Second
 	slowMost  = time.Minute
-	// hookForget is for how long a webhook is left in the metrics that this node may not have heard of yet.
+	// hookForget is the idle time before a webhook can be dropped from the metrics. It prevents a lagging node from
+	// treating a new webhook as deleted.
 	hookForget = time.Minute
 )
 
-// hookBook is what a node remembers of the URLs that it sends to, and the metric of how long they let signals
-// wait. It is safe for concurrent use.
+// hookBook tracks the health and delivery delay of the webhooks that a node calls. It is safe for concurrent use.
 type hookBook struct {
 	wait *prometheus.HistogramVec
-	// ended says that a webhook is no more; nil for none.
+	// If set, ended reports whether a webhook has been deleted.
 	ended func(id string) bool
-	// resumed: the cluster is known not to have paused its webhooks.
+	// resumed is set once webhooks are known not to be paused.
 	resumed atomic.Bool
 
 	mu   sync.Mutex
 	of   map[string]*hookStanding // by the webhook's id
-	busy map[string]int           // requests with slow URLs, by host
+	busy map[string]int           // requests in flight to slow webhooks, by host
 }
 
-// hookStanding is how the last try went.
+// hookStanding is a webhook's state after its last attempt.
 type hookStanding struct {
 	host  string
-	slow  int    // tries in a row that were slow
-	why   string // of the last failure, "" after a success
+	slow  int    // consecutive slow attempts
+	why   string // reason for the last failure, or "" after a success
 	tried time.Time
 }
 
@@ -82,7 +82,7 @@ func newHookBook() *hookBook {
 // Describe implements prometheus.Collector.
 func (b *hookBook) Describe(to chan<- *prometheus.Desc) { b.wait.Describe(to) }
 
-// Collect implements prometheus.Collector. It forgets the webhooks that are no more.
+// Collect implements prometheus.Collector. It also drops deleted webhooks.
 func (b *hookBook) Collect(to chan<- prometheus.Metric) {
 	b.mu.Lock()
 	var old []string
@@ -103,8 +103,8 @@ func (b *hookBook) Collect(to chan<- prometheus.Metric) {
 	b.wait.Collect(to)
 }
 
-// begin notes that a webhook's URL is tried. It reports false when that is slow, and as many requests as there may be
-// are under way to such URLs of its host. What it returns is called with how the try went.
+// begin starts an attempt, or returns false if the webhook is slow and its host is at the limit. The caller must pass
+// the result to end, which returns the backoff and whether the failure reason changed.
 func (b *hookBook) begin(id string) (end func(hookTry) (rest time.Duration, changed bool), ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,7 +129,7 @@ func (b *hookBook) begin(id string) (end func(hookTry) (rest time.Duration, chan
 				delete(b.busy, host)
 			}
 		}
-		if t.taken == 0 && t.why == "" { // nothing was asked of the URL
+		if t.taken == 0 && t.why == "" { // no request was sent
 			return 0, false
 		}
 		changed := s.why != t.why
@@ -143,12 +143,12 @@ func (b *hookBook) begin(id string) (end func(hookTry) (rest time.Duration, chan
 	}, true
 }
 
-// hookTry is how signals were sent to a URL.
+// hookTry is the result of an attempt to deliver signals to a webhook.
 type hookTry struct {
 	taken int
-	// host is the scheme, name and port of the URL: the rest of it may be a secret.
+	// host is the URL's scheme, host and port. The rest may be secret.
 	host string
-	// why is the reason of a failure, in words of our own; "" for none. inside: it was not the URL's.
+	// why is the reason for the endpoint's failure, safe to log, or "". inside is set if the failure was on this side.
 	why    string
 	inside bool
 	slow   bool
@@ -156,16 +156,16 @@ type hookTry struct {
 
 func (t hookTry) failed() bool { return t.inside || t.why != "" }
 
-// Deliverer sends what is due: signals to the URLs of webhooks, and large messages to mailboxes. It is safe for concurrent use.
+// Deliverer sends signals to webhooks and transfers large messages to mailboxes. It is safe for concurrent use.
 type Deliverer struct {
 	Cluster backend.Cluster
-	// Random is where ids are drawn from.
+	// Random is the source of IDs.
 	Random io.Reader
 	Log    *slog.Logger
 	Post   service.Post
-	// Send puts a message into its mailbox: the same one again changes nothing.
+	// Send stores a message in its mailbox. It must be idempotent.
 	Send func(ctx context.Context, m service.Message, body io.Reader) error
-	// NoOutbox is what operators are answered where the cluster has none, as one for tests.
+	// NoOutbox is the error for operators if the cluster has no outbox, as in tests.
 	NoOutbox error
 	// Writes reports whether every node supports a cluster version.
 	Writes func(version int) bool
@@ -174,14 +174,14 @@ type Deliverer struct {
 	book   *hookBook
 }
 
-// Begin makes the deliverer ready, and returns its metrics.
+// Begin initialises d and returns its metrics.
 func (d *Deliverer) Begin() prometheus.Collector {
 	d.client, d.book = newHookClient(), newHookBook()
 	d.book.ended = d.hookEnded
 	return d.book
 }
 
-// told logs how a URL stands, when that has changed.
+// told logs a change in a webhook's health.
 func (d *Deliverer) told(id string, t hookTry) {
 	if t.why == "" {
 		d.Log.Info("webhook works again", "webhook", id, "host", t.host)
@@ -190,7 +190,7 @@ func (d *Deliverer) told(id string, t hookTry) {
 	d.Log.Warn("webhook fails, and its signals wait", "webhook", id, "host", t.host, "reason", t.why)
 }
 
-// hookEnded reports whether a webhook is no more, by what this node knows.
+// hookEnded reports whether a slightly stale read shows the webhook as deleted.
 func (d *Deliverer) hookEnded(id string) bool {
 	found := true
 	err := backend.Look(context.Background(), d.Cluster, events.Register, cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge}, func(v backend.View) (err error) {
@@ -200,8 +200,7 @@ func (d *Deliverer) hookEnded(id string) bool {
 	return err == nil && !found
 }
 
-// whyNoAnswer says why a request had no answer. Nothing of the error's own text is in it that the other side could
-// have written, nor the URL.
+// whyNoAnswer describes a transport error without including the URL or text from the remote server.
 func whyNoAnswer(err error) string {
 	var (
 		name        *net.DNSError

@@ -19,8 +19,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestWhyAWebhookFails: each reason is said in words of our own, and nothing of a URL but its host, nor of what the
-// other side wrote, is in the log.
+// Each failure is logged with a fixed reason, and without the URL's path or any text from the remote server.
 func TestWhyAWebhookFails(t *testing.T) {
 	answering := func(answer func(http.ResponseWriter)) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { answer(w) }))
@@ -84,8 +83,8 @@ func TestWhyAWebhookFails(t *testing.T) {
 	}
 }
 
-// TestSlowURLsOfAHost: as many are tried at once as may be, and rest; those that are not slow, of the same host too, wait
-// for none of them. A webhook that has ended leaves the metrics.
+// Slow webhooks are limited per host and back off, without delaying fast ones on the same host. A deleted webhook
+// leaves the metrics.
 func TestSlowURLsOfAHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newHookBook()

@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// letters is what an operator may do with deliveries, where the cluster has an outbox.
+// letters is the operator interface of a cluster's outbox.
 type letters interface {
 	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
 	Resend(ctx context.Context, id string) error
@@ -24,31 +24,31 @@ type letters interface {
 	ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind cluster.EventID) (int, *cluster.EventID, error)
 }
 
-// maxDeadLetters bounds one list of them.
+// maxDeadLetters limits the dead letters in one response.
 const maxDeadLetters = 1000
 
-// Request is an operator's call about events: the members that its path needs.
+// Request is the body of an operator request about events. Each route uses only some of the fields.
 type Request struct {
-	// ID is of a dead letter, or of a webhook.
+	// ID identifies a dead letter or a webhook.
 	ID string `json:"id,omitempty"`
 	// Number is the NHS number of a person.
 	Number string `json:"nhsNumber,omitempty"`
-	// Mailbox, or Webhook, is whom to send again what happened since.
+	// Mailbox or Webhook is the recipient of a replay, and Since its start time.
 	Mailbox string    `json:"mailbox,omitempty"`
 	Webhook string    `json:"webhook,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
-	// Behind asks for a part of that: the zero one for the first, and then what was answered.
+	// Behind, if set, makes the replay paged. Pass the zero ID first, and then the cursor from each response.
 	Behind *cluster.EventID `json:"behind,omitempty"`
-	// Event and Stage of its life.
+	// Event is an event type, and Stage its new lifecycle stage.
 	Event string           `json:"event,omitempty"`
 	Stage events.Lifecycle `json:"stage,omitempty"`
-	// Postcode or its start, or Practice, and where it lies.
+	// Postcode, which may be a prefix, or Practice is assigned to the Area.
 	Postcode string `json:"postcode,omitempty"`
 	Practice string `json:"practice,omitempty"`
 	events.Area
 	// Sectors is a part of a postcode file.
 	Sectors []events.Sector `json:"sectors,omitempty"`
-	// ASID of a system, and ODS of whom it belongs to.
+	// ASID identifies a system, and ODS its organisation.
 	ASID string `json:"asid,omitempty"`
 	ODS  string `json:"ods,omitempty"`
 	// Council is the code of a local authority, whose notices go to Mailbox.
@@ -58,33 +58,34 @@ type Request struct {
 	URL      string `json:"url,omitempty"`
 }
 
-// Answer is what is answered to one.
+// Answer is the response to a [Request].
 type Answer struct {
 	Letters []cluster.DeadLetter `json:"letters,omitempty"`
-	// Replayed is how many deliveries are made again.
+	// Replayed is the number of deliveries queued again.
 	Replayed int `json:"replayed,omitempty"`
-	// Behind is what the next part of a replay is asked for with; nil after the last.
+	// Behind is the cursor for the next page of a replay, or nil after the last.
 	Behind *cluster.EventID `json:"behind,omitempty"`
-	// ID and Secret are of a new webhook.
+	// ID and Secret describe a new webhook.
 	ID     string `json:"id,omitempty"`
 	Secret string `json:"secret,omitempty"`
-	// Note is what may surprise of it.
+	// Note is an explanation or warning for the operator.
 	Note string `json:"note,omitempty"`
-	// Webhooks are those behind one, without their secrets.
+	// Webhooks is a page of webhooks, without their secrets.
 	Webhooks []Webhook `json:"webhooks,omitempty"`
-	// Events and Subscriptions are a person's.
+	// Events and Subscriptions belong to the requested patient.
 	Events        []Happening  `json:"events,omitempty"`
 	Subscriptions []Subscriber `json:"subscriptions,omitempty"`
-	// Paused: no webhook is called, as after a restore. The answer to resume says whether that was so.
+	// Paused reports whether webhooks are paused, as they are after a restore. For a resume request it is the previous
+	// state.
 	Paused bool `json:"paused,omitempty"`
 }
 
-// Webhook is what an operator is shown of one.
+// Webhook describes a webhook to an operator.
 type Webhook struct {
 	ID       string `json:"id"`
 	Criteria string `json:"criteria"`
 	URL      string `json:"url"`
-	// Failing is since when the URL has taken nothing, and Reason why; absent where it works.
+	// Failing is when the current run of failures began, and Reason its cause. Both are empty for a healthy webhook.
 	Failing time.Time `json:"failing,omitzero"`
 	Reason  string    `json:"reason,omitempty"`
 }
@@ -127,7 +128,7 @@ func (d *Deliverer) Operate() (all []service.OperatorCall) {
 		}})
 }
 
-// webhooks lists them: one whose id was lost with an answer would be told for ever.
+// webhooks lists webhooks, so that an operator can find and delete one whose ID was lost.
 func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err error) {
 	err = backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) error {
 		page, err := events.ListHooks(v, behind)
@@ -149,7 +150,7 @@ func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err 
 	return a, err
 }
 
-// badOperation refuses an operator's call.
+// badOperation returns the error for an invalid operator request.
 func badOperation(reason string) error { return &service.BadOperationError{Reason: reason} }
 
 func (d *Deliverer) outbox() (letters, error) {
@@ -163,7 +164,7 @@ func (d *Deliverer) outbox() (letters, error) {
 	return nil, d.NoOutbox
 }
 
-// deadLetters lists them. Whom a relayed fact is about is not told.
+// deadLetters lists dead letters. It redacts the target of a relayed fact, which is an NHS number.
 func (d *Deliverer) deadLetters(ctx context.Context, limit string) (Answer, error) {
 	n, err := strconv.Atoi(limit)
 	if err != nil || n < 1 || n > maxDeadLetters {
@@ -190,7 +191,8 @@ func (d *Deliverer) resend(ctx context.Context, r Request) (Answer, error) {
 	return Answer{}, l.Resend(ctx, r.ID)
 }
 
-// replayTo refuses a name that nobody has: that nothing is delivered again would look like a replay in which there was nothing.
+// replayTo replays events to a mailbox or webhook. It rejects an unknown recipient, because an empty replay would look
+// like success.
 func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err error) {
 	if (r.Mailbox == "") == (r.Webhook == "") || r.Since.IsZero() {
 		return a, badOperation("a mailbox or a webhook, and a time are needed")
@@ -225,7 +227,7 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err erro
 	return a, err
 }
 
-// persistControl has a rule of the control group decided.
+// persistControl runs a transaction in the control group.
 func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) (Answer, error) {
 	_, err := d.Cluster.Decide(ctx, subject, record.RequestID{}, rule)
 	return Answer{}, err
@@ -249,7 +251,7 @@ func (d *Deliverer) setSystem(ctx context.Context, r Request) (Answer, error) {
 	return Answer{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
 }
 
-// setWebhook makes a webhook and answers its secret, once; or ends one.
+// setWebhook deletes the webhook r.ID, or creates one. This is the only response that contains the new secret.
 func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err error) {
 	if r.ID != "" {
 		return d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) { return events.EndHook(v, r.ID) })
@@ -274,7 +276,7 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err er
 	return a, inOperatorWords(err)
 }
 
-// inOperatorWords says to an operator what subscribers are told in words of their own.
+// inOperatorWords converts a subscription error to an operator error.
 func inOperatorWords(err error) error {
 	var refusal *events.Refusal
 	if errors.As(err, &refusal) {

@@ -17,30 +17,30 @@ import (
 	"vertebra/storage/record"
 )
 
-// Outbox is the services' part in delivering events: who is told of one, and how a
-// target takes it. It is a node's before its edge is, and safe for concurrent use.
+// Outbox supplies the cluster's outbox with the rules for routing and delivering events. It is created before the edge,
+// and is safe for concurrent use.
 type Outbox struct {
 	book        events.Book
 	authorities *events.Authorities
 	mailboxes   *registered
 	told        []Told
 	post        service.Post
-	// writes reports whether all nodes know what a cluster version brought. Until Began is called none do.
+	// writes reports whether all nodes support a cluster version. It is nil until [Outbox.Began] is called.
 	writes atomic.Pointer[func(version int) bool]
-	// links is events.Book.Links; nil while it is not known where clients reach this node.
+	// links is the base URL for links in events, or nil if it is not known yet.
 	links atomic.Pointer[string]
 }
 
-// LinkTo says what the addresses in events begin with, such as https://spine.example. Until it is called they are paths.
+// LinkTo sets the base URL for links in events, such as https://spine.example. Until then, links are relative.
 func (o *Outbox) LinkTo(url string) {
 	url = strings.TrimRight(url, "/")
 	o.links.Store(&url)
 }
 
-// Began tells what may be written, once the node that delivers knows.
+// Began sets the function that reports whether all nodes support a cluster version. Call it once the node has started.
 func (o *Outbox) Began(writes func(version int) bool) { o.writes.Store(&writes) }
 
-// NewOutbox returns one that knows of no subscription yet. told are service.Service.Told of the services that have it.
+// NewOutbox returns an Outbox with no subscriptions. told holds the services' notification hooks.
 func NewOutbox(post service.Post, told ...Told) *Outbox {
 	return &Outbox{
 		told:        told,
@@ -51,15 +51,15 @@ func NewOutbox(post service.Post, told ...Told) *Outbox {
 	}
 }
 
-// Told says which organisations are told of an event of a service.
+// Told returns the notifications that a service sends for an event.
 type Told func(record.Reader, service.Event) ([]service.Notice, error)
 
-// Rules are what the cluster delivers by.
+// Rules returns the callbacks for the cluster's outbox.
 func (o *Outbox) Rules() *cluster.Outbox {
 	return &cluster.Outbox{Match: o.Match, Deliver: o.Deliver, Withheld: withheld}
 }
 
-// Follow are the tables of the control group that it goes by.
+// Follow returns the in-memory mirrors of the control group tables that routing needs.
 func (o *Outbox) Follow() map[record.Table]cluster.Follower {
 	return map[record.Table]cluster.Follower{
 		record.Subscriptions: o.book.Index,
@@ -70,7 +70,7 @@ func (o *Outbox) Follow() map[record.Table]cluster.Follower {
 	}
 }
 
-// registered are the mailboxes that there are. It locks itself.
+// registered mirrors the mailbox registry. It is safe for concurrent use.
 type registered struct {
 	post service.Post
 	mu   sync.RWMutex
@@ -84,8 +84,7 @@ func (m *registered) Reset() {
 	m.ids = map[record.Subject]service.Addressee{}
 }
 
-// Put implements cluster.Follower. A registration that cannot be read is there, and found
-// by nobody.
+// Put implements cluster.Follower. A mailbox with a corrupt registration exists, but matches no organisation.
 func (m *registered) Put(key record.Key, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,8 +102,8 @@ func (m *registered) has(id string) bool {
 	return has
 }
 
-// of are the mailboxes of an organisation that take a workflow, in the order of their ids.
-// It looks at all: for what happens seldom.
+// of returns the sorted IDs of an organisation's mailboxes that accept a workflow. It scans all mailboxes, so it suits
+// only rare events.
 func (m *registered) of(organisation, workflow string) (ids []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -121,20 +120,20 @@ func (m *registered) of(organisation, workflow string) (ids []string) {
 const (
 	// kindMessage goes into a mailbox as it is.
 	kindMessage = "message"
-	// kindTransfer is a message that is too large for that.
+	// kindTransfer is a message that is too large to deliver inline.
 	kindTransfer = "transfer"
 	// kindRelay is a fact for another shard.
 	kindRelay = "relay"
-	// kindHook goes to a URL.
+	// kindHook is a signal for a webhook.
 	kindHook = "hook"
 )
 
-// Match says where an event goes.
+// Match returns the deliveries for an event.
 func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
 	if e.Type == events.GivenUp {
 		n, err := events.DecodeNotice(e.Body)
 		if err != nil {
-			return nil, nil // nobody can be told of it: the outbox must go on
+			return nil, nil // an undecodable event must not block the outbox
 		}
 		return o.deliveries([]events.Notice{n})
 	}
@@ -165,7 +164,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 	return o.deliveries(all)
 }
 
-// peopleOf are whom a notice of an event tells of: whose event it is, and the others that it names.
+// peopleOf returns the patients that a notice discloses: the event's subject and any others that it names.
 func peopleOf(subject record.Subject, about []string) (people []string) {
 	if len(subject) == 10 && strings.Trim(string(subject), "0123456789") == "" {
 		people = append(people, string(subject))
@@ -178,11 +177,11 @@ func peopleOf(subject record.Subject, about []string) (people []string) {
 	return people
 }
 
-// addressed is a service's notice of an event about a subject, once for each mailbox that it goes to.
+// addressed returns a copy of a service's notice for each recipient mailbox.
 func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events.Notice) {
 	notice := events.Notice{ID: n.ID, Workflow: n.Workflow, ContentType: n.ContentType, LocalID: n.LocalID, Subject: n.Subject, Body: n.Body}
 	if n.Parts.Table != 0 {
-		notice.Line = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // it becomes part of a key
+		notice.Line = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // hashed because it becomes part of a key
 	}
 	if n.Parts.Count > 0 {
 		notice.Parts = &events.Parts{Of: string(about), Table: n.Parts.Table, ID: n.Parts.ID, Count: n.Parts.Count}
@@ -199,13 +198,13 @@ func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events
 	return all
 }
 
-// maxDeliveryBytes is the most that a delivery carries, and portionBytes the most that a target is given at once (cluster.Outbox).
+// The limits of cluster.Outbox: maxDeliveryBytes for one delivery, and portionBytes for one batch to a target.
 const (
 	maxDeliveryBytes = 64 << 10
 	portionBytes     = 256 << 10
 )
 
-// errBehindTransfer has deliveries wait, and be tried again.
+// errBehindTransfer makes the outbox retry later, to preserve the order of a patient's messages.
 var errBehindTransfer = errors.New("a large message about the same person is still on its way")
 
 func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
@@ -216,7 +215,7 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 			return nil, err
 		}
 		if len(body) > maxDeliveryBytes {
-			continue // nothing that is made here is: what others publish is kept in parts
+			continue // generated notices are smaller, and published ones are stored in parts
 		}
 		d := cluster.Delivery{Kind: kindMessage, To: o.post.Subject(n.Mailbox), Body: body, Unjudged: n.Elsewhere}
 		if n.Packed {
@@ -228,11 +227,11 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 		case n.Hook != "":
 			d.Kind, d.To = kindHook, events.HookSubject(n.Hook)
 		case n.Queue != "":
-			continue // nothing here reaches queues: see DESIGN.md of package events
+			continue // queue endpoints are not supported; see package events
 		case n.Parts != nil:
 			d.Kind = kindTransfer
 			if n.Line != "" {
-				d.Unpacked = portionBytes // given by itself, so that what follows it sees its transfer
+				d.Unpacked = portionBytes // fill the batch, so that later deliveries see this transfer
 			}
 		}
 		all = append(all, d)
@@ -240,8 +239,8 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 	return all, nil
 }
 
-// Deliver gives deliveries to one target. All of one target are of one kind, but for
-// mailboxes, where large messages are fetched later.
+// Deliver returns the mutation that applies deliveries to one target. They are all of one kind, except that a mailbox
+// can receive both messages and transfers.
 func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
 	var drafts []service.Message
 	for _, d := range given {
@@ -250,7 +249,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
 		}
 		if d.Again {
-			n.ID += "/" + now.UTC().Format(time.RFC3339Nano) // it is another
+			n.ID += "/" + now.UTC().Format(time.RFC3339Nano) // a redelivery must not be deduplicated
 		} else if n.GivenUp != "" {
 			return record.Mutation{}, fmt.Errorf("%w: %s", undeliverable(given), n.GivenUp)
 		}
@@ -259,7 +258,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 			return record.Mutation{}, err
 		case overtakes:
 			return record.Mutation{}, errBehindTransfer
-		case n.Line != "" && !o.mailboxes.has(n.Mailbox): // a dead letter, and no transfer that cannot end
+		case n.Line != "" && !o.mailboxes.has(n.Mailbox): // dead-letter it, because the transfer could never finish
 			return record.Mutation{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
 		}
 		switch d.Kind {
@@ -287,17 +286,18 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 	return messages, err
 }
 
-// withheld reports whether a delivery tells of somebody who is hidden by now. What came to nothing before is a
-// dead letter in any case, and judged when an operator sends that again.
+// withheld reports whether a delivery concerns a patient that has since become restricted. An abandoned delivery
+// becomes a dead letter regardless, and is checked if an operator resends it.
 func withheld(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
 	n, err := events.DecodeNotice(d.Body)
 	if err != nil || n.GivenUp != "" && !d.Again {
-		return false, nil // deliver says what is wrong with it
+		return false, nil // Deliver reports the error
 	}
 	return n.Hidden(get)
 }
 
-// undeliverable is the error of deliveries one of which was given up before: where all were, that of all.
+// undeliverable returns the error for a batch with an abandoned delivery. It is ErrNoneDeliverable if all were
+// abandoned.
 func undeliverable(given []cluster.Delivery) error {
 	for _, d := range given {
 		if n, err := events.DecodeNotice(d.Body); err != nil || n.GivenUp == "" || d.Again {
@@ -307,7 +307,7 @@ func undeliverable(given []cluster.Delivery) error {
 	return cluster.ErrNoneDeliverable
 }
 
-// draft is the message of a notice.
+// draft converts a notice to a mailbox message.
 func (o *Outbox) draft(n events.Notice) (service.Message, error) {
 	if !o.mailboxes.has(n.Mailbox) {
 		return service.Message{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)

@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestWhatIsGivenUpTogether: all for a mailbox that there is not, and all that a webhook did not take.
+// A whole batch is dead-lettered if its mailbox does not exist, or if all its signals were abandoned.
 func TestWhatIsGivenUpTogether(t *testing.T) {
 	deliveries := func(notices ...events.Notice) (given []cluster.Delivery) {
 		for _, n := range notices {
@@ -45,7 +45,7 @@ type noMailboxes struct{ service.Post }
 func (noMailboxes) Subject(mailbox string) record.Subject      { return record.Subject(mailbox) }
 func (noMailboxes) Registration(mailbox string) record.Subject { return record.Subject(mailbox) }
 
-// TestNothingOvertakesALargeMessage: what is about the same person waits until it is in the mailbox, and nothing else does.
+// Only deliveries about the same patient wait for a large message.
 func TestNothingOvertakesALargeMessage(t *testing.T) {
 	const person, another, mailbox = "9000000009", "9000000017", "X26ABC1"
 	o := NewOutbox(takingPost{})

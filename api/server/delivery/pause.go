@@ -9,13 +9,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// PauseKey is a record of the control group that keeps a cluster from calling any webhook. A restore writes it: the copy of a
-// cluster must not tell the receivers of the live one anything. Signals wait meanwhile, and none is given up.
+// PauseKey returns the key of the control group record that pauses all webhooks. A restore writes it, so that a copy of
+// a cluster does not notify the live cluster's receivers. Signals stay queued during the pause.
 func PauseKey() record.Key {
 	return record.Key{Subject: record.ControlPrefix + "webhooks-paused", Table: record.Settings}
 }
 
-// pausePatience bounds the look at the pause, which a shard's timers wait for.
+// pausePatience is the timeout for reading the pause record, which blocks a shard's timers.
 const pausePatience = time.Second
 
 // paused reports whether webhooks are paused. The record is written only before a cluster first starts, so an old view errs on
@@ -36,7 +36,7 @@ func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
 	return paused, err
 }
 
-// resume ends the pause. The answer says whether there was one.
+// resume resumes webhooks, and reports whether they were paused.
 func (d *Deliverer) resume(ctx context.Context, _ Request) (a Answer, err error) {
 	_, err = d.persistControl(ctx, PauseKey().Subject, func(v record.Reader) (m record.Mutation, err error) {
 		var was record.Record

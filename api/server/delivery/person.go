@@ -12,13 +12,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Happening is an event of a person, as an operator is shown it.
+// Happening summarises a patient's event for an operator.
 type Happening struct {
 	Type string    `json:"type"`
 	Time time.Time `json:"time"`
 }
 
-// Subscriber is a subscription that names a person, as an operator is shown it.
+// Subscriber summarises a subscription to a patient for an operator.
 type Subscriber struct {
 	ID       string    `json:"id"`
 	Owner    string    `json:"owner"`
@@ -27,8 +27,8 @@ type Subscriber struct {
 	Created  time.Time `json:"created"`
 }
 
-// person lists the latest events under an NHS number, the newest first, and the subscriptions that name it. Of a restricted
-// person it lists none: a subscriber may be a place where the person is treated.
+// person lists a patient's recent events, newest first, and subscriptions. It lists nothing for a restricted patient,
+// because a subscriber may reveal a place of treatment.
 func (d *Deliverer) person(ctx context.Context, r Request) (a Answer, err error) {
 	number, ok := fhir.ParseNumber(r.Number)
 	if !ok {

@@ -18,8 +18,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Task is the task of table Hooks: the first signals that wait for a URL are sent,
-// or a large message is put into its mailbox.
+// Task is the timer task for record.Hooks. It sends a webhook's oldest queued signals, or transfers a large message to
+// its mailbox.
 func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
 	if events.IsTransfer(key) {
 		return d.transfer(v, key)
@@ -59,11 +59,11 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.
 	}, nil
 }
 
-// hooksTime is for how long signals are sent before it is written down that they were: with the
-// last request (hookTime) it is within what a job may take.
+// hooksTime is how long a job sends signals before it records its progress. Together with hookTime, it fits in a job's
+// time limit.
 const hooksTime = 10 * time.Second
 
-// postAll sends signals in order, as many as there is time for, until one is not taken.
+// postAll sends signals in order until one fails or hooksTime has passed.
 func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hookTry) {
 	for began := time.Now(); try.taken < len(first) && time.Since(began) < hooksTime; try.taken++ {
 		if n := first[try.taken]; n.Hook != "" {
@@ -75,10 +75,10 @@ func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hoo
 	return try
 }
 
-// hiddenAge is how long after somebody became sensitive a node may not know that yet: no leader is asked.
+// hiddenAge is the maximum staleness of the restriction check, which lets it avoid the leader.
 const hiddenAge = time.Second
 
-// hides reports whether a notice that had to wait tells of somebody who is hidden by now.
+// hides reports whether a queued notice concerns a patient that has since become restricted.
 func (d *Deliverer) hides(ctx context.Context, n events.Notice) (bool, error) {
 	return n.Hidden(func(key record.Key) (rec record.Record, err error) {
 		err = backend.Look(ctx, d.Cluster, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: hiddenAge}, func(v backend.View) (err error) {
@@ -90,12 +90,11 @@ func (d *Deliverer) hides(ctx context.Context, n events.Notice) (bool, error) {
 	})
 }
 
-// hookTime bounds one request to a URL.
+// hookTime is the timeout for one webhook request.
 const hookTime = 15 * time.Second
 
-// post sends a signal to the URL of its subscription, and notes how that went.
-// A subscription that has ended takes everything, so it is certain that it has: one of which
-// this node has not heard may be new.
+// post sends a signal to its webhook and records the result in try. Signals for a deleted webhook are dropped, so the
+// look-up is linearizable: a stale read could miss a new webhook.
 func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
 	var hook events.Subscription
 	var found bool
@@ -108,7 +107,7 @@ func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
 		return
 	}
 	if to, err := url.Parse(hook.Endpoint); err == nil {
-		try.host = to.Scheme + "://" + to.Host // all that may be logged of it
+		try.host = to.Scheme + "://" + to.Host // the only part that may be logged
 	}
 	if hidden, err := d.hides(ctx, n); err != nil || hidden {
 		try.inside = err != nil
@@ -116,12 +115,12 @@ func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
 	}
 	began := time.Now()
 	if try.why = d.send(ctx, hook, n); ctx.Err() != nil {
-		try.why, try.inside = "", true // the node ends, or leads no more
+		try.why, try.inside = "", true // the node is stopping or has lost leadership
 	}
 	try.slow = try.slow || time.Since(began) > hookSlow
 }
 
-// send makes the request, and returns why the URL did not take it.
+// send makes the HTTP request, and returns the reason for its failure or "".
 func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events.Notice) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, hookTime)
 	defer cancel()
@@ -148,7 +147,8 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	return why
 }
 
-// newHookClient sends webhooks. It follows nobody elsewhere: an operator named one URL.
+// newHookClient returns the client for webhooks. It does not follow redirects, because the operator approved only one
+// URL.
 func newHookClient() *http.Client {
 	return &http.Client{
 		Timeout:       hookTime,
@@ -156,7 +156,7 @@ func newHookClient() *http.Client {
 	}
 }
 
-// transfer puts a large message into a mailbox: its parts are in the person's shard.
+// transfer returns a job that copies a large message from the patient's shard to a mailbox.
 func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, error) {
 	n, err := events.Transfer(v, key)
 	if err != nil {
@@ -174,7 +174,7 @@ func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, erro
 	}, nil
 }
 
-// Fetch puts a message into its mailbox that is too large for a delivery, unless whom it is about is hidden by now.
+// Fetch assembles a large message and stores it in its mailbox, unless its patient has since become restricted.
 func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
 	if hidden, err := d.hides(ctx, n); err != nil || hidden {
 		return err

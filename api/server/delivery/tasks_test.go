@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// lateCluster has one record, of which this node has not heard yet.
+// lateCluster has one record, which stale reads do not see yet.
 type lateCluster struct {
 	backend.Cluster
 	record record.Record
@@ -39,8 +39,7 @@ type lateView struct {
 func (v lateView) Get(record.Key) (record.Record, bool, error) { return v.record, v.here, nil }
 func (v lateView) Close()                                      {}
 
-// TestHookIsNew: what happens right after a webhook was made is sent, and not taken for a
-// signal of one that has ended.
+// A signal for a new webhook is sent, not dropped as if the webhook had been deleted.
 func TestHookIsNew(t *testing.T) {
 	sent := 0
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { sent++ }))
@@ -55,7 +54,7 @@ func TestHookIsNew(t *testing.T) {
 	}
 }
 
-// TestHookInOrder: what a URL does not take is not overtaken, and what cannot be read holds nobody up.
+// A failed signal blocks later ones, but an undecodable one does not.
 func TestHookInOrder(t *testing.T) {
 	var sent []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -83,7 +82,7 @@ func TestHookInOrder(t *testing.T) {
 	}
 }
 
-// hidingCluster has one person, who is sensitive, beside the record of every other subject.
+// hidingCluster adds one restricted patient to a lateCluster.
 type hidingCluster struct {
 	lateCluster
 	person record.Record
@@ -96,8 +95,7 @@ func (c hidingCluster) View(ctx context.Context, subject record.Subject, f clust
 	return c.lateCluster.View(ctx, subject, f)
 }
 
-// TestWhatWaitedOfTheSensitive: what waited for a URL or a mailbox is not sent when it tells of somebody who is
-// sensitive by now, and holds up nobody.
+// A queued notice about a newly restricted patient is dropped, without blocking others.
 func TestWhatWaitedOfTheSensitive(t *testing.T) {
 	const number = "9995000008"
 	var sent []string
@@ -123,7 +121,7 @@ func TestWhatWaitedOfTheSensitive(t *testing.T) {
 	}
 }
 
-// TestWithheld: only a delivery that can be given is judged again; what came to nothing goes to the dead letters.
+// Restrictions are rechecked only for live deliveries. Abandoned ones become dead letters.
 func TestWithheld(t *testing.T) {
 	unread := func(record.Key) (record.Record, error) { return record.Record{}, context.DeadlineExceeded }
 	about := []string{"9995000008"}

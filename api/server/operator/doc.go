@@ -1,3 +1,3 @@
-// Package operator answers the calls that operators make on the admin port. It knows none of them: a service brings its own
-// ([service.Operated]), and so do tokens, limits and the archive of accesses.
+// Package operator serves operator routes on the admin port. The routes themselves are supplied by the services, and by
+// the token, rate limit and audit packages.
 package operator

@@ -12,18 +12,19 @@ import (
 	"vertebra/api/server/audit"
 )
 
-// Edge is what the calls need of the edge.
+// Edge is the part of the edge that operator routes use.
 type Edge interface {
-	// Line is the line of a call in the access log.
+	// Line returns the request's audit entry.
 	Line(*http.Request) service.OperatorLine
-	// Refuse answers an error.
+	// Refuse writes an error response.
 	Refuse(http.ResponseWriter, error)
 }
 
-// usualBytes bounds a body where the call does not: one that registers an application with twenty keys.
+// usualBytes is the default body limit. It fits an application with twenty keys.
 const usualBytes = 64 << 10
 
-// Add adds calls. wait bounds those whose answer is no stream, and the first part of one with a pause.
+// Add registers routes with a mux. wait is the timeout for each handler, and for the first write of a stream that has
+// an idle timeout.
 func Add(to *http.ServeMux, e Edge, wait time.Duration, calls []service.OperatorCall) {
 	for _, call := range calls {
 		to.HandleFunc(call.Pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -41,12 +42,12 @@ func Add(to *http.ServeMux, e Edge, wait time.Duration, calls []service.Operator
 			}
 			w.Header().Set("Cache-Control", "private, no-store")
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(value) // an operator who has gone needs no answer
+			_ = json.NewEncoder(w).Encode(value) // the client may have disconnected
 		})
 	}
 }
 
-// partWait bounds the client's taking of a part of a stream.
+// partWait is the deadline for each write of a stream.
 const partWait = 30 * time.Second
 
 func stream(e Edge, s service.Stream, w http.ResponseWriter, r *http.Request, wait time.Duration) {
@@ -60,7 +61,7 @@ func stream(e Edge, s service.Stream, w http.ResponseWriter, r *http.Request, wa
 	}
 	err := s.Write(ctx, out)
 	switch {
-	case err == nil, out.begun && errors.Is(err, audit.ErrUnwritable): // which the access log has answered
+	case err == nil, out.begun && errors.Is(err, audit.ErrUnwritable): // the audit layer has already responded
 	case out.begun:
 		panic(http.ErrAbortHandler)
 	default:
@@ -68,12 +69,12 @@ func stream(e Edge, s service.Stream, w http.ResponseWriter, r *http.Request, wa
 	}
 }
 
-// parts writes a stream.
+// parts writes a streamed response, and sends the headers with the first write.
 type parts struct {
 	w           http.ResponseWriter
 	contentType string
 	begun       bool
-	// next, where it is not nil, is called for each part.
+	// If set, next is called before each write.
 	next func()
 }
 
@@ -88,6 +89,6 @@ func (p *parts) Write(b []byte) (int, error) {
 	if p.next != nil {
 		p.next()
 	}
-	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(partWait)) // a test's writer has none
+	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(partWait)) // test writers do not support deadlines
 	return p.w.Write(b)
 }

@@ -15,7 +15,7 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// refusing answers errors with their text.
+// refusing is an Edge that responds with an error's text.
 type refusing struct{}
 
 func (refusing) Line(*http.Request) service.OperatorLine { return nil }
@@ -24,8 +24,7 @@ func (refusing) Refuse(w http.ResponseWriter, err error) {
 	http.Error(w, err.Error(), http.StatusTeapot)
 }
 
-// TestStreams: an error is answered until the first part has gone out, and then cuts the answer off; a stream that has a pause ends
-// when it has stood still for so long.
+// An error gets a response before the first write, and aborts the connection after it. An idle stream times out.
 func TestStreams(t *testing.T) {
 	broken := errors.New("broken")
 	wait := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }

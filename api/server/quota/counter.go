@@ -6,33 +6,32 @@ import (
 	"time"
 )
 
-// counter is what one limit knows: what was let in here, and what elsewhere.
+// counter tracks the local and remote usage of one limit.
 type counter struct {
 	mu sync.Mutex
-	// window is the interval that used is of, by its number since 1970.
+	// used counts the requests admitted locally in window, which is numbered from the Unix epoch.
 	window, used int64
-	// elsewhere is what other nodes let in, in the interval elsewhereWindow.
+	// elsewhere counts the requests that other nodes admitted in elsewhereWindow.
 	elsewhereWindow, elsewhere int64
-	// The bucket of spike arrest: what is in it, and since when.
+	// The spike limit's token bucket, and the time of its last refill.
 	tokens float64
 	filled time.Time
-	// What was asked for here in this second and in the one before, and what is asked for
-	// elsewhere in a second.
+	// Local attempts in the current and previous seconds, and remote attempts per second.
 	second             int64
 	asked, askedBefore int64
 	demandElsewhere    float64
-	// interval is the quota's that window is of.
+	// interval is the length of a window.
 	interval time.Duration
 }
 
-// remaining is what is left of a quota.
+// remaining is the unused part of a quota.
 type remaining struct {
 	rate  Rate
 	left  int64
 	reset time.Duration
 }
 
-// ask counts a request that may yet be refused: shares follow what is wanted.
+// ask counts an attempt. Rejected attempts count too, because each node's share follows its demand.
 func (c *counter) ask(now time.Time) {
 	second := now.Unix()
 	if second != c.second {
@@ -45,7 +44,7 @@ func (c *counter) ask(now time.Time) {
 	c.asked++
 }
 
-// demand is what is asked for here in a second: of the last one, sliding.
+// demand estimates the local attempts in the last second, with a sliding window.
 func (c *counter) demand(now time.Time) float64 {
 	rest := 1 - float64(now.Nanosecond())/1e9
 	switch now.Unix() - c.second {
@@ -57,12 +56,11 @@ func (c *counter) demand(now time.Time) float64 {
 	return 0
 }
 
-// longestWait bounds what spike arrest tells anybody to wait: shares change meanwhile.
+// longestWait caps the retry delay for a spike limit, because shares change quickly.
 const longestWait = time.Minute
 
-// takeSpike takes a request out of the bucket, or says how long to wait for one. The
-// bucket is this node's share of the cluster's: what is asked for here of what is asked for
-// anywhere.
+// takeSpike takes a token from the bucket, or returns the time until one is available. The node's share of the
+// cluster-wide rate equals its share of the demand.
 func (c *counter) takeSpike(perSecond int, now time.Time) (wait time.Duration, ok bool) {
 	share := 1.0
 	if c.demandElsewhere > 0 {
@@ -77,14 +75,14 @@ func (c *counter) takeSpike(perSecond int, now time.Time) (wait time.Duration, o
 		c.tokens = min(holds, c.tokens+rate*max(0, now.Sub(c.filled).Seconds()))
 	}
 	c.filled = now
-	if c.tokens < 1-1e-9 { // ten tenths add up to a little less than one
+	if c.tokens < 1-1e-9 { // allow for floating-point rounding
 		return min(longestWait, time.Duration(math.Ceil((1-c.tokens)/rate*float64(time.Second)))), false
 	}
 	c.tokens = max(0, c.tokens-1)
 	return 0, true
 }
 
-// takeQuota takes a request out of the interval's, or says how long the interval lasts.
+// takeQuota charges a request to the current window, or returns false if the quota is exhausted.
 func (c *counter) takeQuota(rate Rate, now time.Time) (remaining, bool) {
 	at := now.UnixNano()
 	window := at / int64(rate.Interval)
@@ -103,5 +101,5 @@ func (c *counter) takeQuota(rate Rate, now time.Time) (remaining, bool) {
 	return remaining{rate, left - 1, reset}, true
 }
 
-// spentAfter is how many seconds after its last request a bucket is as full as a new one.
+// spentAfter is the number of idle seconds after which a bucket is treated as full.
 const spentAfter = 10

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// name names a counter: of an application, of a service of it, of an operation (no
-// application), of everything (neither).
+// name identifies a counter. With an application, part is a service or empty. Without one, part is an operation, or
+// empty for the global counter.
 type name struct{ application, part string }
 
-// maxCounters bounds the counters of a node. Beyond it whoever is new counts as one.
+// maxCounters limits a node's counters. Beyond it, new names share one overflow counter.
 const maxCounters = 50_000
 
-// Ledger counts requests on one node, and knows what the other nodes counted: Told and
-// Hear carry that between them. Make one with NewLedger.
+// Ledger counts a node's requests and tracks the counts of other nodes, which [Ledger.Told] and [Ledger.Hear] exchange.
+// Create one with NewLedger. It is safe for concurrent use.
 type Ledger struct {
 	now func() time.Time
 
@@ -23,61 +23,58 @@ type Ledger struct {
 	lost     map[name]lost
 }
 
-// NewLedger returns an empty one. now is the cluster's clock, so that all nodes are in the
-// same interval.
+// NewLedger returns an empty ledger. now must be the cluster's clock, so that all nodes agree on the window.
 func NewLedger(now func() time.Time) *Ledger {
 	return &Ledger{now: now, counters: map[name]*counter{}, heard: map[string]telling{}, lost: map[name]lost{}}
 }
 
-// Kind is which limit refused.
+// Kind identifies the limit that rejected a request.
 type Kind uint8
 
 // The kinds of limit.
 const (
-	// KindNone: none did.
+	// KindNone means that the request was admitted.
 	KindNone Kind = iota
-	// KindQuota: an application has used up its quota.
+	// KindQuota is an application's quota.
 	KindQuota
-	// KindSpike: an application asks for too much at once.
+	// KindSpike is an application's spike limit.
 	KindSpike
-	// KindAll: all applications together do.
+	// KindAll is the limit on all requests.
 	KindAll
-	// KindOperation: all applications together do of one operation.
+	// KindOperation is the limit on one operation, across all applications.
 	KindOperation
 )
 
-// Verdict is what a Ledger says of a request. It is a value, so that it costs nothing to
-// make one for each.
+// Verdict is the result of a rate limit check.
 type Verdict struct {
-	// Refused is why the request is refused; KindNone when it is not.
+	// Refused is the limit that was exceeded, or KindNone.
 	Refused Kind
-	// After is when to come again, when it is refused.
+	// After is the retry delay for a rejected request.
 	After time.Duration
-	// Quota is the quota that has least left, zero when there is none: how much is left of
-	// it, and when it begins anew.
+	// Quota is the applicable quota with the fewest requests left, or zero if there is none. Remaining is that number,
+	// and Reset the time until its next window.
 	Quota     Rate
 	Remaining int64
 	Reset     time.Duration
 }
 
-// Ask is a request of an application.
+// Ask describes a request to be checked.
 type Ask struct {
 	Application string
 	Service     string
 	// Operation is service/operation.
 	Operation string
-	// Own is what is said of this application alone; what it leaves open the cluster's
-	// Limits say.
+	// Own is the application's own limit. Zero fields default to Limits.Application.
 	Own Limit
-	// Spike is the application's within the service, unless the Limits have one for that; 0 for any.
+	// Spike is the service's default spike limit per application, which Limits.Services overrides. Zero means
+	// unlimited.
 	Spike int
 }
 
-// Take counts a request and says whether it may go on. One that a later limit refuses
-// has been counted by the ones before: spike arrest comes before quotas, so that what a
-// spike brings is not paid for out of a quota.
+// Take counts a request and decides whether to admit it. It checks the global, operation, application and service
+// limits in that order, and a rejection does not refund the earlier ones. Within each, the spike limit comes first, so
+// a rejected burst does not consume that quota.
 func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
-	// What the application's own limit leaves open is taken from the default.
 	application := a.Own
 	if application.Quota == (Rate{}) {
 		application.Quota = limits.Application.Quota
@@ -114,7 +111,7 @@ func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
 	return v
 }
 
-// take asks one counter.
+// take charges one counter and updates v.
 func (v *Verdict) take(c *counter, limit Limit, spike, quota Kind, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,11 +144,11 @@ func (l *Ledger) counter(n name) *counter {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sum(n) // what the others told before there was a counter
+	l.sum(n) // include remote counts received before the counter existed
 	return l.make(n)
 }
 
-// make is counter for who holds the lock.
+// make returns the counter for n, creating it if needed. l.mu must be held.
 func (l *Ledger) make(n name) *counter {
 	if c := l.counters[n]; c != nil {
 		return c

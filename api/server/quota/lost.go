@@ -4,14 +4,13 @@ import (
 	"time"
 )
 
-// A node that is started again counts from nothing. What it let in before is known to those who
-// heard it, and they tell each other and the node itself, until the interval ends: or each
-// rolling restart would give out every quota again.
+// A restarted node counts from zero. Its peers remember its earlier counts, and share them with each other and with the
+// node until the window ends. Otherwise a rolling restart would reset every quota.
 
-// maxLosers bounds the nodes of which it is known what they lost of one counter.
+// maxLosers limits the restarted nodes tracked for one counter.
 const maxLosers = 100
 
-// lost is what nodes let in, in an interval, before they were started again.
+// lost holds the requests that nodes admitted in one window before they restarted.
 type lost struct {
 	interval time.Duration
 	window   int64
@@ -22,7 +21,8 @@ func (l lost) over(now time.Time) bool {
 	return l.interval <= 0 || now.UnixNano()/int64(l.interval) > l.window
 }
 
-// compare looks for what a node has lost: it tells less than it did, of the same interval.
+// compare detects counts that a node lost in a restart: its new report is lower than its previous one for the same
+// window.
 func (l *Ledger) compare(node string, before, heard telling) {
 	for n, e := range heard.entries {
 		old := before.entries[n]
@@ -43,7 +43,7 @@ func (l *Ledger) compare(node string, before, heard telling) {
 	for n, old := range before.entries {
 		switch _, told := heard.entries[n]; {
 		case told || old.over(heard.at):
-		case full: // there may have been no room for it
+		case full: // the report may have been truncated
 			old.Demand = 0
 			heard.entries[n] = old
 		default:
@@ -52,8 +52,8 @@ func (l *Ledger) compare(node string, before, heard telling) {
 	}
 }
 
-// lose notes what a node has lost of the interval of an entry. Several find it out, one before
-// the other: the most that anybody knows of counts.
+// lose records the requests that a node lost in an entry's window. Peers may report different values, and the highest
+// wins.
 func (l *Ledger) lose(n name, of entry, node string, requests int64) {
 	known, there := l.lost[n]
 	if known.interval != of.Interval || known.window < of.Window {

@@ -51,8 +51,7 @@ func TestParseRate(t *testing.T) {
 	}
 }
 
-// TestQuota: of the minute's requests every one is let in and the next is not; the next
-// minute begins anew. What is left of it is said each time.
+// Exactly the quota is admitted in each window, and every verdict reports the remainder.
 func TestQuota(t *testing.T) {
 	at := newClock()
 	l := quota.NewLedger(at.now)
@@ -82,8 +81,7 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-// TestSpike: a second's worth is let in at once, then one each fifth of a second; a clock
-// that goes back lets nobody in for it.
+// A burst of one second's requests is admitted, and then a steady rate. A clock that moves backwards adds no tokens.
 func TestSpike(t *testing.T) {
 	at := newClock()
 	l := quota.NewLedger(at.now)
@@ -137,7 +135,7 @@ func newFleet(nodes int) *fleet {
 	return f
 }
 
-// tell has every node hear every other one.
+// tell exchanges reports between all nodes.
 func (f *fleet) tell() {
 	for from, l := range f.ledgers {
 		told := l.Told()
@@ -152,9 +150,8 @@ func (f *fleet) tell() {
 	}
 }
 
-// TestQuotaHoldsOverTheCluster: however an application's requests are spread over the nodes,
-// drawn anew each second, the minute's quota and the seconds' spike hold over all of them
-// within the error that doc.go states, and what is allowed is made use of.
+// With requests randomly redistributed over the nodes each second, quotas and spike limits hold within the documented
+// error, and are not underused.
 func TestQuotaHoldsOverTheCluster(t *testing.T) {
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 7))
@@ -162,7 +159,7 @@ func TestQuotaHoldsOverTheCluster(t *testing.T) {
 		f := newFleet(nodes)
 		n, spike := 200+random.IntN(2000), 20+random.IntN(200)
 		limits := &quota.Limits{Application: quota.Limit{Quota: rate(t, fmt.Sprintf("%d/1m", n)), Spike: spike}}
-		offered := spike + random.IntN(4*spike) // a second, more than is allowed
+		offered := spike + random.IntN(4*spike) // per second, above the limit
 		weights := make([]float64, nodes)
 		used, inSecond, worstSecond := 0, 0, 0
 		const tick = 10 * time.Millisecond
@@ -211,8 +208,7 @@ func drawn(random *rand.Rand, weights []float64) int {
 	return len(weights) - 1
 }
 
-// TestANodeThatIsGone: what it let in counts until the interval ends, and its demand takes no
-// share any longer.
+// A stopped node's usage counts until the window ends, but it loses its share of the spike limit.
 func TestANodeThatIsGone(t *testing.T) {
 	f := newFleet(2)
 	limits := &quota.Limits{Application: quota.Limit{Quota: rate(t, "100/1m"), Spike: 50}}
@@ -254,8 +250,7 @@ func TestANodeThatIsGone(t *testing.T) {
 	}
 }
 
-// TestQuotaAfterRollingRestarts: what is used up stays so when nodes are started again one
-// after the other, and is there anew with the next interval.
+// An exhausted quota survives a rolling restart, and resets with the next window.
 func TestQuotaAfterRollingRestarts(t *testing.T) {
 	f := newFleet(3)
 	limits := &quota.Limits{Application: quota.Limit{Quota: rate(t, "90/1d")}}
@@ -301,7 +296,7 @@ func TestQuotaAfterRollingRestarts(t *testing.T) {
 	}
 }
 
-// FuzzHear: whatever a node tells, the others go on.
+// No report can crash a ledger.
 func FuzzHear(f *testing.F) {
 	f.Add([]byte(`[{"a":"a","p":"summaries","w":29402000,"u":3,"i":60000000000,"d":1.5}]`))
 	f.Add([]byte(`[{"a":"a","w":29402000,"i":60000000000,"l":{"n1":3,"n2":-1}}]`))

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// ErrBadRate is returned for a quota that is none. What it wraps says why.
+// ErrBadRate is wrapped by errors for invalid limits.
 var ErrBadRate = errors.New("quota: no such rate")
 
-// Rate is so many requests in an interval. The zero Rate limits nothing.
+// Rate is a number of requests per interval. The zero value is unlimited.
 type Rate struct {
 	Requests int
 	// Interval is a whole number of seconds.
 	Interval time.Duration
 }
 
-// units are those of intervals, largest first.
+// units lists the interval units, largest first.
 var units = [...]struct {
 	name, letter string
 	length       time.Duration
@@ -30,8 +30,7 @@ const (
 	maxInterval = 31 * 24 * time.Hour
 )
 
-// ParseRate reads what String writes, such as 300/1m; "" and "none" are the zero Rate.
-// Errors: ErrBadRate.
+// ParseRate parses a rate such as 300/1m. Both "" and "none" give the zero Rate. Errors wrap ErrBadRate.
 func ParseRate(text string) (Rate, error) {
 	if text == "" || text == "none" {
 		return Rate{}, nil
@@ -55,7 +54,7 @@ func ParseRate(text string) (Rate, error) {
 	return Rate{}, fmt.Errorf("%w: %.40q is not requests/interval, such as 300/1m", ErrBadRate, text)
 }
 
-// String is the rate as ParseRate reads it.
+// String returns the rate in the form that ParseRate accepts.
 func (r Rate) String() string {
 	if r.Requests == 0 {
 		return "none"
@@ -64,7 +63,7 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%d/%d%c", r.Requests, count, unit[0])
 }
 
-// Words are the rate as the contract's text has it: "300 requests every 1 minute(s)".
+// Words formats the rate for error responses, as in "300 requests every 1 minute(s)".
 func (r Rate) Words() string {
 	count, unit := r.parts()
 	return fmt.Sprintf("%d requests every %d %s(s)", r.Requests, count, unit)
@@ -76,7 +75,7 @@ func (r Rate) parts() (count int64, unit string) {
 			return int64(r.Interval / u.length), u.name
 		}
 	}
-	return int64(r.Interval / time.Second), "second" // no Rate that ParseRate made
+	return int64(r.Interval / time.Second), "second" // unreachable for a parsed Rate
 }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -88,18 +87,18 @@ func (r *Rate) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Limit is what one caller may do. The zero Limit limits nothing.
+// Limit combines a quota and a spike limit. The zero value is unlimited.
 type Limit struct {
-	// Quota is how many requests an interval may have.
+	// Quota limits the requests per interval.
 	Quota Rate `json:"quota,omitzero"`
-	// Spike is how many a second may have; 0 for any.
+	// Spike limits the requests per second. Zero means unlimited.
 	Spike int `json:"spike,omitempty"`
 }
 
-// IsZero reports whether the limit limits nothing.
+// IsZero reports whether l is unlimited.
 func (l Limit) IsZero() bool { return l == Limit{} }
 
-// check says why a limit cannot be.
+// check returns an error if l is invalid.
 func (l Limit) check() error {
 	if l.Spike < 0 || l.Spike > maxRequests {
 		return fmt.Errorf("%w: a spike of %d a second", ErrBadRate, l.Spike)
@@ -107,22 +106,22 @@ func (l Limit) check() error {
 	return nil
 }
 
-// Limits are those of a cluster. The zero Limits limit nothing.
+// Limits is a cluster's rate limit configuration. The zero value is unlimited.
 type Limits struct {
-	// All is for everything together.
+	// All limits the total of all requests.
 	All Limit `json:"all,omitzero"`
-	// Application is for each application that has none of its own.
+	// Application is the default limit for each application.
 	Application Limit `json:"application,omitzero"`
-	// Services are for each application within a service, by the service's name.
+	// Services limits each application's use of a service, by service name.
 	Services map[string]Limit `json:"services,omitempty"`
-	// Operations are for an operation, all applications together, by service/operation.
+	// Operations limits an operation across all applications. The key is service/operation.
 	Operations map[string]Limit `json:"operations,omitempty"`
 }
 
-// maxNamed bounds the limits by name.
+// maxNamed limits the size of Services and of Operations.
 const maxNamed = 100
 
-// Check says why limits cannot be, or nothing. Errors: ErrBadRate.
+// Check returns an error that wraps ErrBadRate if l is invalid.
 func (l Limits) Check() error {
 	errs := []error{l.All.check(), l.Application.check()}
 	for _, named := range []map[string]Limit{l.Services, l.Operations} {
@@ -136,7 +135,7 @@ func (l Limits) Check() error {
 	return errors.Join(errs...)
 }
 
-// IsZero reports whether nothing is limited, but for what applications have of their own.
+// IsZero reports whether l sets no limit. Applications may still have their own.
 func (l Limits) IsZero() bool {
 	return l.All.IsZero() && l.Application.IsZero() && len(l.Services) == 0 && len(l.Operations) == 0
 }

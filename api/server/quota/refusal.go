@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// Own is what is said of one application alone.
+// Own holds the settings for one application.
 type Own struct {
 	Limit
-	// Weight is how much of a full node it has beside others; 0 is 1.
+	// Weight is the application's relative share of an overloaded node. Zero means 1.
 	Weight int `json:"weight,omitempty"`
 }
 
 // maxWeight bounds weights.
 const maxWeight = 100
 
-// Check says why it cannot be, or nothing. Errors: ErrBadRate.
+// Check returns an error that wraps ErrBadRate if o is invalid.
 func (o Own) Check() error {
 	err := o.check()
 	if o.Weight < 0 || o.Weight > maxWeight {
@@ -24,8 +24,8 @@ func (o Own) Check() error {
 	return err
 }
 
-// Set sets a limit: of all, of each application, or by name of a service or an
-// operation; the zero Limit takes one away. Errors: ErrBadRate.
+// Set sets one limit, or removes it if to is zero. of is "all" or "each", or "service" or "operation" with a name.
+// Errors wrap ErrBadRate.
 func (l *Limits) Set(of, name string, to Limit) error {
 	switch {
 	case of == "all" && name == "":
@@ -58,27 +58,27 @@ func with(limits map[string]Limit, name string, to Limit) map[string]Limit {
 	return limits
 }
 
-// String is the kind as a metric's label.
+// String returns the kind's metric label.
 func (k Kind) String() string {
 	return [...]string{"none", "quota", "spike", "all", "operation"}[k]
 }
 
-// Refusal is a request that is one too many.
+// Refusal is the error for a request that exceeds a limit.
 type Refusal struct {
 	Verdict
-	// Name is the application's, for people.
+	// Name is the application's display name.
 	Name string
-	// Create: it was for a new person, for which the contract has a text of its own.
+	// Create is set for a request to create a patient, which has its own error text.
 	Create bool
 }
 
 // Error implements error.
 func (r *Refusal) Error() string { return "quota: over the " + r.Refused.String() + " limit" }
 
-// See is where the contract's texts send who is limited.
+// see is the closing sentence of the national rate limit messages.
 const see = "Please see: https://digital.nhs.uk/developer/guides-and-documentation/reference-guide#rate-limits for more details."
 
-// Text is what the caller is told (demographics contract 1.3).
+// Text returns the message for the client.
 func (r *Refusal) Text() string {
 	switch {
 	case r.Refused == KindQuota:
@@ -91,5 +91,5 @@ func (r *Refusal) Text() string {
 	return BusyText
 }
 
-// BusyText is what is said when it is not the caller's doing alone.
+// BusyText is the message for an overload that is not specific to the caller.
 const BusyText = "This API is currently receiving a high volume of requests and is being rate limited. " + see

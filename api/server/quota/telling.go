@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// TellEvery is how often nodes tell each other what they counted.
+// TellEvery is the interval at which nodes exchange their counts.
 const TellEvery = 250 * time.Millisecond
 
-// forgetAfter is how long after its last telling a node's demand no longer takes a share.
+// forgetAfter is how long after its last report a node keeps its share of a spike limit.
 const forgetAfter = 8 * TellEvery
 
-// maxTold bounds what is told at once: the counters that are asked most.
+// maxTold limits the entries in a report. The most used counters are kept.
 const maxTold = 10_000
 
-// entry is one counter as a node tells it. The names are on the wire.
+// entry is one counter in a report. Its JSON form is part of the protocol between nodes.
 type entry struct {
 	Application string `json:"a,omitempty"`
 	Part        string `json:"p,omitempty"`
@@ -24,34 +24,32 @@ type entry struct {
 	Used        int64  `json:"u,omitempty"`
 	// Interval is the length of windows.
 	Interval time.Duration `json:"i,omitempty"`
-	// Demand is what is asked for in a second.
+	// Demand is the number of attempts per second.
 	Demand float64 `json:"d,omitempty"`
-	// Lost is what nodes let in before they were started again, by node: such an entry tells
-	// nothing else.
+	// Lost maps nodes to the requests that they admitted before restarting. If it is set, Used and Demand are unused.
 	Lost map[string]int64 `json:"l,omitempty"`
-	// lostBefore is what the node had lost when it began to count Used.
+	// lostBefore is the count that the node had already lost when it began counting Used.
 	lostBefore int64
 }
 
 func (e entry) name() name { return name{e.Application, e.Part} }
 
-// telling is what a node said last, and when.
+// telling is a node's latest report, and the time at which it arrived.
 type telling struct {
 	at      time.Time
 	entries map[name]entry
 }
 
-// over reports whether the interval in which requests were let in has ended.
+// over reports whether e has no usage in a current window.
 func (e entry) over(now time.Time) bool {
 	return e.Used == 0 || e.Interval <= 0 || now.UnixNano()/int64(e.Interval) > e.Window
 }
 
-// Told is what this node tells the others: every counter that was used lately. The others
-// are forgotten.
+// Told returns this node's report of active counters for its peers, and discards idle counters.
 func (l *Ledger) Told() []byte {
 	now := l.now()
 	l.mu.Lock()
-	entries := []entry{} // losses first: a node that does not know of them goes by the last entry of a name
+	entries := []entry{} // losses go first, because older releases keep only a name's last entry
 	for n, known := range l.lost {
 		if known.over(now) {
 			delete(l.lost, n)
@@ -63,7 +61,7 @@ func (l *Ledger) Told() []byte {
 	for n, c := range l.counters {
 		c.mu.Lock()
 		e := entry{Application: n.application, Part: n.part, Window: c.window, Used: c.used, Interval: c.interval, Demand: c.demand(now)}
-		// An idle counter can be forgotten: a new one would say the same.
+		// An idle counter is equivalent to a new one.
 		idle := now.Unix()-c.second > spentAfter && now.UnixNano() >= (c.window+1)*int64(c.interval)
 		c.mu.Unlock()
 		switch {
@@ -80,19 +78,19 @@ func (l *Ledger) Told() []byte {
 	}
 	text, err := json.Marshal(entries)
 	if err != nil {
-		return []byte("[]") // of no value that a counter has
+		return []byte("[]") // unreachable, because counters are finite
 	}
 	return text
 }
 
-// Idle reports whether nothing is counted here, so that nobody needs to be asked.
+// Idle reports whether the ledger has no counters, in which case it need not poll its peers.
 func (l *Ledger) Idle() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return len(l.counters) == 0
 }
 
-// Hear takes what another node told. What cannot be read changes nothing.
+// Hear merges another node's report. It ignores a malformed one.
 func (l *Ledger) Hear(node string, told []byte) {
 	var entries []entry
 	if len(told) == 0 || json.Unmarshal(told, &entries) != nil || len(entries) > maxTold {
@@ -131,8 +129,8 @@ func (l *Ledger) Hear(node string, told []byte) {
 	}
 }
 
-// Forget has the demand of nodes that say nothing any longer count no more; what they let
-// in still does, until its interval ends. It is called as often as nodes are asked.
+// Forget discards the demand of nodes that have stopped reporting. Their usage still counts until its window ends. Call
+// it with each exchange.
 func (l *Ledger) Forget() {
 	now := l.now()
 	l.mu.Lock()
@@ -157,7 +155,7 @@ func (l *Ledger) Forget() {
 	}
 }
 
-// sum adds up what the other nodes told of one counter, in the latest interval of any.
+// sum recomputes a counter's remote demand, and its remote usage in the latest reported window. l.mu must be held.
 func (l *Ledger) sum(n name) {
 	var window, used int64
 	demand := 0.0

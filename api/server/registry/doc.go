@@ -1,3 +1,3 @@
-// Package registry keeps in the control group what operators say of callers: the applications with their keys, the
-// identity providers that vouch for users, and the organisations with their systems.
+// Package registry stores operators' registrations in the control group: applications and their keys, identity
+// providers, and organisations and their systems.
 package registry

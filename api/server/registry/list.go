@@ -14,7 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Registrations is all that is registered, each list in the order of its names.
+// Registrations holds all registrations, with each list sorted by name.
 type Registrations struct {
 	Applications  []access.Client       `json:"applications"`
 	Organisations []access.Organisation `json:"organisations"`

@@ -15,16 +15,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// Operate implements service.Operated:
+// Operate returns the operator routes for registrations:
 //
-//	POST /admin/v1/applications {"apiKey": ..., "scopes": [...], "addKeys": [JWK], "removeKeys": [kid]}   registers or changes
-//	GET  /admin/v1/applications?apiKey=                                                      shows one
-//	DELETE /admin/v1/applications?apiKey=                                                    removes one, with its pointer permissions
-//	GET  /admin/v1/registrations                                                             lists all that is registered
-//	POST /admin/v1/issuers {"issuer", "provider", "keys" or "keysUrl", "audiences"}               an identity provider
+//	POST /admin/v1/applications {"apiKey", "scopes", "addKeys", "removeKeys"}
+//	GET, DELETE /admin/v1/applications?apiKey=
+//	POST /admin/v1/issuers {"issuer", "provider", "keys" or "keysUrl", "audiences"}
 //	GET, DELETE /admin/v1/issuers?issuer=
-//	POST /admin/v1/organisations {"ods", "name", "asids"}                                     an organisation and its systems
+//	POST /admin/v1/organisations {"ods", "name", "asids"}
 //	GET, DELETE /admin/v1/organisations?ods=
+//	GET /admin/v1/registrations
+//
+// POST creates or updates a registration. Deleting an application also deletes its pointer permissions.
 func (r Registry) Operate() []service.OperatorCall {
 	issuers := kind[access.Issuer]{
 		path: "/admin/v1/issuers", parameter: "issuer", name: func(i access.Issuer) string { return i.Issuer }, key: IssuerKey,
@@ -57,10 +58,10 @@ func (r Registry) Operate() []service.OperatorCall {
 	return append(append(calls, issuers.calls(r)...), organisations.calls(r)...)
 }
 
-// kind is one kind of thing that is registered by a name.
+// kind defines the routes for one type of named registration.
 type kind[T any] struct {
 	path string
-	// parameter has the name where there is no body.
+	// parameter is the query parameter that holds the name in GET and DELETE requests.
 	parameter string
 	name      func(T) string
 	key       func(name string) record.Key
@@ -87,7 +88,7 @@ func (k kind[T]) calls(r Registry) []service.OperatorCall {
 	}
 }
 
-// shows answers with what is registered under the name that a parameter has.
+// shows returns a handler that gets the registration named by a query parameter.
 func shows[T any](r Registry, parameter string, key func(name string) record.Key) func(context.Context, url.Values, io.Reader) (any, error) {
 	return func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 		thing, found, err := read[T](ctx, r.Cluster, key(query.Get(parameter)), cluster.Freshness{})
@@ -98,7 +99,7 @@ func shows[T any](r Registry, parameter string, key func(name string) record.Key
 	}
 }
 
-// refused tells an operator what cannot be registered.
+// refused converts validation errors to operator errors.
 func refused(err error) error {
 	return service.RefusedBy(err, access.ErrBadClient, access.ErrBadIssuer, access.ErrBadOrganisation)
 }
@@ -109,7 +110,7 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 	if err := service.DecodeOperation(body, &change); err != nil {
 		return nil, err
 	}
-	// The access log says what the application may do from now on, so that auditors see it.
+	// Record the new permissions in the audit log.
 	says := []string{change.APIKey}
 	if change.Scopes != nil {
 		says = append(says, "may", cmp.Or(strings.Join(*change.Scopes, " "), "nothing"))

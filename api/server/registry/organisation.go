@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Systems says whose the systems are that are known by an ASID: "" is nobody's.
+// Systems reads and sets the organisation that owns an ASID. An empty ODS code means no owner.
 type Systems struct {
 	Organisation func(r record.Reader, asid string) (ods string, err error)
 	Set          func(r record.Reader, asid, ods string) (record.Mutation, error)
@@ -23,8 +23,8 @@ func organisationKey(ods string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "organisation/" + ods), Table: record.Organisations}
 }
 
-// changeOrganisation registers an organisation with its systems, or removes both, in one
-// mutation: of an ASID it is never unsaid, nor said twice, whose it is.
+// changeOrganisation stores or removes an organisation and its systems in one mutation, so that each ASID always has
+// exactly one owner.
 func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation, remove bool) error {
 	key := organisationKey(o.ODS)
 	_, err := r.Cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
@@ -52,7 +52,7 @@ func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation,
 	return err
 }
 
-// give adds to a mutation that systems are an organisation's. Another's are not taken away from it.
+// give adds writes to m that assign systems to an organisation. It fails if one has another owner.
 func (s Systems) give(v record.Reader, m *record.Mutation, ods string, asids []string) error {
 	for _, asid := range slices.Compact(slices.Sorted(slices.Values(asids))) {
 		owner, err := s.Organisation(v, asid)
@@ -69,7 +69,7 @@ func (s Systems) give(v record.Reader, m *record.Mutation, ods string, asids []s
 	return nil
 }
 
-// take adds that systems are nobody's, as far as they are the organisation's.
+// take adds writes to m that release those of the systems that the organisation owns.
 func (s Systems) take(v record.Reader, m *record.Mutation, ods string, asids []string) error {
 	for _, asid := range asids {
 		owner, err := s.Organisation(v, asid)

@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Protections take away again, after a restore, what was taken from those who are registered.
+// Protections returns the rules that reapply, after a restore, the revocations made since the restore point.
 func (s Systems) Protections() map[record.Table]service.Protection {
 	return map[record.Table]service.Protection{
 		record.Applications:  service.Narrowed(narrowApplication),
@@ -24,10 +24,11 @@ func narrowApplication(a, later access.Client) (access.Client, bool) {
 	if a.KeysURL != later.KeysURL {
 		a.KeysURL = ""
 	}
-	return a, a.Organisation == later.Organisation // it would act for one that it has left
+	return a, a.Organisation == later.Organisation // otherwise it would act for its former organisation
 }
 
-// narrowIssuer removes a provider of which nothing is left: without keys or audiences it would be trusted with others.
+// narrowIssuer keeps the keys and audiences that both versions have. It removes the provider if either list becomes
+// empty, because an empty list enables a default that trusts others.
 func narrowIssuer(was, later access.Issuer) (access.Issuer, bool) {
 	i := was
 	i.Keys, i.Audiences = service.InBoth(was.Keys, later.Keys), service.InBoth(was.Audiences, later.Audiences)

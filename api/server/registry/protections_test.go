@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// narrows holds a function against rows of what was registered, what was later, and what is left; "" for nothing.
+// narrows checks narrow against rows of the restored, later and expected registrations. An empty result means removal.
 func narrows[T any](t *testing.T, narrow func(was, later T) (T, bool), rows [][3]string) {
 	t.Helper()
 	for _, row := range rows {

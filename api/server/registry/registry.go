@@ -14,17 +14,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// Registry is what is registered in a cluster.
+// Registry reads and writes a cluster's registrations.
 type Registry struct {
 	Cluster backend.Cluster
-	// Systems is needed for organisations alone.
+	// Systems is required only for changing organisations.
 	Systems Systems
 }
 
-// followAge is how long after a change a node may go by what was registered before. Every node follows the control group.
+// followAge is the maximum staleness of a registration read from the local replica of the control group.
 const followAge = time.Second
 
-// twice looks for what this node knows, and where it knows nothing looks again where that is certain: it may be new.
+// twice tries a stale read, and repeats a miss as a linearizable read in case the record is new.
 func twice[T any](look func(cluster.Freshness) (T, bool, error)) (T, bool, error) {
 	thing, found, err := look(cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge})
 	if err == nil && !found {
@@ -45,13 +45,13 @@ func (r Registry) Application(ctx context.Context, apiKey string) (access.Client
 	return twice(func(f cluster.Freshness) (access.Client, bool, error) { return r.ReadApplication(ctx, apiKey, f) })
 }
 
-// ReadApplication returns an application as it was registered at a view that is as fresh as f says.
+// ReadApplication reads an application with the given freshness.
 func (r Registry) ReadApplication(ctx context.Context, apiKey string, f cluster.Freshness) (client access.Client, found bool, err error) {
 	return read[access.Client](ctx, r.Cluster, applicationKey(apiKey), f)
 }
 
-// PutApplication registers an application, or replaces its registration. When it returns nil, every node knows an application
-// that is new, and goes by an old registration for followAge at most. Errors: access.ErrBadClient, the cluster's.
+// PutApplication creates or replaces an application. Every node sees a new application immediately, and a change within
+// followAge. Validation errors wrap access.ErrBadClient.
 func (r Registry) PutApplication(ctx context.Context, client access.Client) error {
 	if err := client.Check(); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (r Registry) put(ctx context.Context, key record.Key, value any) error {
 	})
 }
 
-// drop removes a value. One that is not there is service.ErrNoneOfThatName.
+// drop deletes a record. It returns service.ErrNoneOfThatName if there is none.
 func (r Registry) drop(ctx context.Context, key record.Key) error {
 	return r.change(ctx, key, func(_ record.Record, found bool) (record.Write, error) {
 		if !found {
@@ -102,7 +102,7 @@ func (r Registry) drop(ctx context.Context, key record.Key) error {
 	})
 }
 
-// change changes one record in one decision, so that two operators do not undo each other's.
+// change updates a record in one transaction, so that concurrent updates are not lost.
 func (r Registry) change(ctx context.Context, key record.Key, to func(old record.Record, found bool) (record.Write, error)) error {
 	_, err := r.Cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		old, found, err := v.Get(key)

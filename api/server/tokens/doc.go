@@ -1,6 +1,14 @@
-// Package tokens gives out access tokens, and knows whose each is (contract services.md, section 6): an application's own, for an
-// assertion that it has signed, and those of a user for whom an identity provider vouches, as a session that the application
-// refreshes. Tokens, sessions and used assertions are records of the control group, so every node takes what another gave out.
+// Package tokens issues and looks up OAuth access tokens. An application obtains its own token with a signed assertion,
+// or exchanges a user's ID token for a session that it can refresh. Package access validates the JWTs; this package
+// adds the clock, storage and network. All state is replicated, so every node accepts a token that any node issued.
 //
-// What is signed and by whom is judged by package access, which knows no cluster and no network.
+// The invariants are:
+//
+//   - An assertion is accepted once in the whole cluster. Its ID is stored until a minute after it expires.
+//   - A session and its newest access token are written in one mutation, so a refresh token cannot be consumed without
+//     producing a token.
+//   - Reusing a refresh token ends its session. An internal retry is distinguished from reuse by the ID of the next
+//     token.
+//   - Revocations have sequence numbers, so no clocks are compared.
+//   - Each transaction has the records that it depends on as preconditions, including the revocations and the issuer.
 package tokens

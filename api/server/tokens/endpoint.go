@@ -20,72 +20,72 @@ import (
 )
 
 const (
-	// Path is where tokens are given out.
+	// Path is the path of the token endpoint.
 	Path = "/oauth2/token"
-	// UserPath is where a user's token is asked whose it is.
+	// UserPath is the path of the userinfo endpoint.
 	UserPath = "/oauth2/userinfo"
 	// maxRequestBytes bounds a request for a token.
 	maxRequestBytes = 32 << 10
 )
 
-// Endpoint gives out tokens. It is safe for concurrent use; make one with NewEndpoint.
+// Endpoint is the OAuth token endpoint. Create one with NewEndpoint. It is safe for concurrent use.
 type Endpoint struct {
 	cluster  backend.Cluster
 	registry registry.Registry
 	random   io.Reader
-	// audiences says which URLs are the endpoint's.
+	// audiences reports whether a URL names this endpoint.
 	audiences func(url string) bool
 	keys      published.Keys
-	// silent has until when an address is not asked for roles, since it did not answer.
+	// silent maps a roles URL that failed to the time at which it may be tried again.
 	silent sync.Map
 }
 
-// NewEndpoint returns an endpoint. audiences says which URLs are its own, which a signed assertion has to be for; random is read
-// by many goroutines at once.
+// NewEndpoint returns a token endpoint. audiences reports whether an assertion's aud claim names it. random must be
+// safe for concurrent use.
 func NewEndpoint(c backend.Cluster, random io.Reader, audiences func(url string) bool, fetch published.Fetch) *Endpoint {
 	return &Endpoint{cluster: c, registry: registry.Registry{Cluster: c}, random: random, audiences: audiences, keys: published.Keys{Fetch: fetch, Now: c.Now}}
 }
 
-// Call is a request on its way through the edge.
+// Call is the edge's handle for one request.
 type Call interface {
-	// Run runs work as the operation of that name: it has a place among the node's calls and a deadline, and is written down.
-	// work returns the status that is answered, 0 for 200. What goes wrong is returned as the edge answers it; nil for nothing.
+	// Run runs work as the named operation, with admission control, a deadline and an audit entry. work returns the
+	// HTTP status, or 0 for 200. Run returns nil on success.
 	Run(ctx context.Context, operation string, writes bool, work func(context.Context) (status int, err error)) *Failure
 	// Origin returns the scheme and host at which the client reaches the cluster.
 	Origin() string
-	// Certificate names the certificate that the client showed, as tokens have it; "" for none.
+	// Certificate returns the hash of the client certificate, or "" if there is none.
 	Certificate() string
-	// Identified notes the caller for the access log.
+	// Identified sets the caller in the audit entry.
 	Identified(*access.Caller)
-	// Count counts the call as one of an application. Its error says that it is one too many.
+	// Count charges the request to an application's rate limit, and returns an error if that is exceeded.
 	Count(ctx context.Context, application string) error
-	// Caller is whose the token is that the request came with. It counts the call too.
+	// Caller authenticates the request's token and charges its rate limit.
 	Caller(context.Context) (access.Caller, error)
 }
 
-// Failure is how the edge answers an error.
+// Failure is an error that the edge has converted to a response.
 type Failure struct {
 	Status int
-	// Text is what is said of it, and ID finds it in the log; "" where it is not there.
+	// Text is the message for the client. ID identifies the error in the log, or is empty if it was not logged.
 	Text, ID string
-	// Answer answers with it in the edge's own form.
+	// Answer writes the error in the edge's own format.
 	Answer func(http.ResponseWriter)
 }
 
-// answer is what is answered with a token.
+// answer is the body of a successful token response.
 type answer struct {
 	AccessToken string `json:"access_token"`
 	ExpiresIn   string `json:"expires_in"`
 	TokenType   string `json:"token_type"`
-	// The rest is of a user's token.
+	// The remaining fields are set only for a user's token.
 	IssuedType string `json:"issued_token_type,omitempty"`
 	Refresh    string `json:"refresh_token,omitempty"`
-	// RefreshCount is how many tokens were made since the user was asked for.
+	// RefreshCount is the number of refreshes since sign-in.
 	RefreshCount     string `json:"refresh_count,omitempty"`
 	RefreshExpiresIn string `json:"refresh_token_expires_in,omitempty"`
 }
 
-// noToken is what is answered without.
+// noToken is the body of an OAuth error response.
 type noToken struct {
 	Error       string `json:"error"`
 	Description string `json:"error_description"`
@@ -101,12 +101,12 @@ func (e *Endpoint) ServeToken(ctx context.Context, w http.ResponseWriter, r *htt
 func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http.Request, c Call, issue func(context.Context, url.Values) (any, error)) {
 	var given any
 	var refusal *access.TokenRefusal
-	form, unread := readForm(w, r) // before there is a place for the call: a client that sends slowly has none
+	form, unread := readForm(w, r) // before admission, so that a slow client holds no slot
 	failure := c.Run(ctx, "IssueToken", true, func(ctx context.Context) (status int, err error) {
 		if err = unread; err == nil {
 			given, err = issue(ctx, form)
 		}
-		if errors.As(err, &refusal) { // which is an answer, in words of its own
+		if errors.As(err, &refusal) { // written below in the OAuth format
 			return refusal.Status, nil
 		}
 		return 0, err
@@ -114,7 +114,7 @@ func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http
 	switch {
 	case failure != nil:
 		said := noToken{"temporarily_unavailable", "The request could not be processed", cmp.Or(failure.ID, e.messageID())}
-		if failure.Status == http.StatusInternalServerError { // as RFC 6749, 4.1.2.1, has it
+		if failure.Status == http.StatusInternalServerError { // RFC 6749, section 4.1.2.1
 			said.Error = "server_error"
 		}
 		if failure.Status == http.StatusTooManyRequests {
@@ -135,14 +135,14 @@ func write(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(body) // a client that has gone needs no answer
+	_ = json.NewEncoder(w).Encode(body) // the client may have disconnected
 }
 
-// messageID is by what an operator is asked about an answer.
+// messageID returns a random ID that a client can quote to an operator.
 func (e *Endpoint) messageID() string {
 	var id [8]byte
 	if _, err := io.ReadFull(e.random, id[:]); err != nil {
-		return "none" // the answer counts for more than its id
+		return "none" // still send the response
 	}
 	return hex.EncodeToString(id[:])
 }
@@ -174,7 +174,7 @@ func readForm(w http.ResponseWriter, r *http.Request) (url.Values, error) {
 	return values, nil
 }
 
-// userInfo is what is told of the user of a token.
+// userInfo is the body of a userinfo response.
 type userInfo struct {
 	Subject string            `json:"sub"`
 	User    string            `json:"nhsid_useruid,omitempty"`
@@ -184,7 +184,7 @@ type userInfo struct {
 	Trust   string            `json:"vot,omitempty"`
 }
 
-// ServeUser answers GET /oauth2/userinfo: whose a token is, to its holder.
+// ServeUser serves GET /oauth2/userinfo, which returns the token's user.
 func (e *Endpoint) ServeUser(ctx context.Context, w http.ResponseWriter, r *http.Request, c Call) {
 	var info userInfo
 	failure := c.Run(ctx, "UserInfo", false, func(ctx context.Context) (int, error) {
@@ -211,5 +211,5 @@ func (e *Endpoint) ServeUser(ctx context.Context, w http.ResponseWriter, r *http
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "private, no-store")
-	_ = json.NewEncoder(w).Encode(info) // a client that has gone needs no answer
+	_ = json.NewEncoder(w).Encode(info) // the client may have disconnected
 }

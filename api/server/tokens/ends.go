@@ -18,13 +18,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// ends says whose sessions an operator ended: one record in the control group, which every node follows. Ends
-// are numbered, and each token and session has the newest number from when the user signed in, so that no clocks are
-// compared. An end is forgotten when every session from before it is over.
+// ends is the control group record of revoked sessions. Each revocation has a sequence number, and each token and
+// session carries the newest number at sign-in, so no clocks are compared. A revocation is dropped once all earlier
+// sessions have expired.
 type ends struct {
-	// Newest is the number of the last end of all.
+	// Newest is the sequence number of the latest revocation.
 	Newest int64 `json:"newest"`
-	// Users are those whose sessions were ended, by their ids.
+	// Users maps a user ID to that user's latest revocation.
 	Users map[string]end `json:"users"`
 }
 
@@ -34,7 +34,7 @@ type end struct {
 }
 
 const (
-	// endsAge is how old a node's knowledge of ends may be.
+	// endsAge is how long a node caches the revocations.
 	endsAge = time.Second
 	// maxEnds bounds the users of one record.
 	maxEnds = 2000
@@ -42,23 +42,23 @@ const (
 
 var endsKey = record.Key{Subject: record.ControlPrefix + "session-ends", Table: record.Sessions}
 
-// userOf is how the user of a token is named; "" for an application on its own.
+// userOf returns the ID of a token's user or patient, or "" for an application's own token.
 func userOf(c access.Caller) string { return cmp.Or(c.User, c.Patient) }
 
-// over reports whether the sessions of a token's user were ended after the user had signed in.
+// over reports whether the user's sessions were revoked after c signed in.
 func (e *ends) over(c access.Caller) bool {
 	return e != nil && len(e.Users) > 0 && e.Users[userOf(c)].Number > c.Ends
 }
 
-// readEnds reads the record, and says what a mutation has to give as read that goes by it.
+// readEnds returns the revocations, and the precondition for a mutation that depends on them.
 func readEnds(v record.Reader) (ends, record.Read, error) {
 	e, version, _, err := backend.Read[ends](v, endsKey)
 	return e, record.Read{Key: endsKey, Version: version}, err
 }
 
-// with is the record after one more end.
+// with returns a copy of e with a revocation for user, and without expired ones.
 func (e ends) with(user string, now time.Time) ends {
-	e.Newest = max(e.Newest+1, now.UnixMicro()) // higher than any of a record that was forgotten
+	e.Newest = max(e.Newest+1, now.UnixMicro()) // keeps increasing even after the record has expired
 	users := maps.Clone(e.Users)
 	maps.DeleteFunc(users, func(_ string, e end) bool { return !e.Until.After(now) })
 	if users == nil {
@@ -69,11 +69,11 @@ func (e ends) with(user string, now time.Time) ends {
 	return e
 }
 
-// EndSessions are the operator's calls about sessions:
+// EndSessions returns the operator route that revokes the sessions of a user or patient:
 //
-//	POST /admin/v1/sessions/end {"user"}   of one user, or patient
+//	POST /admin/v1/sessions/end {"user"}
 //
-// The user is in the body, since a patient is named by the NHS number.
+// The user is in the body to keep NHS numbers out of URLs.
 func EndSessions(c backend.Cluster) []service.OperatorCall {
 	return []service.OperatorCall{{Pattern: "POST /admin/v1/sessions/end", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 		var request struct {
@@ -95,11 +95,11 @@ func EndSessions(c backend.Cluster) []service.OperatorCall {
 	}}}
 }
 
-// maxUserBytes is as long as identity providers may name a user.
+// maxUserBytes is the maximum length of a user ID.
 const maxUserBytes = 200
 
-// endSessions ends all sessions of a user. When it returns nil no refresh token of theirs is good, and no access token
-// after endsAge.
+// endSessions revokes all of a user's sessions. Refresh tokens stop working immediately, and access tokens after
+// endsAge.
 func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 	if backend.HasOlder(c, cluster.VersionSessionEnds) {
 		return fhir.Refused(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
@@ -123,15 +123,15 @@ func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 	return err
 }
 
-// endsRead is what a node knows of ends, and since when.
+// endsRead is a cached copy of the revocations, with the time at which it was read.
 type endsRead struct {
 	ends  ends
 	read  time.Time
 	again atomic.Bool
 }
 
-// ended reports whether an access token is good no more because its user's sessions were ended. The node's own copy of
-// the control group says so, read once a second by one of the calls: while it cannot be read, what was known holds.
+// ended reports whether a token's session has been revoked. About once a second, one caller refreshes the cache from
+// the local replica of the control group. If that fails, the previous copy stays in use.
 func (s Store) ended(ctx context.Context, c access.Caller, now time.Time) bool {
 	if userOf(c) == "" {
 		return false

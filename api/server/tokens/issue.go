@@ -36,7 +36,7 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, 
 	caller := client.Grant(now)
 	var session access.Session
 	var stated *access.StatedRoles
-	if q.Grant == access.GrantExchange { // before the assertion is used up: what is wrong can be put right
+	if q.Grant == access.GrantExchange { // before consuming the assertion, so that the client can retry
 		if session, stated, err = e.identify(ctx, q.Subject, client, now); err != nil {
 			return answer{}, err
 		}
@@ -80,15 +80,13 @@ func (e *Endpoint) authenticate(ctx context.Context, assertion access.Assertion,
 	return client, c.Count(ctx, client.APIKey)
 }
 
-// seconds is a time as OAuth's answers here have it: a text.
+// seconds formats a duration as whole seconds. This endpoint sends durations as JSON strings.
 func seconds(d time.Duration) string { return strconv.Itoa(int(d / time.Second)) }
 
-// useAssertion makes sure that an assertion is used once, in the whole cluster: its id is a
-// record until a while after it has ended, when time refuses it. The call has a request id
-// of its own: where the outcome gets lost with a leader, the decision is taken again, and
-// must find that it was this call that used the assertion.
+// useAssertion consumes an assertion for the whole cluster, by storing its ID until just after it expires. The
+// transaction has its own request ID, so that a retry after a leader change is not mistaken for reuse.
 func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now time.Time) error {
-	sum := sha256.Sum256([]byte(a.APIKey + "\x00" + a.ID)) // ids are an issuer's own
+	sum := sha256.Sum256([]byte(a.APIKey + "\x00" + a.ID)) // a jti is unique only per issuer
 	key := record.Key{Subject: record.Subject("assertion/" + hex.EncodeToString(sum[:])), Table: record.UsedAssertions}
 	var request record.RequestID
 	if _, err := io.ReadFull(e.random, request[:]); err != nil {
@@ -116,7 +114,7 @@ func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now tim
 	return err
 }
 
-// Timers are the timers of tokens, sessions and used assertions by table: what has ended is forgotten.
+// Timers returns the timer rules that delete expired tokens, sessions and used assertions.
 func Timers() map[record.Table]cluster.TimerRule {
 	forget := func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
 		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil

@@ -15,16 +15,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// What an identity provider stated last about a healthcare worker's roles is a record in the control group, of the
-// issuer and the user. Every exchanged id_token writes it, and every answer of a provider that is asked; the sessions of
-// the user go by it at their next refresh (access.Caller.Refreshed). It is forgotten when every session from before its
-// last write is over. It begins at cluster.VersionStatedRoles: an older node would take a token without roles for a
-// gateway's.
+// The control group stores the latest known roles of each healthcare worker, by issuer and user. Every exchanged ID
+// token and every role look-up updates the record, and the user's sessions adopt it at their next refresh. It expires
+// with the last session that could need it.
+//
+// The record is written only from cluster.VersionStatedRoles on, because an older node would mistake a token without
+// roles for a gateway's caller.
 
-// statedRoles is such a record as a decision read it.
+// statedRoles is a roles record with the precondition for its version.
 type statedRoles struct {
 	read record.Read
-	// last is nil where nothing is known.
+	// last is nil if there is no record.
 	last *access.StatedRoles
 }
 
@@ -39,8 +40,7 @@ func readStatedRoles(v record.Reader, key record.Key) (statedRoles, error) {
 	return statedRoles{record.Read{Key: key, Version: version}, last}, err
 }
 
-// stateRoles has a mutation keep the newer of a statement and what was stated last, for as long as a session that begins
-// now may live.
+// stateRoles adds a write to m that keeps the newer of stated and the stored roles for one session lifetime.
 func (e *Endpoint) stateRoles(m *record.Mutation, s statedRoles, stated access.StatedRoles, now time.Time) error {
 	if backend.HasOlder(e.cluster, cluster.VersionStatedRoles) {
 		return nil
@@ -53,7 +53,7 @@ func (e *Endpoint) stateRoles(m *record.Mutation, s statedRoles, stated access.S
 	return err
 }
 
-// rolesStated keeps what an id_token states that begins no session.
+// rolesStated stores the roles of an ID token whose exchange failed.
 func (e *Endpoint) rolesStated(ctx context.Context, issuer, user string, stated access.StatedRoles, now time.Time) error {
 	key := rolesKey(issuer, user)
 	_, err := e.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
@@ -68,8 +68,8 @@ func (e *Endpoint) rolesStated(ctx context.Context, issuer, user string, stated 
 	return err
 }
 
-// refreshRoles gives a session the roles of now, and has a mutation depend on what they were taken from. It returns an
-// *access.TokenRefusal for a user who may not go on.
+// refreshRoles updates a session's roles and adds the roles record to m's preconditions. It returns an
+// *access.TokenRefusal if the session must end.
 func (e *Endpoint) refreshRoles(v record.Reader, m *record.Mutation, session *access.Session, asked *access.StatedRoles, now time.Time) error {
 	if session.Caller.Mode != access.HealthcareWorker {
 		return nil
@@ -92,10 +92,10 @@ func (e *Endpoint) refreshRoles(v record.Reader, m *record.Mutation, session *ac
 	return err
 }
 
-// rolesPause is how long an identity provider is not asked for roles after it has not answered.
+// rolesPause is the backoff after a failed role look-up.
 const rolesPause = 10 * time.Second
 
-// askRoles returns the roles that the identity provider lists now, or nil where it cannot be asked.
+// askRoles fetches a user's current roles from the identity provider. It returns nil if they are unavailable.
 func (e *Endpoint) askRoles(ctx context.Context, issuer access.Issuer, user string) *access.StatedRoles {
 	silent, _ := e.silent.Load(issuer.RolesURL)
 	if until, ok := silent.(time.Time); issuer.RolesURL == "" || ok && time.Now().Before(until) {
@@ -106,7 +106,7 @@ func (e *Endpoint) askRoles(ctx context.Context, issuer access.Issuer, user stri
 	listed := &access.StatedRoles{Issued: e.cluster.Now().Unix()}
 	info, err := e.keys.Fetch(ctx, issuer.RolesOf(user))
 	if published.IsGone(err) {
-		return listed // the provider knows the user no more
+		return listed // the user has been removed, and so has no roles
 	}
 	if err == nil {
 		var ok bool
@@ -118,8 +118,8 @@ func (e *Endpoint) askRoles(ctx context.Context, issuer access.Issuer, user stri
 	return nil
 }
 
-// currentRoles asks for the roles of a session's user before it is renewed. Only the holder of its newest refresh token
-// has the provider asked.
+// currentRoles fetches the roles of a session's user before a refresh. It contacts the provider only if the refresh
+// token is valid.
 func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey, tokenID string) (*access.StatedRoles, error) {
 	var session access.Session
 	var issuer access.Issuer

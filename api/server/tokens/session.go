@@ -16,8 +16,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// identify begins a session of the user whom an id_token is about, in the hands of an
-// application. The roles that it states are of a healthcare worker alone.
+// identify verifies an ID token and returns a new, unsaved session for its user. For a healthcare worker it also
+// returns the token's roles.
 func (e *Endpoint) identify(ctx context.Context, subject string, client access.Client, now time.Time) (access.Session, *access.StatedRoles, error) {
 	identity, err := access.ParseIdentity(subject, now)
 	if err != nil {
@@ -39,18 +39,18 @@ func (e *Endpoint) identify(ctx context.Context, subject string, client access.C
 	}
 	caller, err := identity.Caller(issuer, client)
 	user, stated := identity.StatedRoles(issuer, now)
-	if err != nil && stated != nil { // the user's other sessions go by it all the same
+	if err != nil && stated != nil { // the roles still apply to the user's other sessions
 		err = cmp.Or(e.rolesStated(ctx, issuer.Issuer, user, *stated, now), err)
 	}
 	return access.Session{Caller: caller, Issuer: issuer.Issuer, Expires: now.Add(access.SessionLife)}, stated, err
 }
 
-// sessionKey names the record of a session. A refresh token is the id of its session and a secret, with a dot between.
+// sessionKey returns the key of a session's record. A refresh token is the session ID, a dot and a secret.
 func sessionKey(id string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "session/" + access.TokenID(id)), Table: record.Sessions}
 }
 
-// beginSession gives out a user's first token, and what makes the next ones.
+// beginSession stores a session and returns its first access token and refresh token.
 func (e *Endpoint) beginSession(ctx context.Context, session access.Session, stated *access.StatedRoles, now time.Time) (answer, error) {
 	id, errID := access.NewToken(e.random)
 	secret, errSecret := access.NewToken(e.random)
@@ -61,11 +61,11 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 	session.TokenID = access.TokenID(secret)
 	key := sessionKey(id)
 	_, err := e.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, _, err := v.Get(key) // there when the outcome of a first try got lost
+		old, _, err := v.Get(key) // exists if an earlier attempt's outcome was lost
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		ends, _, err := readEnds(v) // which makeToken has the mutation depend on
+		ends, _, err := readEnds(v) // makeToken adds the precondition
 		if err != nil {
 			return record.Mutation{}, err
 		}
@@ -84,8 +84,8 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 	return sessionAnswer(session, token, id+"."+secret, now), err
 }
 
-// sessionMutation writes a session and a token of it: were they apart, a refresh token could be
-// used up for nothing.
+// sessionMutation writes a session and its access token atomically, so that a refresh token cannot be consumed without
+// producing a token.
 func sessionMutation(v record.Reader, key record.Key, old uint64, session access.Session, token string, now time.Time) (record.Mutation, error) {
 	body, err := json.Marshal(session)
 	if err != nil {
@@ -100,7 +100,7 @@ func sessionMutation(v record.Reader, key record.Key, old uint64, session access
 	return m, err
 }
 
-// sessionAnswer is what is answered with a token of a session.
+// sessionAnswer returns the token response for a session.
 func sessionAnswer(s access.Session, token, refresh string, now time.Time) answer {
 	return answer{
 		AccessToken: token, ExpiresIn: seconds(s.Token(now).Expires.Sub(now)), TokenType: "Bearer",
@@ -109,8 +109,8 @@ func sessionAnswer(s access.Session, token, refresh string, now time.Time) answe
 	}
 }
 
-// renewSession gives out the next token of a session. A refresh token that was given
-// before ends the session: two have it.
+// renewSession exchanges a refresh token for new tokens. Reuse of a refresh token indicates theft, and ends the
+// session.
 func (e *Endpoint) renewSession(ctx context.Context, refresh string, client access.Client, now time.Time, c Call) (answer, error) {
 	id, secret, ok := strings.Cut(refresh, ".")
 	if !ok {
@@ -134,7 +134,7 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh string, client acce
 		if err == nil && !found {
 			err = access.InvalidRefresh()
 		}
-		if session = held; err != nil || session.TokenID == nextID { // the outcome of a first try got lost
+		if session = held; err != nil || session.TokenID == nextID { // an earlier attempt succeeded, but its outcome was lost
 			return record.Mutation{}, err
 		}
 		issuer, vouched, err := v.Get(registry.IssuerKey(session.Issuer))
@@ -161,7 +161,7 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh string, client acce
 			ended = errors.As(err, &refusal)
 		}
 		if ended {
-			refused = err // known once it has ended
+			refused = err // returned after the deletion commits
 			return record.Mutation{Subject: key.Subject, Reads: append(roles.Reads, record.Read{Key: key, Version: version}), Writes: append(roles.Writes, record.Write{Key: key})}, nil
 		}
 		if err != nil {

@@ -12,11 +12,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// Store keeps access tokens in the control group, so that every node knows a
-// token as soon as it was given out. Make one with its Cluster set.
+// Store keeps access tokens in the control group, so every node accepts a token as soon as it is issued. Cluster must
+// be set.
 type Store struct {
 	Cluster backend.Cluster
-	// Cache holds the tokens that were looked up; nil for none.
+	// If set, Cache speeds up repeated look-ups.
 	Cache *Cache
 }
 
@@ -35,7 +35,7 @@ func (s Store) PutToken(ctx context.Context, id string, caller access.Caller) er
 	return err
 }
 
-// makeToken has a mutation make a token, which is forgotten when it ends.
+// makeToken adds a write to m that stores a token until it expires.
 func makeToken(v record.Reader, m *record.Mutation, id string, caller access.Caller) error {
 	if userOf(caller) != "" {
 		ends, read, err := readEnds(v)
@@ -53,13 +53,13 @@ func makeToken(v record.Reader, m *record.Mutation, id string, caller access.Cal
 		due = []record.Posting{record.Due(caller.Expires)}
 	}
 	key := tokenKey(id)
-	old, _, err := v.Get(key) // there when the outcome of a first try got lost
+	old, _, err := v.Get(key) // exists if an earlier attempt's outcome was lost
 	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
 	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: body, Postings: due})
 	return err
 }
 
-// Token implements access.Tokens. One that has ended is none, nor is one of a user whose sessions were ended.
+// Token implements access.Tokens. It reports expired and revoked tokens as not found.
 func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error) {
 	caller, found := s.Cache.get(id)
 	if !found {
@@ -82,15 +82,13 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 // maxCached bounds a Cache: about 10 MB.
 const maxCached = 20_000
 
-// Cache holds tokens that were looked up. A token never changes, so what is here needs no
-// second look, and whose sessions were ended stands beside it; that there is no such token is
-// not kept, or a new one might be refused. It is safe for concurrent use; the zero value is
-// empty, and so is nil, always.
+// Cache caches tokens, which are immutable, and the list of revocations. Misses are not cached, because that could
+// reject a new token. It is safe for concurrent use. The zero value is ready to use, and a nil *Cache caches nothing.
 type Cache struct {
 	ends atomic.Pointer[endsRead]
 
 	mu sync.RWMutex
-	// Two halves: when the younger is full the older is dropped, so that what is used stays.
+	// Two generations approximate LRU: when younger is full, it replaces older.
 	younger, older map[string]access.Caller
 }
 

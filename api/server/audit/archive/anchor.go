@@ -12,11 +12,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// Anchor is what the cluster knows of a node's audit log.
+// Anchor is the latest position of a node's audit log that the control group has recorded.
 type Anchor struct {
 	Log string `json:"log"`
-	// Key is the public key that the node signs with, Link what the line of Number is
-	// chained by; both hexadecimal.
+	// Key is the node's public key, and Link the chain hash of frame Number. Both are hexadecimal.
 	Key    string `json:"key"`
 	Number uint64 `json:"number"`
 	Link   string `json:"link"`
@@ -26,7 +25,7 @@ func anchorKey(log string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "audit/" + log), Table: record.AuditLogs}
 }
 
-// ReadAnchor returns what the cluster knows of a log, false when it knows nothing.
+// ReadAnchor returns the anchor of the named log, or false if it has none.
 func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, found bool, err error) {
 	key := anchorKey(log)
 	err = backend.Look(ctx, c, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
@@ -36,10 +35,10 @@ func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, f
 	return a, found, err
 }
 
-// errShortSecret: the record of the audit secret is not one.
+// errShortSecret means that the stored audit secret has the wrong length.
 var errShortSecret = errors.New("archive: the audit secret is damaged")
 
-// Secret returns what the cluster's audit logs are sealed with. The first node that asks makes it.
+// Secret returns the secret that encrypts the cluster's audit logs, and creates it on first use.
 func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (secret []byte, err error) {
 	fresh := make([]byte, audit.SecretBytes)
 	if _, err := io.ReadFull(random, fresh); err != nil {

@@ -1,3 +1,3 @@
-// Package archive keeps the accesses that the logs of all nodes have in the shards of the people concerned, and finds them there.
-// A log is package audit's, and so is what a block and the index of people are; this package brings them to the cluster and back.
+// Package archive ships each node's audit entries to the patients' shards, indexes them, and serves queries over them.
+// Package audit defines the log, block and index formats.
 package archive

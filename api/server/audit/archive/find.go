@@ -16,40 +16,39 @@ import (
 	"vertebra/storage/record"
 )
 
-// Archive finds the accesses that a cluster keeps. A question is asked of the search for blocks, some at a time, and each block
-// that may hold an answer is read. Auditors are told all, the oldest first, by each; people the newest first, by Newest, and what
-// of them is said by audit.PersonView. It is safe for concurrent use.
+// Archive queries the audit entries stored in a cluster. It finds candidate blocks in batches and filters their
+// entries. Auditors get all entries, oldest first. Patients get the newest first, filtered by [audit.PersonView]. It is
+// safe for concurrent use.
 type Archive struct{ Cluster backend.Cluster }
 
 var _ audit.Archive = (*Archive)(nil)
 
 const (
-	// mostBlocks is how many blocks one search may find; more are asked for by halves of the time.
+	// mostBlocks limits the results of one search. A time range with more blocks is split.
 	mostBlocks = 4000
-	// shortestSpan is the shortest time that is halved no more.
+	// shortestSpan is the length at which a time range is no longer split.
 	shortestSpan = 2 * time.Second
-	// patience bounds one search, and reading the blocks of one view.
+	// patience is the timeout for one search, or for reading one batch of blocks.
 	patience = 30 * time.Second
-	// blocksAView is how many blocks are read on one view.
+	// blocksAView is the number of blocks read from one view.
 	blocksAView = 16
 )
 
-// errEnough ends a walk through accesses: its caller has what it wants.
+// errEnough stops an iteration early.
 var errEnough = errors.New("archive: enough accesses")
 
-// errTooBroad: so many accesses in a moment that they cannot be listed.
+// errTooBroad returns the error for a time range that has too many blocks but cannot be split.
 func errTooBroad() error {
 	return fhir.Refused(503, "too-costly", "There is too much to look through in a moment: ask for a shorter time")
 }
 
-// Numbers implements audit.Archive: accesses are written down under the number that was looked at, so they are under all that the
-// person has or had.
+// Numbers implements audit.Archive. An entry names the number that was accessed, so this includes superseded numbers.
 func (a *Archive) Numbers(ctx context.Context, person record.Subject) ([]record.Subject, error) {
 	if person == "" {
 		return []record.Subject{""}, nil
 	}
 	numbers, err := backend.People(a.Cluster, cluster.Freshness{}).Numbers(ctx, fhir.Number(person))
-	if err != nil && !errors.Is(err, people.ErrCircle) { // the records were looked at, whichever person they are of
+	if err != nil && !errors.Is(err, people.ErrCircle) { // accesses to numbers in a merge cycle still count
 		return nil, err
 	}
 	people := make([]record.Subject, len(numbers))
@@ -59,12 +58,12 @@ func (a *Archive) Numbers(ctx context.Context, person record.Subject) ([]record.
 	return people, nil
 }
 
-// each yields the accesses that a question asks for, under one number after the other.
+// each yields the entries that match q, for each number in turn.
 func (a *Archive) each(ctx context.Context, q audit.Question, numbers []record.Subject, yield func(*audit.Record) error) error {
 	for _, n := range numbers {
 		q.Person = n
 		err := a.eachBlock(ctx, &q, func(blocks []audit.FoundBlock) error { return a.eachAnswer(ctx, &q, blocks, yield) })
-		if errors.Is(err, cluster.ErrTooBroad) { // as an answer that would be one of a search for people
+		if errors.Is(err, cluster.ErrTooBroad) { // the default error text is meant for patient searches
 			return errTooBroad()
 		}
 		if err != nil {
@@ -74,8 +73,8 @@ func (a *Archive) each(ctx context.Context, q audit.Question, numbers []record.S
 	return nil
 }
 
-// eachBlock finds the blocks that may hold answers: of a person by the index of their shard, and by the search what the index
-// has not.
+// eachBlock yields the blocks that may match q. For a patient it reads the shard's index, and searches only for
+// unindexed blocks.
 func (a *Archive) eachBlock(ctx context.Context, q *audit.Question, yield func([]audit.FoundBlock) error) error {
 	from, to := q.Blocks()
 	if q.Person == "" {
@@ -95,7 +94,7 @@ func (a *Archive) eachBlock(ctx context.Context, q *audit.Question, yield func([
 	if err := yield(indexed.blocks); err != nil {
 		return err
 	}
-	// What is later, by whatever time: a block that came late is found by one behind its accesses.
+	// Search up to the present regardless of q.To, because a late block has postings after the time of its entries.
 	if behind := indexed.through.Add(time.Second); from.Before(behind) {
 		from = behind
 	}
@@ -104,7 +103,7 @@ func (a *Archive) eachBlock(ctx context.Context, q *audit.Question, yield func([
 	})
 }
 
-// eachBlocks finds the blocks that end in a time, some at a time. A time with too many is divided.
+// eachBlocks yields the blocks that end in [from, to] in batches, splitting a range that has too many.
 func (a *Archive) eachBlocks(ctx context.Context, q *audit.Question, from, to time.Time, yield func([]audit.FoundBlock) error) error {
 	blocks, err := a.blocksWithin(ctx, q, from, to)
 	if err == nil {
@@ -120,8 +119,8 @@ func (a *Archive) eachBlocks(ctx context.Context, q *audit.Question, from, to ti
 	return a.eachBlocks(ctx, q, middle.Add(time.Second), to, yield)
 }
 
-// blocksWithin finds the blocks that end in a time, both ends included, in the order of their times; cluster.ErrTooBroad where
-// one search cannot look through them.
+// blocksWithin returns the blocks that end in [from, to] in time order, or cluster.ErrTooBroad if there are too many
+// for one search.
 func (a *Archive) blocksWithin(ctx context.Context, q *audit.Question, from, to time.Time) ([]audit.FoundBlock, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -139,8 +138,8 @@ func (a *Archive) blocksWithin(ctx context.Context, q *audit.Question, from, to 
 	return foundBlocks(found)
 }
 
-// divide returns where a time is divided: a long one that reaches into the present not in its middle, since a
-// question without dates begins long before there was a log, but where the last days begin, then twice as many.
+// divide returns the point at which to split a time range. A query without dates starts long before the log does, so a
+// long range is split near the present: one day ago, and then exponentially further back.
 func (a *Archive) divide(from, to time.Time) time.Time {
 	middle := from.Add(to.Sub(from) / 2)
 	if now := a.Cluster.Now(); to.After(now) {
@@ -153,7 +152,7 @@ func (a *Archive) divide(from, to time.Time) time.Time {
 	return middle.Truncate(time.Second)
 }
 
-// foundBlocks are the blocks that were found, in the order of their times.
+// foundBlocks decodes search results and sorts them by time.
 func foundBlocks(found backend.Found) ([]audit.FoundBlock, error) {
 	names := make([]string, 0, len(found.Matches))
 	for _, match := range found.Matches {
@@ -171,7 +170,7 @@ func foundBlocks(found backend.Found) ([]audit.FoundBlock, error) {
 	return blocks, nil
 }
 
-// eachAnswer reads what is asked for of some blocks: those side by side that one shard has on one view.
+// eachAnswer yields the matching entries of blocks. Consecutive blocks of one shard share a view.
 func (a *Archive) eachAnswer(ctx context.Context, q *audit.Question, blocks []audit.FoundBlock, yield func(*audit.Record) error) error {
 	for len(blocks) > 0 {
 		n := 1
@@ -205,7 +204,7 @@ func (a *Archive) answersIn(ctx context.Context, q *audit.Question, blocks []aud
 		if err != nil {
 			return nil, err
 		}
-		if !found { // forgotten meanwhile, since its time had come
+		if !found { // expired since the search
 			continue
 		}
 		block, err := audit.DecodeBlock(rec.Body)

@@ -16,21 +16,20 @@ import (
 	"vertebra/storage/record"
 )
 
-// The index of who is in which blocks of the audit log (audit.PeopleIndex) is made by timers: its record in each shard is
-// due when the next step is.
+// Timers drive the indexing: each shard's audit.PeopleIndex record is due when its next step is.
 
 const (
-	// indexEvery is how often the index of a shard takes new blocks up.
+	// indexEvery is how often a shard's new blocks are indexed.
 	indexEvery = 10 * time.Minute
-	// indexTold is how long other nodes may take to know that all heed an index.
+	// indexTold delays the first step, so that all nodes learn that the cluster supports the index.
 	indexTold = 10 * time.Second
 )
 
-// errIndexChanged: another node makes the index now.
+// errIndexChanged means that another writer updated the index record during a step.
 var errIndexChanged = errors.New("archive: the audit log's index was changed meanwhile")
 
-// homeOf is the subject under which a shard's blocks are kept: the first of a row of names that falls into it. The shard is one
-// that the cluster was formed with: splits leave the blocks and the index of its people together, in one of its parts.
+// homeOf returns the subject that holds a shard's blocks: the first name audit/N that maps to it. shard is one of the
+// cluster's original shards, so after a split its blocks and their index stay together in one part.
 func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
 	for n := 0; ; n++ {
 		if name := record.Subject("audit/" + strconv.Itoa(n)); backend.FirstShard(c, name) == shard {
@@ -39,13 +38,13 @@ func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
 	}
 }
 
-// Indexer makes the indexes of a node's shards: one step at a time, since each takes a core and some memory, and at rest in
-// between.
+// Indexer builds the audit indexes of a node's shards. It runs one step at a time, with pauses, to limit CPU and memory
+// use.
 type Indexer struct {
 	Cluster backend.Cluster
 	Log     *slog.Logger
 
-	mu sync.Mutex // held while a step is made
+	mu sync.Mutex // held during a step
 }
 
 // Due is the cluster.TimerTask of record.AuditIndexes.
@@ -71,17 +70,17 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 	}, nil
 }
 
-// IndexedStep is a step of a shard's index that is made but for the record that says so.
+// IndexedStep is an indexing step whose runs are stored, but whose index record is not yet updated.
 type IndexedStep struct {
 	home  record.Subject
 	was   uint64 // the record's version
 	index audit.PeopleIndex
-	// More: there is more to do at once. Rest is how long to wait with the next step.
+	// More reports whether further work is ready. Rest is the delay before the next step.
 	More bool
 	Rest time.Duration
 }
 
-// IndexStep makes one step of a shard's index.
+// IndexStep runs one step of a shard's index. Commit it with Finish.
 func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, sizes audit.StepSizes, log *slog.Logger) (*IndexedStep, error) {
 	view, err := over.View(ctx, home, cluster.Freshness{})
 	if err != nil {
@@ -123,8 +122,7 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	return s, err
 }
 
-// write writes while the record is as the step found it: who led the shard before, and does not know that it does no more,
-// changes nothing.
+// write returns a mutation that applies only if the index record is unchanged. This fences off a deposed leader.
 func (s *IndexedStep) write(v record.Reader, writes []record.Write) (record.Mutation, error) {
 	now, _, err := v.Get(audit.IndexKey(s.home))
 	if err == nil && now.Version != s.was {
@@ -133,7 +131,7 @@ func (s *IndexedStep) write(v record.Reader, writes []record.Write) (record.Muta
 	return record.Mutation{Subject: s.home, Reads: []record.Read{{Key: audit.IndexKey(s.home), Version: s.was}}, Writes: writes}, err
 }
 
-// Finish has the index know of the step.
+// Finish returns the mutation that commits the step and schedules the next.
 func (s *IndexedStep) Finish(v record.Reader, now time.Time) (record.Mutation, error) {
 	write, err := s.index.Write(s.home, s.was+1, now.Add(s.Rest))
 	if err != nil {
@@ -142,8 +140,8 @@ func (s *IndexedStep) Finish(v record.Reader, now time.Time) (record.Mutation, e
 	return s.write(v, []record.Write{write})
 }
 
-// heedIndex makes the mutation that writes a block one that the shard's index does not miss. Where there is none it begins
-// one, once all nodes heed it.
+// heedIndex adjusts a block's mutation so that the shard's index cannot miss the block. It creates the index if there
+// is none and all nodes support it.
 func (s *Shipper) heedIndex(v record.Reader, m *record.Mutation) error {
 	key := audit.IndexKey(m.Subject)
 	indexed, found, err := v.Get(key)
@@ -165,18 +163,19 @@ func (s *Shipper) heedIndex(v record.Reader, m *record.Mutation) error {
 	return err
 }
 
-// indexed is what the index of a person's shard says of a question.
+// indexed is the result of an index look-up.
 type indexed struct {
-	// blocks are those in which there may be answers, oldest first.
+	// blocks lists the candidate blocks, oldest first.
 	blocks []audit.FoundBlock
-	// through is the time through which the index has all; zero where it cannot tell.
+	// through is the time up to which blocks is complete, or zero if the index cannot be used.
 	through time.Time
-	// late, unless it is zero, is the second at which blocks are found that came after others of their time were taken up;
-	// where it is zero they are found at any time behind through.
+	// If set, late is the one second at which all late blocks have postings. Otherwise they may be at any time after
+	// through.
 	late time.Time
 }
 
-// indexedBlocks asks the index. Of blocks with only the person's own accesses it leaves out all but the newest own.
+// indexedBlocks looks q up in the index. The parameter own limits the blocks that have only the patient's own accesses,
+// keeping the newest.
 func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Question, own int) (of indexed, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

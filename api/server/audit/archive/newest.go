@@ -11,27 +11,26 @@ import (
 	"vertebra/storage/record"
 )
 
-// A person's question is answered in a moment however many blocks there are: the newest are looked through first, and what
-// there is no time for is left to the next question, which the answer names. That is so only while the index of the
-// person's shard is being made (audit.PeopleIndex).
+// A patient's query has a time budget. It scans the newest blocks first, and links to the remainder if time runs out.
+// That normally happens only while the shard's index is being built.
 
 const (
-	// personTime is how long a question looks through blocks, about.
+	// personTime is the approximate time budget of a query.
 	personTime = 300 * time.Millisecond
-	// firstSpan is how much time a search is for where all is too much. The next one is for four times as much after one that
-	// took less than quickSearch, and after some that were not too much either.
+	// firstSpan is the longest range to try after a search was too broad. The range quadruples after a search faster
+	// than quickSearch, or after four successes.
 	firstSpan, quickSearch = 24 * time.Hour, 10 * time.Millisecond
-	// longestSpan is more than is kept.
+	// longestSpan exceeds any retention period.
 	longestSpan = 50 * 365 * 24 * time.Hour
 )
 
-// newestWalk goes through the blocks in which a person may be, from the newest on.
+// newestWalk scans a patient's candidate blocks, newest first.
 type newestWalk struct {
 	archive  *Archive
 	question audit.Question
-	now      time.Time // the cluster's
+	now      time.Time // cluster time
 	until    time.Time
-	stepped  bool // a search or some blocks that are all older than what was asked for are done
+	stepped  bool // the walk has progressed past the query's upper bound
 	yield    func(*audit.Record) error
 }
 
@@ -56,7 +55,7 @@ func (a *Archive) Newest(ctx context.Context, q audit.Question, numbers []record
 		case err != nil:
 			return since, err
 		}
-		if !left.IsZero() { // of the other numbers no more than that is told either
+		if !left.IsZero() { // limit the other numbers to the same range
 			since, q.From = left, left
 		}
 	}
@@ -65,7 +64,7 @@ func (a *Archive) Newest(ctx context.Context, q audit.Question, numbers []record
 
 func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	from, to := w.question.Blocks()
-	latest := w.now.Add(time.Hour) // clocks of nodes differ
+	latest := w.now.Add(time.Hour) // allow for clock skew
 	to = earlier(to, latest)
 	indexed, err := w.archive.indexedBlocks(ctx, &w.question, audit.MostShown)
 	if err != nil {
@@ -76,7 +75,7 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 			from = behind
 		}
 		switch {
-		case indexed.late.IsZero(): // a block that came late is found by any time behind its accesses
+		case indexed.late.IsZero(): // a late block may have postings at any later time
 			to = latest
 		case to.Before(indexed.late):
 			if since, err = w.search(ctx, indexed.late, indexed.late, nil); err != nil || !since.IsZero() {
@@ -94,7 +93,7 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	return w.read(ctx, indexed.blocks)
 }
 
-// search reads the blocks that end in a time but for those that are known.
+// search reads the blocks that end in [from, to], except those in known.
 func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[record.Key]bool) (since time.Time, err error) {
 	to = to.Truncate(time.Second)
 	for span, fits := longestSpan, 0; !to.Before(from); {
@@ -127,7 +126,7 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[r
 	return time.Time{}, nil
 }
 
-// read yields what is asked for of some blocks, which it is given oldest first.
+// read yields the matching entries of blocks, which must be oldest first. It reverses the slice.
 func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since time.Time, err error) {
 	slices.Reverse(blocks)
 	for some := range slices.Chunk(blocks, blocksAView) {
@@ -142,11 +141,10 @@ func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since
 	return time.Time{}, nil
 }
 
-// newest is when the newest access was that may be asked for.
+// newest returns the latest time that a matching entry can have.
 func (w *newestWalk) newest() time.Time { return earlier(w.question.To, w.now) }
 
-// mayEnd reports whether the time is over, and what is left is less than what was asked for by more than a moment: the next
-// question is for that, and so each is a step.
+// mayEnd reports whether the budget is spent and the walk has made progress, which guarantees that paging terminates.
 func (w *newestWalk) mayEnd(since time.Time) bool {
 	return w.stepped && since.Before(w.newest()) && time.Now().After(w.until)
 }

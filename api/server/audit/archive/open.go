@@ -12,8 +12,8 @@ import (
 	"vertebra/cluster"
 )
 
-// OpenLog opens a node's audit log with the cluster's secret, behind what the cluster knows of it. It waits while the control
-// group has no leader, since other nodes may be starting too, and while the disk is full.
+// OpenLog opens a node's audit log with the cluster's secret and anchor. It retries while the disk is full, and while
+// the control group has no leader, because other nodes may still be starting.
 func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Log, error) {
 	for warned := false; ; {
 		var known Anchor
@@ -34,7 +34,7 @@ func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Lo
 		}
 		pause := 200 * time.Millisecond
 		if full {
-			pause = 2 * time.Second // a try may leave an empty segment behind
+			pause = 2 * time.Second // each attempt may leave an empty segment
 			if !warned && o.Logger != nil {
 				o.Logger.Warn("the audit log waits for room on the disk")
 			}

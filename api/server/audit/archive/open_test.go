@@ -29,7 +29,7 @@ func (d failingDisk) Create(path string) (audit.File, error) {
 	return d.Files.Create(path)
 }
 
-// A node that starts on a full disk waits for room, for as long as its caller does. Other errors of the disk end it.
+// Opening waits for disk space until the context ends. Other disk errors are returned immediately.
 func TestOpeningWaitsForRoom(t *testing.T) {
 	for _, c := range []struct {
 		fault error

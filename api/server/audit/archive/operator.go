@@ -17,21 +17,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// ContentType is that of an answer with AuditEvents, one a line.
+// ContentType is the media type of an audit export.
 const ContentType = "application/fhir+ndjson"
 
-// Operate are the operator's calls about accesses, which log signs; nil on a node that has none. Beside the admin port the first
-// asks for a token with access.AuditScope, and it is written down like any other access.
+// Operate returns the operator routes for the audit log. log signs exports, and is nil if the node has no audit log. An
+// export also requires a token with access.AuditScope, and is itself audited.
 //
-//	POST /admin/v1/accesses {"nhsNumber"|"user", "from", "to"}   FHIR AuditEvents, one a line, chained and signed
-//	POST /admin/v1/accesses/log {"log": "node@incarnation"}      what the cluster knows of a node's log
+//	POST /admin/v1/accesses {"nhsNumber"|"user", "from", "to"}   export signed AuditEvents, one per line
+//	POST /admin/v1/accesses/log {"log": "node@incarnation"}      get a log's anchor
 func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
 	return []service.OperatorCall{
 		{Pattern: "POST /admin/v1/accesses", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var asked request
 			unread := service.DecodeOperation(body, &asked)
 			question, wrong := asked.question(a.Cluster.Now())
-			service.LineOf(ctx).About(question.Person) // also where the question is refused
+			service.LineOf(ctx).About(question.Person) // audit rejected queries too
 			caller, err := service.LineOf(ctx).Identify(ctx)
 			if err != nil {
 				return nil, err
@@ -43,7 +43,7 @@ func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
 				return nil, unread
 			}
 			return service.Stream{ContentType: ContentType, Write: func(ctx context.Context, out io.Writer) error {
-				// A stream: the names of one search's blocks are in memory at a time, and the entries of a few.
+				// Streaming keeps only one search's keys and a few blocks in memory.
 				if log == nil {
 					return errNoLog
 				}
@@ -75,7 +75,7 @@ func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
 	}
 }
 
-// request is an auditor's question: one about a person, a user, or neither for all.
+// request is an auditor's query, optionally limited to a patient or a user.
 type request struct {
 	Number string    `json:"nhsNumber,omitempty"`
 	User   string    `json:"user,omitempty"`
@@ -83,7 +83,7 @@ type request struct {
 	To     time.Time `json:"to,omitzero"`
 }
 
-// question checks a request. Without a time it asks for all that is kept.
+// question validates r and converts it to a query. The default range covers all retained entries.
 func (r request) question(now time.Time) (q audit.Question, err error) {
 	q = audit.Question{User: r.User, From: r.From, To: r.To}
 	if r.Number != "" {
@@ -97,7 +97,7 @@ func (r request) question(now time.Time) (q audit.Question, err error) {
 		return q, &service.BadOperationError{Reason: "both nhsNumber and user"}
 	}
 	if q.To.IsZero() {
-		q.To = now.Add(time.Hour) // clocks of nodes differ
+		q.To = now.Add(time.Hour) // allow for clock skew
 	}
 	if q.From.IsZero() {
 		q.From = now.AddDate(-100, 0, 0)
@@ -108,10 +108,10 @@ func (r request) question(now time.Time) (q audit.Question, err error) {
 	return q, nil
 }
 
-// errNoLog: there is nothing to sign an export with. Only tests have such edges.
+// errNoLog means that the node has no audit log, and so no key with which to sign an export.
 var errNoLog = errors.New("archive: there is no audit log")
 
-// Timers are the timers of the archive by table: blocks whose time is over are forgotten.
+// Timers returns the timer rule that deletes expired blocks.
 func Timers() map[record.Table]cluster.TimerRule {
 	return map[record.Table]cluster.TimerRule{record.AuditBlocks: func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
 		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil

@@ -17,59 +17,56 @@ import (
 )
 
 const (
-	// shipEvery is how long accesses stay with the node alone that answered them, when
-	// nothing is in the way and they go to few shards.
+	// shipEvery is the minimum interval between shipping rounds.
 	shipEvery = time.Second
-	// shipPace is the rest that each block of a round earns. A block is an entry of its shard's log: without
-	// the rest, reads of people all over a cluster of many shards would cost an entry each.
+	// shipPace is the delay that each shipped block adds before the next round. Every block is a raft entry, so without
+	// pacing, reads spread over many shards would cost one entry each.
 	shipPace = time.Second / 16
-	// shipLines bounds the accesses of one round, about.
+	// shipLines is the approximate limit on entries per round.
 	shipLines = 20_000
-	// shipParts is more than the parts of a shard's blocks in one round.
+	// shipParts exceeds the number of blocks that a round can write to one shard.
 	shipParts = 1 << 12
-	// shipAtOnce bounds the shards that are written to at a time.
+	// shipAtOnce limits concurrent block writes.
 	shipAtOnce = 4
-	// shipPatience bounds one write.
+	// shipPatience is the timeout for one write.
 	shipPatience = 5 * time.Second
-	// anchorEvery is how often the cluster is told how far the log has come.
+	// anchorEvery is the interval between updates of the log's anchor.
 	anchorEvery = 10 * time.Second
 )
 
-// Shipper writes what a node's audit log has to the shards of the people concerned.
-// Run does it, in one goroutine.
+// Shipper copies a node's audit entries to the patients' shards. Only Retain may be called concurrently with Run.
 type Shipper struct {
 	Cluster backend.Cluster
 	Log     *audit.Log
-	// Keep is how long blocks are kept in the shards, KeepLocal how long segments stay on
-	// the node once they are in the shards.
+	// Keep is the retention of blocks in the shards, and KeepLocal that of shipped segments on the node.
 	Keep, KeepLocal time.Duration
 	Logger          *slog.Logger
-	// Indexed reports whether all nodes heed audit.PeopleIndex, so that it may begin; nil is no.
+	// Indexed reports whether all nodes support audit.PeopleIndex. If it is nil, no index is created.
 	Indexed func() bool
 
 	homes   map[cluster.ShardID]record.Subject
-	read    uint64 // through which the log was read
+	read    uint64 // last sequence number read
 	pending *shipment
-	// rested is when the next round is due; blocksShipped counts those written since the last rest.
+	// rested is when the next round is due. blocksShipped counts the blocks since the last pause.
 	rested        time.Time
 	blocksShipped int
-	// anchored is when the cluster was last told of the log, anchoredAt its end then.
+	// anchored is the time of the last anchor update, and anchoredAt the end of the log at that time.
 	anchored   time.Time
 	anchoredAt uint64
 	failing    bool
-	// retained is what Retain was last told, until Run has taken it over.
+	// retained passes new values from Retain to Run.
 	retained atomic.Pointer[[2]time.Duration]
 }
 
-// Retain changes Keep, for the blocks that are written from now on, and KeepLocal, while Run runs.
+// Retain updates Keep and KeepLocal while Run is running. Keep affects only new blocks.
 func (s *Shipper) Retain(keep, keepLocal time.Duration) {
 	s.retained.Store(&[2]time.Duration{keep, keepLocal})
 }
 
-// shipment is what one round writes: the blocks that are left to be written.
+// shipment holds the unwritten blocks of one round.
 type shipment struct {
 	through uint64
-	// more: there was more than it could take, or it is one of an earlier life.
+	// more is set if entries may remain, because the round was full or was resumed after a restart.
 	more   bool
 	blocks []homed
 }
@@ -80,7 +77,7 @@ type homed struct {
 	home  record.Subject
 }
 
-// Run ships until the context ends, and then what has waited for long.
+// Run ships entries until ctx is done, and then tries to ship any that pacing has delayed.
 func (s *Shipper) Run(ctx context.Context) {
 	tick := time.NewTicker(shipEvery)
 	defer tick.Stop()
@@ -108,15 +105,14 @@ func (s *Shipper) Run(ctx context.Context) {
 	}
 }
 
-// isDue reports whether the rest after the last round is over, or so much has come that the next one would
-// not find it all in memory.
+// isDue reports whether the pause has ended, or the backlog is about to outgrow the log's cache.
 func (s *Shipper) isDue(now time.Time) bool {
 	shipped, _ := s.Log.Unshipped()
 	number, _ := s.Log.End()
 	return !now.Before(s.rested) || number-min(number, shipped) >= shipLines
 }
 
-// ship makes rounds until nothing is left, and lays down when the next one is due.
+// ship runs rounds until the backlog is empty, and schedules the next.
 func (s *Shipper) ship(ctx context.Context) error {
 	began := time.Now()
 	s.blocksShipped = 0
@@ -130,18 +126,17 @@ func (s *Shipper) ship(ctx context.Context) error {
 	return nil
 }
 
-// shipLast ships what a node that ends has kept back for the sake of the pace. What it has no time for is
-// shipped when the node is started again, as is what came in the last second.
+// shipLast makes a brief attempt at shutdown to ship entries delayed by pacing. Any others are shipped after the
+// restart.
 func (s *Shipper) shipLast(ctx context.Context) {
 	if time.Until(s.rested) > shipEvery {
 		ctx, cancel := context.WithTimeout(ctx, shipEvery)
 		defer cancel()
-		_ = s.ship(ctx) // it stays in the log
+		_ = s.ship(ctx) // the entries remain in the log
 	}
 }
 
-// Round ships what there is, at most so much, and reports whether to go on at once. What
-// it could not write is written in the next round, as the same blocks.
+// Round ships one batch and reports whether more may be waiting. After an error, the next call retries the same blocks.
 func (s *Shipper) Round(ctx context.Context) (more bool, err error) {
 	if s.pending == nil {
 		if s.pending, err = s.next(); err != nil || s.pending == nil {
@@ -177,7 +172,7 @@ func (s *Shipper) Round(ctx context.Context) (more bool, err error) {
 	return more, s.settle(ctx)
 }
 
-// settle tells the cluster once in a while how far the log has come, and removes what it need not keep.
+// settle periodically updates the anchor and trims expired segments.
 func (s *Shipper) settle(ctx context.Context) error {
 	now := time.Now()
 	if number, _ := s.Log.End(); now.Sub(s.anchored) < anchorEvery || number == s.anchoredAt {
@@ -191,8 +186,8 @@ func (s *Shipper) settle(ctx context.Context) error {
 	return s.Log.Trim(now.Add(-s.KeepLocal))
 }
 
-// next makes the next shipment; nil when there is nothing to ship. What was under way when
-// the node ended is made again as it was.
+// next builds the next shipment, or returns nil if there are no entries. It rebuilds an interrupted round with the same
+// range.
 func (s *Shipper) next() (*shipment, error) {
 	shipped, under := s.Log.Unshipped()
 	s.read = max(s.read, shipped)
@@ -200,7 +195,7 @@ func (s *Shipper) next() (*shipment, error) {
 	for s.read < under || under == 0 && len(lines) < shipLines {
 		some, through, err := s.Log.Read(s.read)
 		if err != nil {
-			s.read = shipped // what was read of this shipment is read again
+			s.read = shipped // reread the whole shipment next time
 			return nil, err
 		}
 		if through == s.read {
@@ -210,7 +205,7 @@ func (s *Shipper) next() (*shipment, error) {
 			some = some[:len(some)-1]
 		}
 		if lines == nil {
-			lines = some // all there is, mostly
+			lines = some // avoid a copy in the common case
 		} else {
 			lines = append(lines, some...)
 		}
@@ -235,8 +230,8 @@ func (s *Shipper) next() (*shipment, error) {
 	return &shipment{through, more, blocks}, nil
 }
 
-// blocks divides accesses by the shards of the people concerned. What concerns nobody is
-// kept where the log's own name leads.
+// blocks partitions entries by their patients' shards. Entries without a patient go to a shard chosen by the log's
+// name.
 func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed, err error) {
 	by := map[cluster.ShardID][]audit.Line{}
 	nobody := backend.FirstShard(s.Cluster, record.Subject("audit/"+s.Log.Name()))
@@ -250,7 +245,7 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 			shard := backend.FirstShard(s.Cluster, people[0])
 			by[shard] = append(by[shard], line)
 		default:
-			// Each shard gets the access with those of its people that the shard holds.
+			// Each shard gets a copy of the entry with only its own patients.
 			parts := map[cluster.ShardID][]record.Subject{}
 			for _, subject := range people {
 				shard := backend.FirstShard(s.Cluster, subject)
@@ -280,9 +275,8 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 	return all, nil
 }
 
-// writeBlock writes a block unless it is there: it may have been written by a round whose
-// end this node does not know. What is there under its name may also be of before the log lost
-// its end, or all of it, since numbers are given again then: the block gets another name.
+// writeBlock stores a block unless an earlier attempt already did. The key may instead hold a different block, because
+// a truncated or lost log reuses sequence numbers. It then tries another Part.
 func (s *Shipper) writeBlock(ctx context.Context, b homed) error {
 	ctx, cancel := context.WithTimeout(ctx, shipPatience)
 	defer cancel()
@@ -307,8 +301,7 @@ func (s *Shipper) writeBlock(ctx context.Context, b homed) error {
 	return nil
 }
 
-// anchor tells the cluster how far the log has come, so that a log that is cut off, or
-// made anew, is told from this one. What it says is on the disk.
+// anchor syncs the log and records its end in the control group, so that truncation or replacement can be detected.
 func (s *Shipper) anchor(ctx context.Context) error {
 	number, link := s.Log.End()
 	if err := s.Log.Sync(); err != nil {

@@ -62,8 +62,7 @@ func countingShards() (*apitest.Cluster, *atomic.Int64) {
 	return over, &shipped
 }
 
-// TestShippingAfterAFailedRead: all that a node has to ship after a start comes to the shards, also where one
-// read of its log fails on the way.
+// A failed read of the log after a restart does not cause entries to be skipped.
 func TestShippingAfterAFailedRead(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "audit")
 	l := apitest.OpenLog(t, apitest.Files{}, dir)
@@ -75,7 +74,7 @@ func TestShippingAfterAFailedRead(t *testing.T) {
 	l = apitest.OpenLog(t, fs, dir)
 	over, shipped := countingShards()
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)}
-	fs.left.Store(2) // the second piece of what is shipped together
+	fs.left.Store(2) // fail the round's second read
 	failed := 0
 	for range 10 {
 		if _, err := shipper.Round(t.Context()); err != nil {
@@ -87,8 +86,7 @@ func TestShippingAfterAFailedRead(t *testing.T) {
 	}
 }
 
-// TestShippingAfterARestart: what was about to be shipped together when a node ended is shipped, however much
-// there was in memory.
+// An interrupted round is shipped in full after a restart, whatever its size.
 func TestShippingAfterARestart(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "audit")
 	l := apitest.OpenLog(t, apitest.Files{}, dir)
@@ -118,8 +116,7 @@ func TestShippingAfterARestart(t *testing.T) {
 	}
 }
 
-// TestShippingAfterALogWasLost: a log that is made anew gives numbers again, and blocks would have the names of
-// those that the shards have already.
+// A recreated log reuses sequence numbers, but its blocks must not be mistaken for the existing ones.
 func TestShippingAfterALogWasLost(t *testing.T) {
 	over, shipped := countingShards()
 	for life := range 3 {
@@ -137,7 +134,7 @@ func TestShippingAfterALogWasLost(t *testing.T) {
 	}
 }
 
-// manyShards is a cluster of so many shards.
+// manyShards is a cluster with a configurable number of shards.
 type manyShards struct {
 	*apitest.Cluster
 	shards int
@@ -147,8 +144,7 @@ func (c manyShards) Shard(s record.Subject) cluster.ShardID {
 	return cluster.ShardID(1 + int(s.Slot())*c.shards/record.Slots)
 }
 
-// TestShippingToManyShards: what a node ships costs so many entries a second, however many shards the people are in, and
-// all is there within the time that the number of shards gives.
+// Shipping writes a bounded number of raft entries per second, and its delay is proportional to the number of shards.
 func TestShippingToManyShards(t *testing.T) {
 	for _, c := range []struct {
 		shards, entries int // in a minute

@@ -17,7 +17,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// People of both halves are told of the accesses from before a split and from after it, each once.
+// Patients on both sides of a split see each earlier and later access exactly once.
 func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 	node, err := cluster.Start(t.Context(), cluster.Config{
 		NodeID: "n1", Dir: t.TempDir(), Shards: 1, CacheBytes: 8 << 20,

@@ -9,32 +9,31 @@ import (
 	"time"
 )
 
-// Fetch reads what is published at a URL.
+// Fetch returns the document at a URL.
 type Fetch func(ctx context.Context, url string) ([]byte, error)
 
 const (
-	// Wait is how long a fetch may take.
+	// Wait is the timeout for a fetch.
 	Wait     = 5 * time.Second
 	maxBytes = 256 << 10
 )
 
-// errTooMuch: more is published than a set of keys takes.
 var errTooMuch = errors.New("published: too much is published there")
 
-// status is that of an answer without what was asked for.
+// status is the error for an unexpected HTTP status.
 type status int
 
 func (s status) Error() string {
 	return "published: answered with status " + strconv.Itoa(int(s))
 }
 
-// IsGone reports whether a fetch failed since there is nothing at the URL.
+// IsGone reports whether a fetch failed with status 404 or 410.
 func IsGone(err error) bool {
 	var s status
 	return errors.As(err, &s) && (s == http.StatusNotFound || s == http.StatusGone)
 }
 
-// OverHTTP fetches over HTTP. It follows no redirects, as an operator named the URL.
+// OverHTTP returns a Fetch that uses HTTP. It does not follow redirects, because the operator approved only one URL.
 func OverHTTP() Fetch {
 	client := &http.Client{Timeout: Wait, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return func(ctx context.Context, url string) ([]byte, error) {

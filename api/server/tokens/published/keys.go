@@ -10,9 +10,9 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// How keys are kept. What is fresh is taken as it is; what is older is taken while it is fetched anew, and after as long again
-// only once that was tried; what cannot be fetched for a day is forgotten. A kid that is not known has the keys fetched at once,
-// but not more often than a client could be made to ask another's server.
+// Keys are fresh for five minutes. For five more, they are used while a refresh runs in the background. After that,
+// callers wait for a refresh attempt, and keys that cannot be refreshed are dropped after a day. An unknown kid also
+// triggers a refresh. Fetches are at least ten seconds apart, so that clients cannot make a node flood the publisher.
 const (
 	fresh      = 5 * time.Minute
 	most       = 24 * time.Hour
@@ -20,17 +20,17 @@ const (
 	maxSources = 1000
 )
 
-// errNoKeys: what is published is no set of keys.
+// errNoKeys means that a discovery document is invalid.
 var errNoKeys = errors.New("published: no keys are published there")
 
 // Source is where keys are published.
 type Source struct {
-	// URL is of a JSON Web Key Set, or with Issuer of OpenID Connect's discovery, which has to
-	// say that it is the issuer's.
+	// URL locates a JSON Web Key Set. If Issuer is set, it instead locates an OpenID Connect discovery document, which
+	// must name that issuer.
 	URL, Issuer string
 }
 
-// Keys holds what was fetched. It is safe for concurrent use. Whatever it fetches is bounded in bytes and in time.
+// Keys is a cache of published key sets. It is safe for concurrent use.
 type Keys struct {
 	Fetch Fetch
 	Now   func() time.Time
@@ -39,17 +39,17 @@ type Keys struct {
 	held map[Source]*held
 }
 
-// held is what is known of one source.
+// held is the cache entry for one source.
 type held struct {
 	keys []json.RawMessage
-	// fetched is when keys were, tried when that was last begun.
+	// fetched is the time of the last successful fetch, and tried the start of the last attempt.
 	fetched, tried time.Time
-	// done is closed when the fetch that is under way has ended; nil when none is.
+	// done is closed when the current fetch ends. It is nil if none is running.
 	done chan struct{}
 }
 
-// Of returns what a source publishes: with the key of that id, where it has one. None is
-// an answer too: nothing is cached and nothing is to be had. Errors: the context's.
+// Of returns a source's keys, refreshing them if they are old or lack kid. The result is empty if no keys are
+// available. The only error is that of ctx.
 func (k *Keys) Of(ctx context.Context, source Source, kid string) ([]json.RawMessage, error) {
 	for waited := false; ; waited = true {
 		keys, wait := k.look(source, kid)
@@ -64,8 +64,8 @@ func (k *Keys) Of(ctx context.Context, source Source, kid string) ([]json.RawMes
 	}
 }
 
-// look returns what is held, and what to wait for where that is not enough. It begins a
-// fetch where one is due.
+// look returns the cached keys, and starts a fetch if one is due. If the caller should wait for a fetch, it also
+// returns its channel.
 func (k *Keys) look(source Source, kid string) ([]json.RawMessage, chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -94,7 +94,7 @@ func (k *Keys) look(source Source, kid string) ([]json.RawMessage, chan struct{}
 	return h.keys, h.done
 }
 
-// refresh fetches. What fails leaves what was there.
+// refresh fetches a source's keys. On failure it keeps the old ones.
 func (k *Keys) refresh(source Source, h *held, done chan struct{}) {
 	ctx, cancel := context.WithTimeout(context.Background(), Wait)
 	defer cancel()
@@ -108,7 +108,7 @@ func (k *Keys) refresh(source Source, h *held, done chan struct{}) {
 	close(done)
 }
 
-// read fetches what a source publishes.
+// read fetches and parses a key set, using discovery if needed.
 func (k *Keys) read(ctx context.Context, source Source) ([]json.RawMessage, error) {
 	url := source.URL
 	if source.Issuer != "" {
