@@ -4,23 +4,20 @@ import (
 	bleve "github.com/blevesearch/bleve_index_api"
 )
 
-// The names of bleve's fields: the document's id, which bleve demands, and the
-// one that all terms stand in.
+// Each bleve document has two fields: the mandatory ID, and one that holds all terms.
 const (
 	idField   = "_id"
 	termField = "t"
 )
 
-// bleveDocument is a document as bleve's index takes it, its terms already made:
-// bleve's mapping and analysis would make the same and cost half of the indexing.
-// Nothing is stored but the id; there are no doc values, positions or norms.
+// bleveDocument implements bleve's Document with precomputed terms, bypassing the mapping and analysis that would be
+// half the cost of indexing. Only the ID is stored; there are no doc values, positions or norms.
 type bleveDocument struct {
 	id     string
 	fields [2]bleveField
 }
 
-// frequencies returns a document's terms without repeats. All of them lie in one
-// piece of memory, since a batch makes a hundred thousand.
+// frequencies returns a document's distinct terms. They share one buffer, because a batch produces about 100,000 terms.
 func (p *Profile) frequencies(d Document) bleve.TokenFrequencies {
 	bytes, ends := make([]byte, 0, 6*len(d)), make([]int, 0, 48)
 	add := func(term string) {
@@ -66,7 +63,7 @@ func (d *bleveDocument) HasComposite() bool { return false }
 // NumPlainTextBytes implements bleve's Document.
 func (d *bleveDocument) NumPlainTextBytes() uint64 { return 0 }
 
-// AddIDField implements bleve's Document: the id is there from the start.
+// AddIDField implements bleve's Document. The field already exists and needs only its term.
 func (d *bleveDocument) AddIDField() {
 	id := bleve.TokenFreq{Term: d.fields[1].value}
 	id.SetFrequency(1)
@@ -99,14 +96,14 @@ func (f *bleveField) ArrayPositions() []uint64 { return nil }
 // EncodedFieldType implements bleve's Field: text.
 func (f *bleveField) EncodedFieldType() byte { return 't' }
 
-// Analyze implements bleve's Field: the terms are made already.
+// Analyze implements bleve's Field. The terms are precomputed, so it does nothing.
 func (f *bleveField) Analyze() {}
 
 // Options implements bleve's Field.
 func (f *bleveField) Options() bleve.FieldIndexingOptions { return f.options }
 
-// AnalyzedLength implements bleve's Field. It is the same for every document, so
-// that a term of one document can be kept in the dictionary itself.
+// AnalyzedLength implements bleve's Field. It is constant, which lets bleve inline a single-document posting list in
+// the dictionary.
 func (f *bleveField) AnalyzedLength() int { return 1 }
 
 // AnalyzedTokenFrequencies implements bleve's Field.

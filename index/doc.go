@@ -1,20 +1,19 @@
-// Package index turns fields into matches. It is the only package that imports
-// bleve, and it knows nothing of FHIR, of storage or of raft.
+// Package index finds records by their field values. It is the only package that imports bleve, and it has no knowledge
+// of FHIR, storage or raft.
 //
-// Two ways of finding live here:
+// It provides two kinds of index:
 //
-//   - Postings. A Profile declares composites; Profile.Postings makes a document's
-//     keys, Query.Plan turns conjunctions into contiguous scans over them. Both
-//     are pure: storage keeps the keys and iterates.
-//   - The Engine, one per node, for what is open-ended. It is fed what is visible, beside the write path, and keeps in a queue
-//     what bleve does not have yet. A search is Begin, then views, then an Append of what the engine lacks of them, then
-//     Reading.Candidates. So it misses nothing, and its answer is all of one position.
+//   - Composite indexes serve predefined lookups. A [Profile] declares them, [Profile.Postings] computes a document's
+//     entries, and [Query.Plan] turns a query into range scans. Both functions are pure; package storage stores and
+//     scans the entries.
+//   - The [Engine], one per node, is an inverted index for open-ended queries. It receives visible changes
+//     asynchronously and queues them until bleve has indexed them. To search, call Begin, open views of the shards,
+//     Append any changes that the engine lacks, and call [Reading.Candidates]. The candidates are then complete for
+//     those views.
 //
-// Both find candidates. Query.Matches, and then Query.Check on the document as it
-// is at the visible index, decide; so an answer is the same by whichever way it
-// was found, and a stale candidate is never a hit.
+// Both kinds return only candidates. [Query.Matches] and Query.Check then test the document at the visible index, so
+// results do not depend on the index used and stale candidates are discarded.
 //
-// Fold, Sound, Nicknames and the similarities are how values are made above the
-// log and how the few candidates are scored. All of it but the Engine is without
-// state, clock or goroutine and safe for concurrent use.
+// [Fold], [Sound], [Nicknames] and the similarity functions normalise values before they are proposed, and score
+// candidates. Everything except the Engine is stateless and safe for concurrent use.
 package index

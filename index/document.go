@@ -15,18 +15,15 @@ var ErrCorruptDocument = errors.New("index: corrupt document")
 // in its Profile; they are on disk and never renumbered.
 type Field uint8
 
-// Document is a compact search record: the folded values that a record is found
-// by, and nothing else. It is kept in its encoded form and read in place, since
-// a search reads many documents and uses a few fields of each: decoding into a
-// struct of slices cost ten times as much as walking the bytes.
+// Document is a search document: the normalised values by which a record can be found. It stays encoded and is read in
+// place, because a search examines a few fields of many documents, and decoding into a struct would be ten times
+// slower.
 //
-// The form is, per value: the field's number, the value's length as an unsigned
-// varint, the value.
+// Each value is encoded as the field number, the length as an unsigned varint, and the bytes.
 type Document []byte
 
-// With returns the document with one more value of a field. A field may have any
-// number of values; their order is kept. Empty values are left out, and so are those
-// with a zero byte, which separates the parts of postings.
+// With appends a value for field f and returns the extended document. A field may have many values, and their order is
+// preserved. Empty values are ignored, as are those containing a zero byte, the separator in postings.
 func (d Document) With(f Field, value string) Document {
 	if value == "" || strings.IndexByte(value, separator) >= 0 {
 		return d
@@ -45,7 +42,7 @@ func (d Document) All() iter.Seq2[Field, string] {
 			f := Field(rest[0])
 			n, size := binary.Uvarint(rest[1:])
 			if size <= 0 || n == 0 || n > uint64(len(rest)-1-size) {
-				return // Check tells; a reader sees the values before the damage
+				return // malformed; Check reports it
 			}
 			value := rest[1+size : 1+size+int(n)]
 			if !yield(f, unsafe.String(&value[0], len(value))) {
@@ -75,7 +72,7 @@ func (d Document) First(f Field) string {
 	return ""
 }
 
-// Check returns ErrCorruptDocument unless d is whole.
+// Check returns [ErrCorruptDocument] if d is malformed.
 func (d Document) Check() error {
 	size, length := 0, [binary.MaxVarintLen64]byte{}
 	for _, v := range d.All() {

@@ -71,8 +71,8 @@ func TestPostings(t *testing.T) {
 	}
 }
 
-// TestPartsOfOneFieldAreOfOneValue: otherwise the names of somebody who had many of them are over the
-// bound, and the last are not found.
+// Combining different values of one field would push a patient with many names over maxPostings, and the last names
+// would not be found.
 func TestPartsOfOneFieldAreOfOneValue(t *testing.T) {
 	p := Profile{Composites: []Composite{{Number: 1, Parts: []Part{{Field: past, First: 2}, {Field: birth}, {Field: past}}}}}
 	var d Document

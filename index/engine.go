@@ -21,52 +21,49 @@ import (
 
 // The errors of an Engine.
 var (
-	// ErrClosed: the engine is closed.
+	// ErrClosed indicates that the engine is closed.
 	ErrClosed = errors.New("index: closed")
-	// ErrFailed: the engine's background work has stopped. It takes and finds nothing until the node is started again. Nothing
-	// is lost: positions on disk say from where to feed it.
+	// ErrFailed indicates that background indexing has stopped. Updates and searches fail until the engine is reopened.
+	// No data is lost, because the caller replays from the persisted positions.
 	ErrFailed = errors.New("index: failed")
-	// ErrUnknownProfile: an update names a profile that the engine was not opened with.
+	// ErrUnknownProfile indicates that an update's profile is not in Options.Profiles.
 	ErrUnknownProfile = errors.New("index: unknown profile")
-	// ErrOutdated: the folder is of a build that laid documents out otherwise. Remove it.
+	// ErrOutdated indicates that the index was built in a different format. Remove its directory and rebuild it.
 	ErrOutdated = errors.New("index: the folder has an earlier format")
 )
 
-// Options configure an Engine. Zero values mean the defaults, which are those that
-// DESIGN.md gives the measurements for.
+// Options configures an [Engine]. Zero values select the defaults.
 type Options struct {
-	// Dir is the engine's folder, made when it is not there. It can always be removed: the
-	// positions start at 0 then and the caller feeds everything again.
+	// Dir is the index directory, which is created if necessary. It is safe to remove while the engine is closed:
+	// positions restart at 0 and the caller reindexes everything.
 	Dir string
-	// Profiles are all kinds of documents that will be appended.
+	// Profiles lists every kind of document that will be appended.
 	Profiles []*Profile
-	// BatchDocuments starts a batch at once when so many updates wait; 10,000.
+	// BatchDocuments is the number of queued updates that triggers a batch. The default is 10,000.
 	BatchDocuments int
-	// BatchInterval is how long an update waits for its batch at most; 2 s. A few wait longer (fewIntervals).
+	// BatchInterval is how long an update waits for a batch. The default is 2s. A short queue waits longer; see
+	// fewIntervals.
 	BatchInterval time.Duration
-	// WipeDocuments bounds how many documents one batch of a wipe removes; 10,000.
+	// WipeDocuments limits the documents that a wipe removes per batch. The default is 10,000.
 	WipeDocuments int
-	// MaxSegmentsPerTier is bleve's; 5.
+	// MaxSegmentsPerTier is passed to bleve's merge planner. The default is 5.
 	MaxSegmentsPerTier int
-	// MaxSegmentDocuments bounds the documents of a merged segment, and with it the
-	// longest merge; 250,000.
+	// MaxSegmentDocuments limits the size of a merged segment, and so the duration of a merge. The default is 250,000.
 	MaxSegmentDocuments int
-	// Sealer encrypts the files; nil leaves them as they are.
+	// Sealer, if set, encrypts the index files.
 	Sealer Sealer
-	// Logger gets failures and slow work; nil discards.
+	// Logger, if set, receives reports of failures.
 	Logger *slog.Logger
-	// Pace, when it is not nil, is called before so many bytes of the files are read, which Open
-	// holds against their checksums. Its error ends Open.
+	// Pace, if set, is called before each read while Open verifies checksums. An error from it aborts Open.
 	Pace func(bytes int) error
 	// If set, Spend receives the duration of each piece of indexing and merging, and may sleep to slow that work down.
 	// It is called from several goroutines.
 	Spend func(worked time.Duration)
-	// OnPersisted is told that everything of a shard up to a log index is on disk, so that
-	// the caller's own durable queue may drop it. Called from one goroutine of the engine's,
-	// never from a caller's; it may take its time but must not call the engine.
+	// OnPersisted is called when a shard's updates through index are durable, so that the caller can drop them from its
+	// own queue. It runs on a single background goroutine. It may block, but must not call the engine.
 	OnPersisted func(shard uint16, index uint64)
-	// OnBroken is told once that the files cannot be read, or that bleve's background work has
-	// ended: the folder is to be removed, and the engine opened anew. It must return soon.
+	// OnBroken is called once if the files become unreadable or bleve's background work stops. The caller should remove
+	// the directory and reopen the engine. It must return quickly.
 	OnBroken func(error)
 }
 
@@ -98,9 +95,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Engine is a node's search index: bleve, and the queue of what is on its way there. It knows documents by their slot and not
-// by their shard, so splits and merges of shards leave them alone. Its methods are safe for concurrent use. See DESIGN.md for what
-// a search sees.
+// Engine is a node's search index: a bleve index plus a queue of pending updates. Documents are keyed by slot rather
+// than by shard, so splits and merges do not affect them. It is safe for concurrent use. DESIGN.md describes the
+// consistency of searches.
 type Engine struct {
 	options  Options
 	log      *slog.Logger
@@ -111,22 +108,22 @@ type Engine struct {
 	name     string
 
 	mu sync.Mutex
-	// done is the last step that bleve has, and tail the last of all.
+	// done is the last step that bleve has indexed, and tail is the last step queued.
 	done, tail *step
-	queued     int               // updates behind done
-	urgent     int               // wipes and flushes behind done
+	queued     int               // updates after done
+	urgent     int               // wipes and flushes after done
 	positions  map[uint16]uint64 // by shard, as of done
 	closed     bool
 
 	failure atomic.Pointer[error]
-	tell    sync.Once     // that it is broken
+	tell    sync.Once     // guards the call to OnBroken
 	kick    chan struct{} // there may be work
 	stop    chan struct{}
 	over    chan struct{}
 }
 
-// Open opens the engine in options.Dir, holds its files against their checksums and starts
-// its background work. The caller then appends, for each shard, everything above Indexed.
+// Open opens the index in options.Dir, verifies its checksums and starts background indexing. The caller must then
+// append each shard's changes above [Engine.Indexed].
 func Open(options Options) (*Engine, error) {
 	e := &Engine{
 		options:   options.withDefaults(),
@@ -154,19 +151,18 @@ func Open(options Options) (*Engine, error) {
 	return e, nil
 }
 
-// openBleve opens bleve's index without its mapping layer, which this package
-// does the work of.
+// openBleve opens a scorch index directly, without bleve's mapping layer.
 func (e *Engine) openBleve() error {
 	e.analysis = bleve.NewAnalysisQueue(1)
 	e.registerFolder()
-	// The name is in the registries only while the index is made. The callbacks are for what bleve's
-	// background loops do, and for their errors, which bleve reports nowhere else.
+	// The callbacks are registered under this name only while the index is constructed. They are the only way to
+	// observe bleve's background loops and their errors.
 	const name = "vertebra"
 	config := map[string]any{
 		"asyncErrorCallbackName": name,
 		"eventCallbackName":      name,
 		"path":                   e.options.Dir,
-		"unsafe_batch":           true, // what a crash loses is appended again: see Indexed
+		"unsafe_batch":           true, // updates lost in a crash are replayed; see Indexed
 		"bolt_timeout":           "5s",
 		"scorchMergePlanOptions": map[string]any{
 			"MaxSegmentsPerTier":   e.options.MaxSegmentsPerTier,
@@ -179,7 +175,7 @@ func (e *Engine) openBleve() error {
 		},
 	}
 	registration.Lock()
-	if bleve.WriterHook == nil { // never again: engines that are open call them
+	if bleve.WriterHook == nil { // set only once, because open engines read them
 		bleve.WriterHook, bleve.ReaderHook = sealFile, openFile
 	}
 	scorch.RegistryAsyncErrorCallbacks[name] = func(err error, _ string) { e.fail(err) }
@@ -253,19 +249,20 @@ func (e *Engine) openSound() (err error) {
 	return e.index.Batch(first)
 }
 
-// Name tells this index from every other that its folder had before, so that a caller knows whether what it has fed is here.
+// Name returns a random identifier assigned when the index was created. It lets the caller detect that the directory
+// has been recreated.
 func (e *Engine) Name() string { return e.name }
 
 // registration guards bleve's registry of callbacks, which is a bare map read
 // when an index is made.
 var registration sync.Mutex
 
-// failurePause is how long a loop of bleve's rests after an error.
+// failurePause is the delay before failed background work is retried.
 const failurePause = time.Second
 
-// fail is told of errors in bleve's background loops, by the loops. A panic, and a file that is
-// damaged, end the loop, so that nothing would ever be on disk again. Other errors are tried again there at once: on a full
-// disk that were thousands a second, each with a line in the log.
+// fail handles an error from a background loop, on that loop's goroutine. A panic or corruption ends the loop, so the
+// engine is marked as failed. Bleve retries other errors immediately, so fail pauses; a full disk would otherwise log
+// thousands of errors per second.
 func (e *Engine) fail(err error) {
 	e.counts.failures.Add(1)
 	e.log.Error("search index background work", "error", err)
@@ -280,7 +277,7 @@ func (e *Engine) fail(err error) {
 	}
 }
 
-// usable returns ErrClosed or ErrFailed when the engine is; e.mu is held.
+// usable returns an error if the engine has failed or is closed. The caller must hold e.mu.
 func (e *Engine) usable() error {
 	if err := e.failure.Load(); err != nil {
 		return fmt.Errorf("%w: %w", ErrFailed, *err)
@@ -291,7 +288,7 @@ func (e *Engine) usable() error {
 	return nil
 }
 
-// wake tells the loop that there may be work.
+// wake signals the indexing loop.
 func (e *Engine) wake() {
 	select {
 	case e.kick <- struct{}{}:
@@ -299,8 +296,8 @@ func (e *Engine) wake() {
 	}
 }
 
-// Close stops the background work. What is not on disk is appended again after the
-// next Open; nothing waits for it here. Searches must have ended.
+// Close stops background work without flushing. The caller replays unpersisted updates after the next Open. No search
+// may be in progress.
 func (e *Engine) Close() error {
 	e.mu.Lock()
 	if e.closed {
@@ -311,7 +308,7 @@ func (e *Engine) Close() error {
 	e.mu.Unlock()
 	close(e.stop)
 	var late <-chan time.Time
-	if e.failure.Load() != nil { // bleve's own loops have ended, and may never take the batch that is on its way
+	if e.failure.Load() != nil { // bleve's loops have exited, so a batch in flight may block forever
 		late = time.After(failurePause)
 	}
 	select {
@@ -324,7 +321,7 @@ func (e *Engine) Close() error {
 	if err != nil {
 		return err
 	}
-	// The sum says that the engine was closed in order.
+	// The checksum marks a clean shutdown.
 	content, err := os.ReadFile(filepath.Join(e.options.Dir, rootFile))
 	if err != nil {
 		return fmt.Errorf("index: close: %w", err)

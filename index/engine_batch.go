@@ -11,7 +11,7 @@ import (
 	bleve "github.com/blevesearch/bleve_index_api"
 )
 
-// run makes batches until the engine is closed.
+// run indexes batches until the engine is closed.
 func (e *Engine) run() {
 	defer close(e.over)
 	for e.waitForWork() {
@@ -65,9 +65,9 @@ func (e *Engine) waitForWork() bool {
 	}
 }
 
-// batch is what goes to bleve at once.
+// batch is a set of updates submitted to bleve together.
 type batch struct {
-	// documents are the newest states, by bleve's id; nil deletes.
+	// documents holds the latest update for each bleve ID. A nil value is a deletion.
 	documents map[string]*Update
 	// steps leave the queue with the batch.
 	steps []*step
@@ -132,8 +132,8 @@ func (e *Engine) indexBatch(work *workTimer) error {
 	return nil
 }
 
-// gather takes whole steps from the head of the queue, for about twice BatchDocuments at most. A wipe is only ever the first of
-// them. Where it has more than WipeDocuments to remove it stays in the queue, and the next batch meets fewer.
+// gather builds a batch of whole steps from the head of the queue, up to about twice BatchDocuments. A wipe can only be
+// a batch's first step. It removes at most WipeDocuments per batch and stays queued until it is complete.
 func (e *Engine) gather() (b batch, err error) {
 	e.mu.Lock()
 	s, waiting := e.done.next.Load(), e.queued
@@ -160,7 +160,7 @@ func (e *Engine) gather() (b batch, err error) {
 	return b, nil
 }
 
-// documentsOf returns the bleve ids of at most limit live documents of some slots.
+// documentsOf returns the bleve IDs of up to limit live documents in the given slots.
 func (e *Engine) documentsOf(of slots, limit int) (ids []string, err error) {
 	reader, err := e.index.Reader()
 	if err != nil {

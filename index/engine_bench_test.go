@@ -14,7 +14,7 @@ import (
 // people is how many documents the search benchmarks look through.
 var people = flag.Int("people", 50_000, "documents in the index of the benchmarks")
 
-// crowd makes people with names as skewed as real ones.
+// crowd generates synthetic patients with a realistically skewed distribution of names.
 type crowd struct {
 	random   *rand.Rand
 	zipf     *rand.Zipf
@@ -35,7 +35,7 @@ func newCrowd() *crowd {
 	return c
 }
 
-// word makes something that can be spoken.
+// word returns a pronounceable word.
 func (c *crowd) word(least, most int) string {
 	letters := []string{"bdfghjklmnprstvw", "aeiouaei"}
 	n := least + c.random.IntN(most-least+1)
@@ -51,7 +51,7 @@ func (c *crowd) date() string {
 	return fmt.Sprintf("%04d%02d%02d", 1930+c.random.IntN(94), 1+c.random.IntN(12), 1+c.random.IntN(28))
 }
 
-// person makes one document: what a fuzzy trace needs and no more.
+// person returns a document with only the fields that a fuzzy trace needs.
 func (c *crowd) person() Document {
 	name := c.families[c.zipf.Uint64()]
 	d := Document(nil).With(family, name).With(birth, c.date())
@@ -96,8 +96,7 @@ func openBench(b *testing.B) *Engine {
 	return e
 }
 
-// BenchmarkIndexing feeds b.N documents through queue, batches and merges, and
-// reports documents per second of CPU, which is what a node has to spare.
+// BenchmarkIndexing indexes b.N documents, including merges, and reports documents per CPU second.
 func BenchmarkIndexing(b *testing.B) {
 	e, c := openBench(b), newCrowd()
 	b.ReportAllocs()

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// history is a log whose state at any index can be told: entry n sets one document
-// of a few, and what to is a function of n.
+// history is a log whose state can be computed at any index: entry n sets one document to a value derived from n.
 type history struct{ documents, names int }
 
 func (h history) update(n uint64) entry {
@@ -20,7 +19,7 @@ func (h history) update(n uint64) entry {
 	return u
 }
 
-// at returns who has the name at a visible index.
+// at returns the IDs of the documents with the given name at index v.
 func (h history) at(v uint64, name int) (ids []string) {
 	for n := v; n > 0 && n+uint64(h.documents) > v; n-- {
 		if u := h.update(n); len(u.Document) > 0 && u.Document.First(family) == fmt.Sprint("name", name) {
@@ -61,7 +60,7 @@ func TestNoSearchMissesAVisibleDocument(t *testing.T) {
 	}
 }
 
-// search reads the visible index in the middle of a reading, as the protocol has it.
+// search follows the search protocol, reading the visible index after Begin.
 func search(t *testing.T, e *Engine, h history, name int, visible func() uint64) {
 	r, err := e.Begin()
 	if err != nil {

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// What was in bleve but not on disk when the process died is appended again from
-// the position on disk, and nothing is missing or stays that should have gone.
+// After a crash, replaying from the persisted position restores the updates and deletions that bleve held only in
+// memory.
 func TestCrashBetweenBatchAndDisk(t *testing.T) {
 	dir, onDisk, release := t.TempDir(), make(chan uint64, 1), make(chan struct{})
 	var once sync.Once
 	e := open(t, Options{Dir: dir, BatchInterval: time.Millisecond, OnPersisted: func(_ uint16, index uint64) {
-		// Holding this callback up holds bleve's persister up: what follows stays in memory.
+		// Blocking this callback blocks bleve's persister, so later batches stay in memory.
 		once.Do(func() { onDisk <- index; <-release })
 	}})
 	defer close(release)

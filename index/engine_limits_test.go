@@ -12,7 +12,7 @@ import (
 	"github.com/blevesearch/bleve/v2/index/scorch"
 )
 
-// The engine rests for as long as it is told to, and few updates wait longer than many.
+// The engine pauses as Options.Rest requests, and a short queue waits longer than a long one.
 func TestWhenBatchesAreMade(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// failures has a token for each line of a log that tells of background work that failed.
+// failures receives a value for each logged background failure.
 type failures chan struct{}
 
 // Write implements io.Writer.
@@ -61,13 +61,13 @@ func (f failures) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("background work")) {
 		select {
 		case f <- struct{}{}:
-		default: // nobody counts any more
+		default: // the test has stopped counting
 		}
 	}
 	return len(line), nil
 }
 
-// TestWhatCannotBeWrittenIsTriedAfterAPause: a disk can be full for hours.
+// A disk can stay full for hours, so failed writes must not be retried in a busy loop.
 func TestWhatCannotBeWrittenIsTriedAfterAPause(t *testing.T) {
 	failed := make(failures, 3)
 	e := open(t, Options{BatchDocuments: 1, Logger: slog.New(slog.NewTextHandler(failed, nil))})
@@ -75,7 +75,7 @@ func TestWhatCannotBeWrittenIsTriedAfterAPause(t *testing.T) {
 	if err := os.Rename(e.options.Dir, away); err != nil {
 		t.Fatal(err)
 	}
-	defer os.Rename(away, e.options.Dir) // to close it
+	defer os.Rename(away, e.options.Dir) // so that Close succeeds
 	began := time.Now()
 	feed(t, e, entry{Shard: 1, Index: 1, ID: "a", Profile: 1, Document: named("smith", "19700314")})
 	for range cap(failed) { // bleve has two loops that write

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// counts are what an engine has done since it was opened.
+// counts holds the engine's counters since Open.
 type counts struct {
 	searches, batches, persisted, documents, failures atomic.Uint64
 	batchNanoseconds                                  atomic.Int64
 }
 
-// Lag says how far bleve is behind what was appended.
+// Lag describes the backlog of updates that bleve has not indexed.
 type Lag struct {
-	// Queued is how many updates wait.
+	// Queued is the number of pending updates.
 	Queued int
 	// Age is how long the oldest of them has waited.
 	Age time.Duration
@@ -33,7 +33,7 @@ func (e *Engine) Lag() Lag {
 	return lag
 }
 
-// Metrics are an engine's figures. Counts are since it was opened.
+// Metrics holds an engine's statistics. Counters start at Open.
 type Metrics struct {
 	Lag       Lag
 	Documents uint64 // live, all shards
@@ -47,8 +47,7 @@ type Metrics struct {
 	Failures  uint64
 }
 
-// Metrics returns the engine's figures. It reads the folder: call it every few
-// seconds, not for every request.
+// Metrics returns the engine's statistics. It lists the index directory, so it should not be called per request.
 func (e *Engine) Metrics() Metrics {
 	c := &e.counts
 	m := Metrics{
@@ -72,7 +71,7 @@ func (e *Engine) Metrics() Metrics {
 	return m
 }
 
-// String shows the figures as operators, tests and the debug command do.
+// String formats the statistics for display.
 func (m Metrics) String() string {
 	return fmt.Sprintf("documents %d in %d segments, %d KiB on disk\n"+
 		"queue %d, oldest %v\n"+

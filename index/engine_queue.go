@@ -7,45 +7,45 @@ import (
 	"time"
 )
 
-// Update is one change of what is searched.
+// Update is a change to one document.
 type Update struct {
 	Slot uint16
-	// ID is the document's, opaque, unique within its slot and profile.
+	// ID is an opaque document identifier, unique within its slot and profile.
 	ID string
 	// Profile is the number of the document's profile.
 	Profile uint8
-	// Document is the new state, not to be changed by the caller afterwards; empty deletes.
+	// Document is the new content, or empty for a deletion. The caller must not modify it afterwards.
 	Document Document
-	// Skips: the document had states since its last update that the engine is not given. While the update waits, the document is
-	// a candidate of every search.
+	// Skips indicates that intermediate states of the document were omitted. While such an update is queued, the
+	// document is a candidate for every search.
 	Skips bool
 }
 
-// Position says that the engine has been given a shard up to a log index.
+// Position is the log index through which a shard's changes have been appended.
 type Position struct {
 	Shard uint16
 	Index uint64
 }
 
-// step is one call of Append, Wipe or Flush. The queue is a linked list of steps, which never change once they are linked.
+// step records one call to Append, Wipe or Flush. The queue is a linked list of immutable steps.
 //
-// A search keeps the step that bleve had come to at its start and walks from there. So what it needs stays in memory for as long
-// as it runs, without a count of readers.
+// A search holds a pointer to the last step indexed when it began, and walks forward from there. The garbage collector
+// therefore keeps the steps that it needs, without reference counting.
 type step struct {
 	updates []Update
 	wipe    *slots
 	reached Position
-	// flushed is closed when all steps before are on disk. Such a step has nothing else.
+	// flushed is set only for a Flush. It is closed when all earlier steps are durable.
 	flushed chan struct{}
 	since   time.Time
 	next    atomic.Pointer[step]
 }
 
-// slots are those from low to high, both included.
+// slots is an inclusive slot range.
 type slots struct{ low, high uint16 }
 
-// Append takes visible changes, which the caller must not write to afterwards. When it returns they are candidates of every
-// search. The caller bounds the queue, by Lag.
+// Append queues visible changes, which are searchable as soon as it returns. The caller must not modify updates
+// afterwards, and must use Lag to bound the queue.
 func (e *Engine) Append(updates []Update, reached Position) error {
 	for i := range updates {
 		if e.profiles[updates[i].Profile] == nil {
@@ -55,7 +55,7 @@ func (e *Engine) Append(updates []Update, reached Position) error {
 	return e.enqueue(&step{updates: updates, reached: reached})
 }
 
-// Wipe removes the documents of the slots from low to high, both included, but for those that are appended later.
+// Wipe removes all documents in the slots from low to high inclusive. Later appends are unaffected.
 func (e *Engine) Wipe(low, high uint16, reached Position) error {
 	return e.enqueue(&step{wipe: &slots{low, high}, reached: reached})
 }
@@ -87,13 +87,13 @@ func (e *Engine) enqueue(s *step) error {
 	e.tail.next.Store(s)
 	e.tail = s
 	e.count(s, +1)
-	if first || e.isUrgent() { // the loop sleeps between the beginning and the end of its wait for a batch
+	if first || e.isUrgent() { // otherwise the loop is already waiting for the batch interval
 		e.wake()
 	}
 	return nil
 }
 
-// count counts a step in or out; e.mu is held.
+// count adds a step to the queue totals, or subtracts it. The caller must hold e.mu.
 func (e *Engine) count(s *step, sign int) {
 	e.queued += sign * max(len(s.updates), 1)
 	if s.wipe != nil || s.flushed != nil {
@@ -104,8 +104,8 @@ func (e *Engine) count(s *step, sign int) {
 // isUrgent reports whether a batch is due now; e.mu is held.
 func (e *Engine) isUrgent() bool { return e.urgent > 0 || e.queued >= e.options.BatchDocuments }
 
-// Indexed returns the log index up to which bleve has the shard. After Open it is what is on disk: everything above must be
-// appended again.
+// Indexed returns the log index through which bleve has indexed the shard. Immediately after Open this is the durable
+// position, and later changes must be appended again.
 func (e *Engine) Indexed(shard uint16) uint64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()

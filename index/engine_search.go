@@ -10,26 +10,27 @@ import (
 	segments "github.com/blevesearch/scorch_segment_api/v2"
 )
 
-// checkEvery is after how many updates of the queue a search looks at its context.
+// checkEvery is the number of queued updates that a search scans between checks of its context.
 const checkEvery = 1024
 
-// Reading is the index as it was when Begin was called, and everything appended since. It is for one search and one goroutine;
-// Close it.
+// Reading is a snapshot of the index taken by Begin, plus all updates appended since. It serves one search on one
+// goroutine and must be closed.
 type Reading struct {
 	engine *Engine
 	reader *scorch.IndexSnapshot
 	done   *step
 }
 
-// Begin starts a search. The caller then opens views of the shards, appends what they show and the engine lacks, and calls
-// Candidates. What bleve has here was visible before Begin, so it is not newer than the views; all else is in the queue.
+// Begin starts a search. The caller then opens views of the shards, appends any visible changes that the engine lacks,
+// and calls Candidates. The bleve snapshot holds only changes that were visible before Begin, so it is never newer than
+// the views. All later changes are in the queue.
 func (e *Engine) Begin() (*Reading, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.usable(); err != nil {
 		return nil, err
 	}
-	// Under the lock no batch can leave the queue between the two, so what is not in the reader is behind done.
+	// The lock prevents done from advancing, so any update missing from the reader comes after done.
 	reader, err := e.index.Reader()
 	if err != nil {
 		return nil, err
@@ -37,23 +38,23 @@ func (e *Engine) Begin() (*Reading, error) {
 	return &Reading{engine: e, reader: reader.(*scorch.IndexSnapshot), done: e.done}, nil
 }
 
-// Close releases what the reading held.
+// Close releases the snapshot.
 func (r *Reading) Close() error { return r.reader.Close() }
 
 // Candidate is a document that may match.
 type Candidate struct {
 	Slot uint16
 	ID   string
-	// Certain: the query is Certain, and the document has not changed since bleve got it. So it matches.
+	// Certain reports that the document is known to match: the query is Certain and the document has no queued changes.
 	Certain bool
 }
 
-// Candidates calls yield, once for each, with the documents of q.Profile that may match some conjunction of q.Any, until it
-// returns false. No document that matches is missing; some that do not are among them: stale ones, deleted ones, near ones. It does
-// not call q.Check. Errors are the context's, and bleve's when its files cannot be read; ErrDamaged when a page of them cannot.
+// Candidates calls yield once for each document of q.Profile that may match q.Any, until yield returns false. It never
+// omits a match, but may include stale, deleted or approximate ones. It does not call q.Check. It returns the context's
+// error or a read error, which is [ErrDamaged] if a mapped page is unreadable.
 func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(Candidate) bool) error {
 	r.engine.counts.searches.Add(1)
-	yielded := map[Candidate]bool{} // false: it has changed, and did not match
+	yielded := map[Candidate]bool{} // false if changed but not matching
 	certain, matcher, passed := q.Certain, q.Matcher(), 0
 	for s := r.done.next.Load(); s != nil; s = s.next.Load() {
 		certain = certain && s.wipe == nil
@@ -106,24 +107,22 @@ func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(Candidate
 	})
 }
 
-// fewTerms is up to how many terms a requirement's posting lists are all opened at
-// once, to begin with the shortest. Wider ones, such as date ranges, are only held
-// against what the others left.
+// fewTerms is the maximum number of terms for which a requirement's posting lists are opened up front, so that the
+// shortest can go first. Wider requirements, such as date ranges, only filter the result of the others.
 const fewTerms = 4
 
-// evaluation intersects posting lists within one segment. It works on bleve's
-// bitmaps themselves, the rarest requirement first: bleve's own query objects
-// merge iterators document by document and took four times as long.
+// evaluation intersects posting lists within one segment, rarest first. It operates directly on bleve's bitmaps, which
+// is about four times faster than bleve's document-at-a-time queries.
 type evaluation struct {
 	segment    *scorch.SegmentSnapshot
 	dictionary segments.TermDictionary
-	// Used again from term to term by narrow.
+	// Reused across terms by narrow.
 	list     segments.PostingsList
 	iterator segments.PostingsIterator
 }
 
-// meeting returns the live documents that meet all requirements, which come with
-// the fewest terms first; every live document when there are none.
+// meeting returns the live documents that meet all the requirements, which must be sorted by number of terms. With no
+// requirements it returns every live document.
 func (e *evaluation) meeting(needed []requirement) (*roaring.Bitmap, error) {
 	if len(needed) == 0 {
 		return e.segment.DocNumbersLive(), nil
@@ -199,8 +198,7 @@ func (e *evaluation) intersect(needed []requirement) (*roaring.Bitmap, error) {
 	return found, nil
 }
 
-// narrow returns those of found that meet r, one posting list at a time, in memory
-// that is used again.
+// narrow returns the documents in found that meet r. It reads one posting list at a time, reusing memory.
 func (e *evaluation) narrow(found *roaring.Bitmap, r requirement) (*roaring.Bitmap, error) {
 	kept := roaring.New()
 	for _, term := range r.terms {
@@ -219,17 +217,16 @@ func (e *evaluation) narrow(found *roaring.Bitmap, r requirement) (*roaring.Bitm
 
 // postings are the posting lists of one requirement's terms.
 type postings struct {
-	lists []*roaring.Bitmap // not to be changed: they lie in bleve's files
-	count uint64            // their sizes together
+	lists []*roaring.Bitmap // read-only; backed by bleve's mapped files
+	count uint64            // total size of lists
 }
 
-// bitmapOf returns a posting list as a bitmap, which is not to be changed.
+// bitmapOf returns a posting list as a read-only bitmap.
 func bitmapOf(list segments.PostingsList) *roaring.Bitmap {
 	return bitmapLeft(list.Iterator(false, false, false, nil))
 }
 
-// bitmapLeft returns what is left of an iterator as a bitmap, without a copy where
-// bleve has it as one.
+// bitmapLeft returns an iterator's remaining documents as a bitmap, without copying if possible.
 func bitmapLeft(iterator segments.PostingsIterator) *roaring.Bitmap {
 	if direct, ok := iterator.(segments.OptimizablePostingsIterator); ok {
 		if bitmap := direct.ActualBitmap(); bitmap != nil {
@@ -249,8 +246,8 @@ func bitmapLeft(iterator segments.PostingsIterator) *roaring.Bitmap {
 	}
 }
 
-// within returns those of set that are on any of the lists. Intersecting first keeps
-// the work as small as set is, however long the lists.
+// within returns the documents in set that are on any of the lists. Intersecting before taking the union keeps the work
+// proportional to set.
 func (p postings) within(set *roaring.Bitmap) *roaring.Bitmap {
 	if len(p.lists) == 1 {
 		return roaring.And(set, p.lists[0])

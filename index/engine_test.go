@@ -12,7 +12,7 @@ import (
 	bleve "github.com/blevesearch/bleve_index_api"
 )
 
-// The fields of the documents in tests: a person, more or less.
+// The fields of the test documents, which describe a simplified patient.
 const (
 	family Field = iota + 1
 	given
@@ -48,7 +48,7 @@ func is(f Field, values ...string) Criterion {
 	return Criterion{Fields: []Field{f}, Op: Equal, Values: values}
 }
 
-// open opens an engine on a folder of the test's, or on dir, and closes it at the end.
+// open opens an engine in options.Dir or a temporary directory, and closes it when the test ends.
 func open(t testing.TB, options Options) *Engine {
 	t.Helper()
 	if options.Dir == "" {
@@ -69,7 +69,7 @@ func open(t testing.TB, options Options) *Engine {
 	return e
 }
 
-// entry is what a test feeds: an update or a wipe with its place in a log. Each shard has the one slot of its number.
+// entry is an update or wipe with its log position. Each test shard owns the single slot with the same number.
 type entry struct {
 	Shard    uint16
 	Index    uint64
@@ -101,7 +101,7 @@ func feed(t failing, e *Engine, entries ...entry) {
 	}
 }
 
-// candidates is a whole search in some slots.
+// candidates runs a complete search over the given slots.
 func candidates(ctx context.Context, e *Engine, q *Query, slots []uint16, yield func(slot uint16, id string) bool) error {
 	r, err := e.Begin()
 	if err != nil {
@@ -205,7 +205,7 @@ func TestCertainCandidates(t *testing.T) {
 	certain(map[string]bool{"stays": true, "comes": true})
 }
 
-// An index keeps its name, and one that an earlier build made is refused.
+// An index keeps its name across restarts, and one in an older format is rejected.
 func TestNameAndFormat(t *testing.T) {
 	options := Options{Dir: t.TempDir()}
 	e := open(t, options)

@@ -25,7 +25,7 @@ func TestWipeEmptiesItsSlotsInOrder(t *testing.T) {
 	}
 }
 
-// A shard of more documents than one batch removes.
+// A wipe can span several batches.
 func TestWipeOfABigShard(t *testing.T) {
 	e := open(t, Options{BatchInterval: time.Hour, WipeDocuments: 64})
 	const many = 1000

@@ -9,14 +9,14 @@ import (
 	"github.com/blevesearch/bleve/v2/index/scorch"
 )
 
-// Bleve maps its files. The kernel answers a read of a page that the disk cannot give with a signal, for which Go ends
-// the process, unless the goroutine has asked for a panic. So whatever reads bleve's files does it under guarded, and
-// bleve's loops, which recover from panics, ask for them in guardLoop.
+// Bleve memory-maps its files. Reading a page that the disk cannot supply raises SIGBUS, which kills a Go process
+// unless the goroutine has called debug.SetPanicOnFault. All our reads therefore go through [guarded], and guardLoop
+// enables the same for bleve's loops, which recover from panics.
 //
-// What remains is the loop that introduces batches: it has no callback, and looks into a file only for a batch that was
-// prepared before that file was there.
+// Bleve's introducer loop has no callback and remains unprotected. It reads a file only for a batch that was prepared
+// before the file existed.
 
-// guarded runs what reads bleve's files. A page that cannot be read is ErrDamaged; other panics go on.
+// guarded calls read and converts a memory fault to ErrDamaged. Other panics propagate.
 func guarded(read func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -35,7 +35,7 @@ func guarded(read func() error) (err error) {
 	return read()
 }
 
-// guarded is the function guarded for an engine that is open: what cannot be read is told to its caller.
+// guarded is like the function of the same name, but also reports corruption to OnBroken.
 func (e *Engine) guarded(read func() error) error {
 	err := guarded(read)
 	if errors.Is(err, ErrDamaged) {
@@ -44,12 +44,12 @@ func (e *Engine) guarded(read func() error) error {
 	return err
 }
 
-// broken tells the caller once that the engine is to be made anew.
+// broken calls OnBroken at most once.
 func (e *Engine) broken(err error) {
 	e.tell.Do(func() { e.options.OnBroken(err) })
 }
 
-// guardLoop is told by bleve's merger and persister what they are about to do, on their own goroutines.
+// guardLoop is bleve's event callback. It makes memory faults recoverable on the merger and persister goroutines.
 func guardLoop(e scorch.Event) (goOn bool) {
 	switch e.Kind {
 	case scorch.EventKindPreMergeCheck, scorch.EventKindPurgerCheck, scorch.EventKindPersisterProgress:

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// unreadable makes an engine's folder one whose mapped files cannot be read any more. On a disk with a bad sector the
-// kernel answers a read through a mapping with a signal, as it does behind the end of a file.
+// unreadable truncates an engine's mapped files. Reading past the end of a mapped file raises the same signal as a bad
+// sector.
 func unreadable(t *testing.T, dir string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.zap"))
@@ -32,7 +32,7 @@ func manyNamed(shard uint16, from, to uint64) (updates []entry) {
 	return updates
 }
 
-// TestPageThatCannotBeRead: whatever reads the index returns an error, and the process goes on.
+// An unreadable page makes every read operation return an error instead of killing the process.
 func TestPageThatCannotBeRead(t *testing.T) {
 	for name, read := range map[string]func(e *Engine) error{
 		"search": func(e *Engine) error {
@@ -55,7 +55,7 @@ func TestPageThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestLoopsMeetAPageThatCannotBeRead: what bleve and the engine do by themselves fails the engine, and not the process.
+// An unreadable page in a background loop fails the engine but not the process.
 func TestLoopsMeetAPageThatCannotBeRead(t *testing.T) {
 	for name, meet := range map[string]func(e *Engine){
 		"a batch that removes documents": func(e *Engine) { _ = e.Wipe(1, 1, Position{1, 4001}) },
@@ -78,7 +78,7 @@ func TestLoopsMeetAPageThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestOpenReadsBeforeItMaps: what cannot be read is found before bleve works with it, wherever it is.
+// Open detects an unreadable file before bleve uses it.
 func TestOpenReadsBeforeItMaps(t *testing.T) {
 	for name, harm := range map[string]func(t *testing.T, file string){
 		"a byte of it changed": func(t *testing.T, file string) {
@@ -100,7 +100,7 @@ func TestOpenReadsBeforeItMaps(t *testing.T) {
 				t.Fatal(err)
 			}
 		},
-		// A folder can be opened, and reading it is an error, as with a file on a bad sector.
+		// A directory can be opened but not read, like a file on a bad sector.
 		"it gives an error": func(t *testing.T, file string) {
 			if err := errors.Join(os.Remove(file), os.Mkdir(file, 0o700)); err != nil {
 				t.Fatal(err)
@@ -126,7 +126,7 @@ func TestOpenReadsBeforeItMaps(t *testing.T) {
 				harm(t, files[0])
 				if e, err = Open(Options{Dir: dir, Profiles: []*Profile{person()}}); err == nil {
 					defer e.Close()
-					if e.Indexed(1) != 0 { // an index without anything is fed again
+					if e.Indexed(1) != 0 { // an empty index is acceptable, since it will be rebuilt
 						t.Fatalf("opened with %d entries", e.Indexed(1))
 					}
 				}

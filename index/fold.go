@@ -8,13 +8,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// What Fold and Spell return is stored: in words and sounds of search records, in their postings and
-// terms. A change here is one to how search records are made, so it raises the profiles' Made, and then
-// all that is stored gets it in the background (cluster/reindex.go).
+// The results of Fold and [Spell] are stored in search documents, postings and terms. Changing them requires raising
+// each profile's [Made], which regenerates the stored documents in the background (see cluster/jobs/reindex.go).
 
-// Typed returns text as it is stored, however it was typed: composed, with the apostrophe, the hyphen and the
-// space of a keyboard where phones and word processors put others, and none at the ends. Every letter stays,
-// with what joins it to others. Typed(Typed(s)) == Typed(s).
+// Typed normalises user input for storage. It applies NFC, replaces typographic apostrophes and dashes with their ASCII
+// forms, and collapses and trims white space. Letters and joining characters are preserved. It is idempotent.
 func Typed(s string) string {
 	if isSpelled(s) {
 		return s
@@ -27,10 +25,9 @@ func Typed(s string) string {
 	}, norm.NFC.String(s))), " ")
 }
 
-// Spell returns text as a keyboard has it: any apostrophe or quotation mark that stands for one is ', any
-// hyphen or dash -, any run of blanks one space, and none at the ends. Phones and word processors put
-// others where a key says so. Greek's final sigma is the one within a word, whose capital is the same.
-// Letters stay as they are. Spell(Spell(s)) == Spell(s).
+// Spell normalises punctuation for comparison. It maps apostrophe-like characters to ', dashes to - and the Greek final
+// sigma to σ, drops invisible characters, and collapses and trims white space. Other letters are unchanged. It is
+// idempotent.
 func Spell(s string) string {
 	if isSpelled(s) {
 		return s
@@ -38,7 +35,7 @@ func Spell(s string) string {
 	return strings.Join(strings.Fields(strings.Map(typed, s)), " ")
 }
 
-// isSpelled reports whether s plainly is as Spell returns it.
+// isSpelled is a fast path that reports whether s is ASCII that needs no normalisation.
 func isSpelled(s string) bool {
 	for i := range len(s) {
 		c := s[i]
@@ -49,7 +46,7 @@ func isSpelled(s string) bool {
 	return true
 }
 
-// typed returns the character that a keyboard has for r, and below 0 for an invisible one.
+// typed returns the plain keyboard equivalent of r, or -1 if r is invisible.
 func typed(r rune) rune {
 	switch {
 	case r < utf8.RuneSelf && r != '`':
@@ -66,14 +63,13 @@ func typed(r rune) rune {
 	return r
 }
 
-// Fold returns the form in which names and other text are compared: lower case,
-// letters without their diacritics, apostrophes and full stops left out, every
-// other run of what is neither letter nor digit one space, none at the ends. So
-// "O’Brien" and "OBRIEN" are the same, as are "Anne-Marie" and "anne marie", and
-// "ATTSÖN" and "attson".
+// Fold returns the form in which names and other text are compared. It converts to lower case, removes diacritics,
+// apostrophes and full stops, replaces each other run of non-alphanumeric characters with one space, and trims the
+// result. Thus "O’Brien" equals "OBRIEN", "Anne-Marie" equals "anne marie", and "ATTSÖN" equals "attson". It is
+// idempotent.
 //
-// It is called above the log only: the folded values are part of the mutation,
-// so that replicas of two builds cannot disagree. Fold(Fold(s)) == Fold(s).
+// The state machine never calls Fold. Folded values are part of the mutation, so replicas running different releases
+// cannot disagree.
 func Fold(s string) string {
 	if isFolded(s) {
 		return s
@@ -81,7 +77,7 @@ func Fold(s string) string {
 	var b strings.Builder
 	b.Grow(len(s))
 	space := false
-	// An acute accent beside a letter is an apostrophe, and Unicode takes it apart into a blank and an accent.
+	// Map apostrophes first, because NFKD decomposes a standalone acute accent into a space and a combining mark.
 	for _, r := range norm.NFKD.String(strings.Map(typed, s)) {
 		folded, together := foldRune(r)
 		if folded == "" {
@@ -97,8 +93,7 @@ func Fold(s string) string {
 	return b.String()
 }
 
-// isFolded reports whether s is plainly folded already: most values that arrive
-// are compared again and again.
+// isFolded is a fast path for values that are already folded, as most are.
 func isFolded(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') {
@@ -108,8 +103,8 @@ func isFolded(s string) bool {
 	return true
 }
 
-// foldRune returns what a decomposed character folds to. With "" it says whether
-// the characters beside it stay together, as they do around an apostrophe.
+// foldRune folds one decomposed character. If the result is empty, together reports whether its neighbours are joined,
+// as around an apostrophe, rather than separated by a space.
 func foldRune(r rune) (folded string, together bool) {
 	r = unicode.ToLower(r)
 	switch {
@@ -117,7 +112,7 @@ func foldRune(r rune) (folded string, together bool) {
 		return string(r), true
 	case r < utf8.RuneSelf:
 		return "", r == '\'' || r == '`' || r == '.'
-	case isApostrophe(r), r == '\u00b7': // the point between two l of Catalan
+	case isApostrophe(r), r == '\u00b7': // the middle dot of Catalan l·l
 		return "", true
 	}
 	if spelled := spelledOut(r); spelled != "" {
@@ -132,8 +127,8 @@ func foldRune(r rune) (folded string, together bool) {
 	return "", false
 }
 
-// isApostrophe reports whether r is written for an apostrophe: quotation marks, accents that stand alone,
-// and the letters that Unicode has for it, some of them from alphabets that are transcribed with '.
+// isApostrophe reports whether r is commonly used as an apostrophe: a quotation mark, a standalone accent, or a letter
+// that is transliterated as one.
 func isApostrophe(r rune) bool {
 	switch r {
 	case '`', '\u00b4', '\u2018', '\u2019', '\u201a', '\u201b', '\u2032', '\u2035', '\uff07', '\uff40',

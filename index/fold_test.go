@@ -98,7 +98,8 @@ func TestFoldTwiceIsFoldOnce(t *testing.T) {
 	})
 }
 
-// FuzzFold: whatever is written, each form of it is valid text and stays as it is, and what is typed otherwise is folded alike.
+// FuzzFold checks that each normalisation is idempotent and yields valid UTF-8, and that typographic variants fold to
+// the same value.
 func FuzzFold(f *testing.F) {
 	for _, name := range []string{"O’Leary", "ΠΑΠΠΆΣ", "Anne‐Marie  Zoë", "Mu\u0308ller", "İ", "\u00b4a\u0301", "ŉ", "ﬁ"} {
 		f.Add(name)

@@ -18,30 +18,26 @@ import (
 )
 
 var (
-	// ErrSealed: a file is encrypted and nobody is there to open it.
+	// ErrSealed indicates that a file is encrypted but no Sealer is configured.
 	ErrSealed = errors.New("index: the file is encrypted, and there is no key")
-	// ErrDamaged: a file is not what was written.
+	// ErrDamaged indicates that a file is corrupt.
 	ErrDamaged = errors.New("index: the file is damaged")
-	// ErrNotSealed: a file is not encrypted, and ought to be.
+	// ErrNotSealed indicates that a Sealer is configured but a file is not encrypted.
 	ErrNotSealed = errors.New("index: the file is not encrypted")
 )
 
-// The end of a segment's file, from the last byte on: checksum, version, chunk mode, four
-// bytes each; two offsets and the number of documents, eight each; the length of the
-// file's id, four, and before it the id.
+// A segment file's footer holds, counting back from the end: the checksum, version and chunk mode (4 bytes each), two
+// offsets and the document count (8 bytes each), and the length of the file ID (4 bytes). The ID precedes the footer.
 const (
 	footerBytes = 4 + 4 + 4 + 8 + 8 + 8 + 4
 	maxIDBytes  = 1024
 )
 
-// Verify reads the segments that the engine has on disk, holds each against its checksum,
-// and asks whether it is encrypted as it ought to be. pace is called before bytes are read
-// and may be nil. The first that is wrong is the error, ErrDamaged, ErrSealed or
-// ErrNotSealed, which names it.
+// Verify checks the checksum and encryption of every segment on disk. It returns [ErrDamaged], [ErrSealed] or
+// [ErrNotSealed] with the path of the first bad file. If pace is not nil, it is called before each read.
 //
-// Bleve itself checks nothing when it reads: a changed byte would be a document that is
-// not found. The values of its root.bolt are authenticated where there is a sealer;
-// without one they are held against what Close left, when the engine is opened.
+// Bleve does not verify data as it reads, so corruption would silently hide documents. The values in root.bolt are
+// authenticated if there is a Sealer, and Open compares that file with the checksum written by Close.
 func (e *Engine) Verify(ctx context.Context, pace func(ctx context.Context, bytes int) error) error {
 	reader, err := e.index.Reader()
 	if err != nil {
@@ -55,7 +51,7 @@ func (e *Engine) Verify(ctx context.Context, pace func(ctx context.Context, byte
 		}
 		err := verifySegment(ctx, persisted.Path(), e.options.Sealer, pace)
 		if errors.Is(err, os.ErrNotExist) {
-			continue // it was merged into another meanwhile
+			continue // removed by a concurrent merge
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, persisted.Path())
@@ -64,14 +60,14 @@ func (e *Engine) Verify(ctx context.Context, pace func(ctx context.Context, byte
 	return nil
 }
 
-// What Close leaves: the checksum of the file that says which segments there are.
+// rootFile lists the index's segments. Close writes its checksum to rootSum.
 const (
 	rootFile = "root.bolt"
 	rootSum  = "root.sum"
 )
 
-// takeSum holds the file against it, and removes the sum before anything is changed. The file is
-// read in any case: what bleve would map may have a page that cannot be.
+// takeSum verifies rootFile against rootSum, and removes the checksum before the file changes. It reads the file even
+// if there is no checksum, to detect unreadable pages before bleve maps it.
 func takeSum(dir string) error {
 	content, unread := os.ReadFile(filepath.Join(dir, rootFile))
 	if unread != nil && !errors.Is(unread, os.ErrNotExist) {
@@ -85,7 +81,7 @@ func takeSum(dir string) error {
 	if err != nil {
 		return fmt.Errorf("index: open: %w", err)
 	}
-	if len(sum) == 0 { // nobody waited for it to be on disk
+	if len(sum) == 0 { // not synced before a power loss
 		return os.Remove(path)
 	}
 	if unread != nil || fmt.Sprintf("%016x", xxhash.Sum64(content)) != string(sum) {
@@ -160,7 +156,7 @@ func readFooter(f io.ReaderAt, size int64) (id string, sum uint32, err error) {
 	return string(raw), binary.BigEndian.Uint32(footer[footerBytes-4:]), nil
 }
 
-// FileIDs are the ids of the files that the engine has on disk, as its sealer made them.
+// FileIDs returns the IDs that the Sealer assigned to the files in use.
 func (e *Engine) FileIDs() ([]string, error) {
 	var ids map[string]struct{}
 	err := e.guarded(func() (err error) {
@@ -177,8 +173,8 @@ func (e *Engine) FileIDs() ([]string, error) {
 	return list, nil
 }
 
-// Reseal writes the files with these ids anew; the sealer gives the new ones a key. It
-// returns when the old ones are gone. Searches and writes go on.
+// Reseal re-encrypts the files with the given IDs under new keys, and returns when the old files are gone. It does not
+// block searches or updates.
 func (e *Engine) Reseal(ctx context.Context, ids []string) error {
 	drop := map[string]struct{}{}
 	for _, id := range ids {
@@ -187,8 +183,8 @@ func (e *Engine) Reseal(ctx context.Context, ids []string) error {
 	if len(drop) == 0 {
 		return nil
 	}
-	// Bleve's call never returns where only its root file has an old id: it waits for a merge that it does not plan. It has rewritten
-	// that file by then, so it is left waiting.
+	// If only the root file has an old ID, bleve rewrites it and then waits forever for a merge that it never
+	// schedules. Poll for the result, and abandon the call in that case.
 	returned := make(chan error, 1)
 	go func() { returned <- e.guarded(func() error { return e.scorch().DropFileWriterIDs(drop) }) }()
 	for rewritten := false; ; {

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// TestVerifyWhileFilesAreMerged: to read a large index takes hours, and bleve removes files that it has
-// merged into others, whoever reads them.
+// Verifying a large index can take hours, during which bleve removes merged files.
 func TestVerifyWhileFilesAreMerged(t *testing.T) {
 	e := open(t, Options{BatchInterval: time.Hour})
 	for i := range uint64(3) {
@@ -34,8 +33,7 @@ func TestVerifyWhileFilesAreMerged(t *testing.T) {
 	}
 }
 
-// TestSumThatPowerCutOff: whoever switches a machine off soon after its node has ended finds the checksum
-// empty, and the index as it was.
+// A power loss soon after shutdown can leave an empty checksum file and an intact index.
 func TestSumThatPowerCutOff(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir})

@@ -8,15 +8,15 @@ import (
 	"unicode/utf8"
 )
 
-// Matcher is Query.Matches for many documents: it walks once through each, whatever is asked.
-// The conjunctions must not change while it is used, from one goroutine or several.
+// Matcher is a compiled form of [Query.Matches] that makes a single pass over each document. It is safe for concurrent
+// use, provided that the query is not modified.
 type Matcher struct {
 	query *Query
 	asked []askedOf
-	needs []uint64 // of each conjunction, the bits of its criteria
+	needs []uint64 // for each conjunction, a bit mask of its criteria
 }
 
-// askedOf is what a criterion asks of one field.
+// askedOf associates a criterion with one of its fields.
 type askedOf struct {
 	field     Field
 	bit       uint64
@@ -47,7 +47,7 @@ func (q *Query) Matcher() *Matcher {
 	return m
 }
 
-// Matches is Query.Matches.
+// Matches is equivalent to [Query.Matches].
 func (m *Matcher) Matches(d Document) bool {
 	if m.needs == nil {
 		return m.query.Matches(d)
@@ -80,7 +80,7 @@ func (c *Criterion) matches(d Document) bool {
 	return false
 }
 
-// alternatives yields the criteria of which one has to hold: those of Or, or c itself.
+// alternatives yields the criteria in c.Or, or c itself if there are none.
 func (c *Criterion) alternatives() iter.Seq[*Criterion] {
 	return func(yield func(*Criterion) bool) {
 		if len(c.Or) == 0 {
@@ -129,24 +129,23 @@ func (c *Criterion) fits(value string) bool {
 	return false
 }
 
-// wordsOf yields the words of a text: what blanks, hyphens and control characters leave between them.
+// wordsOf splits text at white space, hyphens and control characters.
 func wordsOf(text string) iter.Seq[string] {
 	return strings.FieldsFuncSeq(text, func(r rune) bool { return r <= ' ' || r == '-' || unicode.IsSpace(r) })
 }
 
-// inRange reports whether bounds[0] <= value <= bounds[1]; "" is open. A
-// criterion without its two bounds holds for nothing.
+// inRange reports whether bounds[0] <= value <= bounds[1]. An empty bound is unlimited. It returns false unless there
+// are exactly two bounds.
 func inRange(value string, bounds []string) bool {
 	return len(bounds) == 2 &&
 		bounds[0] <= value && (bounds[1] == "" || value <= bounds[1])
 }
 
-// wildcardFits reports whether the whole value fits the pattern, in which *
-// stands for any run of characters and ? for exactly one.
+// wildcardFits reports whether the whole value matches pattern, in which * matches any run of characters and ? exactly
+// one.
 //
-// It remembers only the last star: an earlier one never needs to give up more,
-// so the cost is bounded by pattern times value and no pattern is exponential,
-// as it is with the recursive form.
+// It needs to backtrack only to the most recent star, so it runs in O(len(pattern) * len(value)) rather than
+// exponential time.
 func wildcardFits(pattern, value string) bool {
 	if last := len(pattern) - 1; last > 0 && pattern[0] == '*' && pattern[last] == '*' {
 		if part := pattern[1:last]; strings.IndexByte(part, '*') < 0 && strings.IndexByte(part, '?') < 0 {
@@ -186,8 +185,8 @@ func literalStart(pattern string) string {
 	return pattern
 }
 
-// hasWords reports whether text holds every word of asked, whole. Asking for no
-// word at all holds for nothing: it would otherwise find every document.
+// hasWords reports whether text contains every word in asked as a whole word. An empty query matches nothing, rather
+// than every document.
 func hasWords(text, asked string) bool {
 	has := false
 	for word := range wordsOf(asked) {

@@ -6,11 +6,9 @@ import (
 	"sync"
 )
 
-// Nicknames returns the given names that may stand for the same person as this
-// one, itself first, all folded: "Joe" gives joe, joseph and their like. A name
-// of several groups (alex: alexander, alexandra) gives all of them. Names are
-// expanded when searching, not when storing, so that a better table needs no
-// reindexing.
+// Nicknames returns the folded given name followed by its variants; for example, "Joe" gives joe, joseph and others. A
+// name in several groups, such as alex, gives the members of all of them. Names are expanded at query time, so changing
+// the table requires no reindexing.
 func Nicknames(given string) []string {
 	name := Fold(given)
 	if name == "" {
@@ -27,8 +25,7 @@ func Nicknames(given string) []string {
 	return names
 }
 
-// nicknameGroups maps a name to the groups that it is in. It is made at first
-// use, since only nodes that search need it.
+// nicknameGroups maps a name to its groups. It is built on first use.
 var nicknameGroups = sync.OnceValue(func() map[string][][]string {
 	groups := map[string][][]string{}
 	for line := range strings.Lines(nicknameTable) {

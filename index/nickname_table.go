@@ -1,8 +1,7 @@
 package index
 
-// nicknameTable lists groups of given names that stand for one another in
-// Britain and Ireland, one group a line, the full form first. Diminutives that
-// two full names share stand in both groups; the full names are not joined by it.
+// nicknameTable lists groups of interchangeable given names in Britain and Ireland, one per line with the full form
+// first. A shared diminutive appears in both groups, but does not make the full names equivalent.
 const nicknameTable = `
 aaron ron ronnie
 abigail abi abbie abby gail

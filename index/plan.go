@@ -11,7 +11,7 @@ const (
 	// maxScans bounds the scans of one plan. Beyond it many short scans cost more than the
 	// engine's intersection.
 	maxScans = 64
-	// maxSplit bounds the criteria over several fields that a plan takes apart.
+	// maxSplit limits the number of multi-field criteria that the planner expands.
 	maxSplit = 4
 )
 
@@ -25,16 +25,14 @@ type Scan struct {
 	tests []partTest
 }
 
-// partTest is a criterion that a part of a posting's value can be held against.
+// partTest is a filter on one part of a posting's value.
 type partTest struct {
 	part      int
 	criterion Criterion
 }
 
-// Admits reports whether the document behind a posting with this value, which
-// lies within the scan, may fit the conjunction that the scan was planned for. What
-// the key itself rules out need not be read: of a pattern such as Sm*t* that is
-// nearly every candidate.
+// Admits reports whether a posting within the scan may match, judging by its value alone. This avoids reading most
+// candidate documents for a pattern such as Sm*t*.
 func (s *Scan) Admits(value []byte) bool {
 	if len(s.tests) == 0 {
 		return true
@@ -52,14 +50,12 @@ func (s *Scan) Admits(value []byte) bool {
 	return true
 }
 
-// plan turns a conjunction into scans over posting lists that together hold every
-// document for which the conjunction holds, and maybe others: the caller checks.
-// It narrows nothing when no composite serves the conjunction, and the engine does.
+// plan returns scans that cover a superset of the documents matching a conjunction. If no composite applies, the plan's
+// score is 0 and the engine must be used.
 //
-// Of the composites it takes the one that most criteria narrow: equality on the
-// leading parts, then a prefix or range on the next. Several values, and several
-// fields of one criterion, multiply the scans. A conjunction that can hold for
-// nothing has a plan without scans.
+// It picks the composite constrained by the most criteria: equality on the leading parts, then a prefix or range on the
+// next. Criteria with several values or fields multiply the scans. An unsatisfiable conjunction gets a plan with no
+// scans.
 func (p *Profile) plan(all []Criterion) plan {
 	var several []int
 	for i := range all {
@@ -79,11 +75,11 @@ func (p *Profile) plan(all []Criterion) plan {
 	return best
 }
 
-// plan is a way of answering a conjunction.
+// plan is a set of scans that evaluates a conjunction.
 type plan struct {
 	scans []Scan
-	// narrowed counts half parts: two for a part with equality, one for a part with a prefix
-	// or range, and one for a composite of few. 0: no plan.
+	// narrowed scores the plan's selectivity: 2 for each equality, 1 for a prefix or range, and 1 if the composite is
+	// marked [Few]. It is 0 if there is no plan.
 	narrowed int
 	few      bool
 }
@@ -98,8 +94,8 @@ func (a plan) betterThan(b plan) bool {
 	return len(a.scans) < len(b.scans)
 }
 
-// planSplit plans the conjunction with the criteria at split taken apart: for every
-// choice of one field for each of them there must be a composite.
+// planSplit plans a conjunction by expanding the multi-field criteria listed in split. Every combination of their
+// fields must have a composite.
 func (p *Profile) planSplit(all []Criterion, split []int) plan {
 	if len(split) == 0 {
 		return p.planComposite(all)
@@ -120,8 +116,8 @@ func (p *Profile) planSplit(all []Criterion, split []int) plan {
 	return whole
 }
 
-// planComposite returns the best plan over one composite, using only criteria on a
-// single field. What they leave is tested on the parts themselves.
+// planComposite returns the best plan over one composite, using only single-field criteria. Criteria on the composite's
+// parts also become filters.
 func (p *Profile) planComposite(all []Criterion) plan {
 	best, by := plan{}, (*Composite)(nil)
 	for i := range p.Composites {
@@ -139,7 +135,8 @@ func (p *Profile) planComposite(all []Criterion) plan {
 	if by == nil {
 		return best
 	}
-	// A document that fits has for each choice of its parts' values a posting, so one that has all the asked values at once.
+	// Filtering is safe because a document has a posting for each combination of its values, so a matching document has
+	// one that passes all the filters.
 	var tests []partTest
 	for i, part := range by.Parts {
 		if asked := part.asked(all); part.First == 0 && asked != nil {
@@ -152,9 +149,8 @@ func (p *Profile) planComposite(all []Criterion) plan {
 	return best
 }
 
-// asked returns the criterion on the part's field alone that a plan goes by, nil where there is
-// none. It is the first: each of several may be met by another of the document's values, and a
-// posting has one of them.
+// asked returns the first single-field criterion on the part's field, or nil. Only one can be used, because several
+// criteria may be met by different values and a posting holds just one.
 func (p Part) asked(all []Criterion) *Criterion {
 	for i := range all {
 		if c := &all[i]; len(c.Fields) == 1 && c.Fields[0] == p.Field && c.Op != Words {
@@ -164,10 +160,10 @@ func (p Part) asked(all []Criterion) *Criterion {
 	return nil
 }
 
-// cover covers the composite's parts from the left as far as criteria reach.
+// cover plans scans over the longest prefix of the composite's parts that the criteria constrain.
 func (c *Composite) cover(all []Criterion) plan {
 	if len(c.Parts) == 0 || c.Parts[0].asked(all) == nil {
-		return plan{} // as most do, and without allocating
+		return plan{} // the common case; avoid allocating
 	}
 	heads, narrowed := [][]byte{nil}, 0
 	for i, part := range c.Parts {
@@ -242,7 +238,7 @@ func successor(prefix []byte) []byte {
 	return nil
 }
 
-// equalTo returns the values that the part must have one of, if the criterion says so.
+// equalTo returns the possible values of the part, if c restricts it to a finite set.
 func (p Part) equalTo(c *Criterion) ([]string, bool) {
 	if c == nil {
 		return nil, false
@@ -274,13 +270,12 @@ func (p Part) equalTo(c *Criterion) ([]string, bool) {
 	return values, true
 }
 
-// decidedBy reports whether every value that starts so is cut to the same.
+// decidedBy reports whether all values with this prefix are truncated to the same string.
 func (p Part) decidedBy(start string) bool {
 	return p.First > 0 && utf8.RuneCountInString(start) >= p.First
 }
 
-// spans returns the runs of the part's values that the criterion leaves, or nil when
-// it leaves all.
+// spans returns the ranges of the part's values that c allows, or nil if c does not restrict them.
 func (p Part) spans(c *Criterion, last bool) []span {
 	if c == nil {
 		return nil
@@ -298,7 +293,7 @@ func (p Part) spans(c *Criterion, last bool) []span {
 			return []span{}
 		case last:
 			s.high = append([]byte(p.cut(to)), separator)
-		default: // the separator stands behind the part, and the end just above it
+		default: // include keys in which the separator follows this value
 			s.high = append([]byte(p.cut(to)), separator+1)
 		}
 		return []span{s}
@@ -313,7 +308,7 @@ func (p Part) spans(c *Criterion, last bool) []span {
 			}
 			spans = append(spans, span{[]byte(start), successor([]byte(start))})
 		}
-		// Of a prefix and a longer one that starts so, the first is enough.
+		// Drop prefixes that are covered by a shorter one.
 		slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.low, b.low) })
 		kept := spans[:0]
 		for _, s := range spans {

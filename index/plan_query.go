@@ -5,13 +5,12 @@ import (
 	"slices"
 )
 
-// Plan divides the query: scans that hold every document for which one of the conjunctions holds
-// that posting lists serve, and the conjunctions that are left for the engine. whole says that all
-// documents have the postings of all composites, also of those that were added (Composite.Since).
+// Plan returns scans for the conjunctions that composite indexes can serve, and the remaining conjunctions, which need
+// the engine. If whole is false, composites added later (see Composite.Since) are not yet backfilled and are not used.
 //
-// Where one conjunction needs a wide scan, the others whose documents are all in it need none of their
-// own. A fuzzy search so walks once through those who were born on a day; eight short scans and the
-// engine's segments took three times as long.
+// If one conjunction needs a wide scan, others that the same scan covers share it. A fuzzy search, for example, makes
+// one pass over the patients born on a given day, which is about three times faster than eight short scans plus an
+// engine query.
 func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 	profile := q.Profile
 	if !whole {
@@ -40,7 +39,7 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 			}
 			plans[i].scans = nil
 			for j := range wide {
-				wide[j].tests = nil // they are of one conjunction alone
+				wide[j].tests = nil // the filters apply to only one conjunction
 			}
 		}
 	}
@@ -50,16 +49,15 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 	return scans, open
 }
 
-// WithoutEngine returns the query for a node whose engine cannot be asked: its plan takes any posting list that serves, however
-// long.
+// WithoutEngine returns a copy of q for use when the engine is unavailable. Its plan accepts any applicable composite,
+// however wide the scan.
 func (q *Query) WithoutEngine() *Query {
 	alone, profile := *q, *q.Profile
 	profile.Terms, alone.Profile, alone.Narrow = nil, &profile, nil
 	return &alone
 }
 
-// WithoutAdded returns the profile as it was before composites and terms were added to it: by it alone
-// every document is found.
+// WithoutAdded returns the profile with only its original composites and terms, which every document has.
 func (p *Profile) WithoutAdded() *Profile {
 	if !slices.ContainsFunc(p.Composites, Composite.isAdded) && !slices.ContainsFunc(p.Terms, Term.isAdded) {
 		return p

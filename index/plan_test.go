@@ -85,7 +85,7 @@ func (c Composite) describe() string {
 	return strings.Join(parts, "|")
 }
 
-// explainQuery plans conjunctions with "or" between them, for shards that are whole or not.
+// explainQuery plans conjunctions separated by "or", with or without the added composites.
 func explainQuery(t *testing.T, q *Query, d *datadriven.TestData) string {
 	q.Any = [][]Criterion{nil}
 	for line := range strings.Lines(d.Input) {

@@ -5,35 +5,33 @@ import (
 	"unicode/utf8"
 )
 
-// maxPostings bounds the postings that one composite makes of one document, so
-// that a record with hundreds of names cannot fill a log entry. A combination
-// over the bound is left out; the first values are the ones that stay.
+// maxPostings limits the postings per composite and document, so that a record with hundreds of names cannot fill a log
+// entry. Combinations of earlier values take precedence.
 const maxPostings = 256
 
-// separator stands between the parts of a posting's value. Being the lowest byte
-// it keeps the order of a composite that of its parts; values in a Document never hold it.
+// separator separates the parts of a posting's value. It is the lowest byte, so values sort part by part. A Document's
+// values never contain it.
 const separator = 0x00
 
-// Posting is one (field, value) of a document: a key in the state store.
+// Posting is a composite index entry for a document. It is stored as a key in the state database.
 type Posting struct {
 	// Field is the composite's number.
 	Field uint16
 	// Value is the composite's parts joined by 0x00.
 	Value []byte
-	// Covers is the composite's.
+	// Covers is copied from Composite.Covers.
 	Covers bool
 }
 
-// Postings returns what the document is found by without the search engine: for
-// each composite every combination of its parts' values, without repeats, in
-// composite order. Parts of one field are of one value: Smith and Jones are not found
-// as a Jones who starts with sm. Without a value of a composite's first part it makes none; a
-// later part without a value is empty, since a search need not name it.
+// Postings returns the document's index entries: for each composite in order, every distinct combination of its parts'
+// values. Parts on the same field use the same value, so the names Smith and Jones do not combine into ("sm", "jones").
+// A document with no value for the first part has no entries. A missing later part is left empty, since a search may
+// omit it.
 func (p *Profile) Postings(d Document) []Posting {
 	m := maker{all: make([]Posting, 0, 2*len(p.Composites)), room: make([]byte, 0, 2*len(d))}
-	var few [32]fieldValue // as many as most people have
+	var few [32]fieldValue // enough for most patients
 	document := few[:0]
-	for f, v := range d.All() { // read once, and not by each part again
+	for f, v := range d.All() { // decode once for all parts
 		document = append(document, fieldValue{f, v})
 	}
 	head, chosen := make([]byte, 0, 64), make([]string, 0, 4)
@@ -48,7 +46,7 @@ func (p *Profile) Postings(d Document) []Posting {
 // maker collects the postings of one document.
 type maker struct {
 	all []Posting
-	// room is where the next postings' values go: allocated one by one they were a fifth of a load's allocations.
+	// room is a shared buffer for posting values, which avoids an allocation per posting.
 	room []byte
 }
 
@@ -57,8 +55,8 @@ type fieldValue struct {
 	value string
 }
 
-// combine appends a posting for every combination of the values of the parts behind those that
-// were chosen, which are in head, until there are most postings.
+// combine appends a posting for each combination of values for the remaining parts, until the total reaches most. The
+// values chosen so far are encoded in head.
 func (m *maker) combine(c *Composite, most int, head []byte, chosen []string, document []fieldValue) {
 	if len(chosen) == len(c.Parts) {
 		if cap(m.room)-len(m.room) < len(head) {
@@ -69,7 +67,7 @@ func (m *maker) combine(c *Composite, most int, head []byte, chosen []string, do
 		m.all = append(m.all, Posting{Field: c.Number, Value: m.room[from:len(m.room):len(m.room)], Covers: c.Covers})
 		return
 	}
-	var few [4]string // as many as most people have
+	var few [4]string // enough for most patients
 	values := c.values(few[:0], chosen, document)
 	if len(chosen) > 0 {
 		head = append(head, separator)
@@ -85,7 +83,7 @@ func (m *maker) combine(c *Composite, most int, head []byte, chosen []string, do
 	}
 }
 
-// values appends what the part behind those chosen keeps of the document's values, without repeats.
+// values appends the distinct, truncated values for the next part after chosen.
 func (c *Composite) values(values []string, chosen []string, document []fieldValue) []string {
 	part := c.Parts[len(chosen)]
 	for _, has := range document {
@@ -99,7 +97,7 @@ func (c *Composite) values(values []string, chosen []string, document []fieldVal
 	return values
 }
 
-// isOf reports whether what was chosen for earlier parts of the field is of this value.
+// isOf reports whether value agrees with the choices for earlier parts on the same field.
 func (c *Composite) isOf(value string, field Field, chosen []string) bool {
 	for i, one := range chosen {
 		if part := c.Parts[i]; part.Field == field && part.cut(value) != one {
@@ -109,7 +107,7 @@ func (c *Composite) isOf(value string, field Field, chosen []string) bool {
 	return true
 }
 
-// cut returns what the part keeps of a value.
+// cut truncates a value to p.First characters, if that is set.
 func (p Part) cut(value string) string {
 	if p.First == 0 {
 		return value

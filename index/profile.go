@@ -2,21 +2,19 @@ package index
 
 import "cmp"
 
-// Profile declares what one kind of record is found by. A service fills one in
-// as a value; everything else in this package is written once for all of them.
+// Profile declares how one kind of record is indexed. Each searchable service defines one.
 type Profile struct {
-	// Number tells profiles apart in the search index of a node; on disk.
+	// Number identifies the profile in a node's search index. It is stored on disk.
 	Number uint8
-	// Name is for people and metrics.
+	// Name is used in messages and metrics.
 	Name string
-	// Composites are the look-ups designed in advance, each a posting list.
+	// Composites are the composite indexes for predefined lookups.
 	Composites []Composite
-	// Terms are what bleve indexes of a document.
+	// Terms lists the fields that bleve indexes.
 	Terms []Term
-	// Made is the cluster version that last changed how documents are made, or what terms they
-	// have; 0 is the first. Documents from before are made again in the background. Until that is done
-	// they are found by what they have, and so are those of nodes with an earlier build: a change adds
-	// values beside those that earlier builds look for, and takes none away.
+	// Made is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are
+	// regenerated in the background. Until then, old documents and older releases must keep working, so a change may
+	// add values but must not remove any.
 	Made int
 	// Format is the version of documents that each node derives from records by itself. Raise it when the derivation
 	// changes: Open then returns ErrOutdated for an existing index, and the node rebuilds the index.
@@ -27,45 +25,43 @@ type Profile struct {
 // combination of the parts' values, in part order, so that equality on the
 // leading parts and a prefix or range on the next one is one contiguous scan.
 type Composite struct {
-	// Number is the posting's field on disk: never reused, unique among all profiles.
+	// Number is the posting field stored on disk. It must be unique across profiles and never reused.
 	Number uint16
 	Parts  []Part
-	// Covers: the postings carry the document, which a search then need not read elsewhere.
-	// That is for look-ups that many candidates come from, since each posting gets larger by it.
+	// Covers stores the document in each posting, which saves a read per candidate but enlarges the index. Use it for
+	// lookups with many candidates.
 	Covers bool
-	// Few: hardly any documents have the same value of the first part, so that a search over years that
-	// names one takes this composite before those that more criteria narrow.
+	// Few marks the first part as highly selective. The planner then prefers this composite to one that is also
+	// constrained by a range, such as several years of birth dates.
 	Few bool
-	// Since is the cluster version that brought the composite, from which on every node writes its
-	// postings; 0 is the first. Documents from before get them in the background, and Query.Plan
-	// does without the composite until all have them. So no two builds may differ in the composites
-	// of one version.
+	// Since is the cluster version from which every node writes this composite, or 0 for an original one. Older
+	// documents are backfilled, and Query.Plan ignores the composite until that is complete. All releases must
+	// therefore agree on the composites of each version.
 	Since int
 }
 
 // Part is one field of a composite.
 type Part struct {
 	Field Field
-	// First keeps only the first so many characters of a value; 0 keeps all.
+	// First, if nonzero, truncates values to this many characters.
 	First int
 }
 
-// Term says how bleve indexes a field.
+// Term describes how bleve indexes a field.
 type Term struct {
 	Field Field
 	Kind  TermKind
-	// As, unless it is 0, is the field whose terms these count as: a look-up of several fields is
-	// one then, and a value that stands in two of them one term. What is found by it may have the
-	// value in either.
+	// As, if nonzero, indexes the values under another field. One lookup then serves both fields, and a value in both
+	// is stored once, but a candidate may have the value in either.
 	As Field
-	// First, for TermExact, keeps only the first so many characters of a value, as Part.First does: terms
-	// cost by how many different ones there are.
+	// First, if nonzero, truncates TermExact values to this many characters, which reduces the number of distinct
+	// terms.
 	First int
-	// Since is the cluster version that brought the term, as Composite.Since.
+	// Since is the cluster version that added the term. See Composite.Since.
 	Since int
 }
 
-// field is the field that the term is kept under.
+// field returns the field under which the term is indexed.
 func (t Term) field() Field { return cmp.Or(t.As, t.Field) }
 
 // TermKind is a way of making terms from a value.
@@ -73,13 +69,13 @@ type TermKind uint8
 
 // The kinds of term.
 const (
-	// TermExact: the value itself.
+	// TermExact indexes the whole value.
 	TermExact TermKind = iota + 1
-	// TermStart: the first one to four characters, so that a wildcard's literal start is
-	// one term and never expanded.
+	// TermStart indexes the prefixes of one to four characters, so that a wildcard's literal prefix needs only one
+	// term.
 	TermStart
-	// TermDate: coarse date terms, year, month and day, so that a range is a few terms.
+	// TermDate indexes a date's year, month and day, so that a range needs only a few terms.
 	TermDate
-	// TermWords: folded words of free text.
+	// TermWords indexes each word of folded free text.
 	TermWords
 )

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Short values over few letters, so that documents and queries meet.
+// Short values over a small alphabet make matches likely.
 func nameValue() *rapid.Generator[string] { return rapid.StringMatching(`[abé]{1,5}`) }
 func dateValue() *rapid.Generator[string] {
 	return rapid.OneOf(
@@ -134,7 +134,7 @@ func scanned(postings []postingKey, scans []Scan) map[string]bool {
 	return ids
 }
 
-// world draws documents and the updates that bring them.
+// world draws documents and the updates that produce them.
 func world(t *rapid.T) (map[string]Document, []entry) {
 	documents := map[string]Document{}
 	var updates []entry
@@ -146,8 +146,7 @@ func world(t *rapid.T) (map[string]Document, []entry) {
 	return documents, updates
 }
 
-// Whatever the documents and the query: the postings that a plan scans, and the
-// terms that the engine intersects, are those of every document that matches.
+// For any documents and query, both the planned scans and the engine's terms cover every match.
 func TestPlansAndTermsMissNothing(t *testing.T) {
 	profile, planned := person(), 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -213,7 +212,7 @@ func (l lookup) finds(term string) bool {
 	return l.automaton.IsMatch(state)
 }
 
-// The same with bleve and the queue in it.
+// The real engine, including its queue, also misses no match.
 func TestEngineMissesNothing(t *testing.T) {
 	profile := person()
 	rapid.Check(t, func(t *rapid.T) {
@@ -267,8 +266,8 @@ func matching(q *Query, documents map[string]Document) map[string]bool {
 	return ids
 }
 
-// byPlan returns what the query's plan finds, without the added composites' postings unless all
-// documents have them; nil when some of it is left for the engine.
+// byPlan returns the documents found by the query's scans, or nil if the query needs the engine. Added composites are
+// used only if whole is set.
 func byPlan(q *Query, whole bool, postings []postingKey, planned *int) map[string]bool {
 	scans, open := q.Plan(whole)
 	if len(open) > 0 {

@@ -1,100 +1,93 @@
 package index
 
-// Op says how a criterion compares.
+// Op is the comparison operator of a [Criterion].
 type Op uint8
 
 // The comparisons. All work on folded values, byte by byte.
 const (
-	// Equal: the field has one of Values.
+	// Equal matches a value that is one of Values.
 	Equal Op = iota + 1
-	// Prefix: a value of the field starts with one of Values.
+	// Prefix matches a value that starts with one of Values.
 	Prefix
-	// Range: a value v of the field has Values[0] <= v <= Values[1]; an empty bound is
-	// open. Dates are YYYYMMDD, so that text order is date order.
+	// Range matches a value v with Values[0] <= v <= Values[1]. An empty bound is unlimited. Dates are written
+	// YYYYMMDD, so they sort as text.
 	Range
-	// Wildcard: a value of the field fits one of the patterns in Values, where * stands
-	// for any run of characters and ? for exactly one. A pattern starts with a literal.
+	// Wildcard matches one of the patterns in Values, in which * matches any run of characters and ? exactly one. A
+	// pattern must start with a literal.
 	Wildcard
-	// Words: the field's text holds every word of Values[0].
+	// Words matches text that contains every word of Values[0].
 	Words
-	// Near: a word of the field's text is one of Values, but for Criterion.Edits mistakes of
-	// typing (see Edits).
+	// Near matches text with a word within Criterion.Edits edits of one of Values.
 	Near
-	// Start: a word of the field's text starts with one of Values.
+	// Start matches text with a word that starts with one of Values.
 	Start
 )
 
-// Criterion is one condition on a document: any of Fields, by Op, any of Values.
+// Criterion is a condition on a document. It holds if any value of any of Fields matches Values under Op.
 type Criterion struct {
 	Fields []Field
 	Op     Op
 	Values []string
-	// Edits is for Near: 0, 1 or 2.
+	// Edits is the maximum edit distance for Near: 0, 1 or 2.
 	Edits int
-	// Or, unless it is empty, stands in place of all that is above: any of these criteria holds.
-	// Only the engine finds by it.
+	// Or, if not empty, replaces the other fields: the criterion holds if any of these does. Only the engine can use it
+	// to find candidates.
 	Or []Criterion
 }
 
-// Match is a document that Query.Check let through.
+// Match describes a document accepted by Query.Check.
 type Match struct {
-	// Of is the subject that the hit stands for. It is not always the document's own: a
-	// superseded number stands for the one that is retained.
+	// Of is the subject that the hit refers to. For a superseded NHS number, it is the surviving number.
 	Of string
-	// Score is over 0 and at most 1, where 1 is a match of everything that was asked.
+	// Score is in (0, 1], where 1 means that every search term matched.
 	Score float64
 }
 
-// Query asks for the documents for which at least one conjunction of Any holds
-// and which Check lets through.
+// Query selects the documents that satisfy at least one conjunction in Any and that Check accepts.
 //
-// Any is what finds candidates and may be wider than what is wanted; Check is
-// exact and is called on the document as it is at the visible index. Both are
-// pure, so that the same query gives the same answer from a posting, from bleve
-// and from the queue of what bleve has not yet indexed.
+// Any finds the candidates and may be too broad. Check is exact, and receives the document at the visible index. Both
+// are pure, so the result is the same whether a candidate came from a posting, from bleve or from the engine's queue.
 type Query struct {
 	Profile *Profile
 	Any     [][]Criterion
-	// Narrow finds less than Any does, and with the engine alone: conjunctions of which one holds
-	// for every document that fits Any and that Check lets through. A search turns to them where
-	// the postings that serve Any have too many candidates; nil where nothing is narrower.
+	// Narrow, if set, is a more selective form of Any for the engine. Every document that satisfies Any and Check must
+	// satisfy one of its conjunctions. A search switches to it when the scans for Any find too many candidates.
 	Narrow [][]Criterion
 	Check  func(Document) (Match, bool)
-	// Certain: Any is one Equal criterion on a field with TermExact, and Check lets through all that fits it. So what bleve finds
-	// need not be read.
+	// Certain declares that Any is a single Equal criterion on a TermExact field and that Check accepts all its
+	// matches, so bleve's results need not be verified.
 	Certain bool
-	// Owner, unless it is nil, says what a hit stands for, in place of what Check returns.
+	// Owner, if set, determines each hit's Match, overriding the one from Check.
 	Owner *Owner
-	// In, unless it is empty, is a subject: only its shard is searched.
+	// In, if set, restricts the search to this subject's shard.
 	In string
-	// Limit is how many distinct matches are wanted; a search stops when it has one more.
+	// Limit is the number of distinct matches wanted. The search stops at Limit+1.
 	Limit int
-	// Passed, unless it is 0, is how many postings the search may pass by before it is too broad, where that is fewer than
-	// a node allows.
+	// Passed, if nonzero, lowers the node's limit on the postings that a search may scan before it is rejected as too
+	// broad.
 	Passed int
-	// Name and Args are what another node makes the same query from: the QueryMaker of
-	// that Name, given Args. A Check is code and cannot travel, and a node holds some
-	// shards only. Empty: the query cannot leave the node.
+	// Name and Args let another node rebuild the query, since Check cannot be serialised: it calls the QueryMaker
+	// registered under Name with Args. If Name is empty, the query can run only on local shards.
 	Name string
 	Args []byte
 }
 
-// Owner is for documents that do not say whether their subject may be found. It is asked once for each subject that has a hit.
+// Owner resolves hits whose documents do not show whether their subject may be disclosed. It is consulted once for each
+// subject with a hit.
 type Owner struct {
-	// Table has the subject's own record.
+	// Table is the table that holds the subject's own record.
 	Table uint8
-	// Unusual is a field whose postings have the subject as their value. Once Backfill is done, a record without one is not read:
-	// Match has to make the same of it as of none.
+	// Unusual is a posting field that lists the subjects needing special treatment. Once the named Backfill is
+	// complete, only their records are read, so Match must treat any other record the same as a missing one.
 	Unusual  uint16
 	Backfill string
-	// Match is given the attributes of that record; nil where there is none.
+	// Match receives the attributes of the subject's record, or nil if there is none.
 	Match func(subject string, attributes []byte) Match
 }
 
-// QueryMaker makes the query that another node's Query.Args stand for: with the same
-// Any, Limit and verdicts of Check. It neither keeps nor changes args. Nodes may run
-// different builds, so a form of args that changes gets another Name, and an error is
-// returned for whatever the maker would not have made itself.
+// QueryMaker rebuilds a query from another node's Query.Args, with the same Any, Limit and Check results. It must not
+// retain or modify args, and must reject args that it could not have produced. Nodes may run different releases, so a
+// new encoding needs a new Query.Name.
 type QueryMaker func(args []byte) (*Query, error)
 
 // Matches reports whether some conjunction of q.Any holds for the document.

@@ -5,12 +5,11 @@ import (
 	"sync"
 )
 
-// Sealer encrypts what bleve writes to disk, in pieces, each file under a key of its own.
-// It is safe for concurrent use.
+// Sealer encrypts bleve's files piece by piece, with a separate key for each file. It must be safe for concurrent use.
 type Sealer interface {
-	// NewFile makes the key of a file. The id is kept in the file, in the clear.
+	// NewFile generates a file's key and returns its encryption function. The id is stored unencrypted in the file.
 	NewFile() (id string, seal func(piece []byte) []byte, err error)
-	// OpenFile returns what opens the pieces of a file; what was not sealed so is an error.
+	// OpenFile returns a file's decryption function, which fails for a piece that is not authentic.
 	OpenFile(id string) (open func(sealed []byte) ([]byte, error), err error)
 }
 

@@ -2,8 +2,8 @@ package index
 
 import "github.com/antzucaro/matchr"
 
-// Similarity returns how alike two folded values are, from 0 to 1 (equal), by
-// Jaro-Winkler, which forgives most at the end of a name.
+// Similarity returns the Jaro-Winkler similarity of two folded values, from 0 to 1 (equal). It is most tolerant of
+// differences at the end.
 func Similarity(a, b string) float64 {
 	if a == b {
 		return 1
@@ -11,17 +11,15 @@ func Similarity(a, b string) float64 {
 	return matchr.JaroWinkler(a, b, false)
 }
 
-// maxEditBytes bounds the values that Edits compares, so that its table lies on
-// the stack.
+// maxEditBytes limits the length of compared values, so that the table fits on the stack.
 const maxEditBytes = 64
 
-// tooManyEdits is what Edits returns for more than two.
+// tooManyEdits represents any distance above 2.
 const tooManyEdits = 3
 
-// Edits returns how many single mistakes of typing turn one folded value into the
-// other: a letter too many, too few, another one, or two neighbours exchanged.
-// It counts to 2 and returns 3 for everything above, and for values over 64
-// bytes that differ. Bytes are compared, as folded values are almost all ASCII.
+// Edits returns the edit distance between two folded values, counting insertions, deletions, substitutions and adjacent
+// transpositions. It returns 3 for any distance above 2, and for unequal values longer than 64 bytes. It compares
+// bytes, since folded values are almost always ASCII.
 func Edits(a, b string) int {
 	if a == b {
 		return 0

@@ -7,20 +7,15 @@ import (
 	"github.com/antzucaro/matchr"
 )
 
-// maxSoundBytes bounds how much of a name is listened to. Codes have four
-// characters, and no name needs more than this to fill them.
+// maxSoundBytes limits how much of a name is encoded. It is ample for a four-character code.
 const maxSoundBytes = 64
 
-// Sound returns the codes of how a name sounds, at most three: its Double
-// Metaphone codes in lower case, then its Soundex code. Two names sound alike
-// when they share a code.
+// Sound returns up to three lower-case phonetic codes for a name: its Double Metaphone codes, then its Soundex code.
+// Two names sound alike if they share a code. A name with no Latin letters has none.
 //
-// Both are there because each finds what the other misses: Double Metaphone
-// knows that Knight and Night, or Catherine and Kathryn, begin alike; Soundex is
-// what the contract's "homophones" are (Smith and Smythe, Justen and Justin).
-// The two kinds do not meet: a Soundex code is a letter and three digits, and the
-// only digit of Double Metaphone is its 0 for th. A name without a Latin letter has
-// no sound.
+// The algorithms complement each other. Double Metaphone matches Knight with Night and Catherine with Kathryn, while
+// Soundex defines the homophones that a demographic search must match, such as Smith and Smythe. Their codes cannot
+// collide: Soundex is a letter and three digits, and the only digit in Double Metaphone is 0, for "th".
 func Sound(name string) []string {
 	letters := strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' {

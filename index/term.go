@@ -6,31 +6,29 @@ import (
 	"unicode/utf8"
 )
 
-// All terms of a document stand in one field of bleve, each behind its profile,
-// its field and its kind. One dictionary per segment instead of forty is what
-// makes many small segments cheap to search and to merge.
+// All terms are stored in one bleve field, with the prefix shown below. Having one dictionary per segment instead of
+// forty makes small segments cheap to search and merge.
 //
 //	profile | field | kind | value
 
 // maxStart is the length in characters of the longest term of TermStart.
 const maxStart = 4
 
-// maxTermBytes bounds a term's value; of a longer one the first bytes are the
-// term, so that it is still found, as a candidate.
+// maxTermBytes is the length to which a term's value is truncated. Longer values are still found as candidates.
 const maxTermBytes = 256
 
 // maxAlternatives bounds the terms that one requirement is made of. Beyond it
 // the requirement is dropped: the other ones find the candidates.
 const maxAlternatives = 1024
 
-// The kinds as they stand in terms, on disk.
+// Term kind prefixes, as stored on disk.
 const (
 	kindExact     = '='
 	kindStart     = '<'
 	kindYear      = 'y'
 	kindMonth     = 'm'
 	kindDay       = 'd'
-	kindIrregular = 'x' // of a TermDate field: the value is not a date that the kinds above cover
+	kindIrregular = 'x' // a TermDate value that is malformed or out of range
 	kindWord      = 'w'
 )
 
@@ -50,7 +48,7 @@ func (p *Profile) termsOf(d Document, add func(string)) {
 	}
 }
 
-// of calls add with the terms that one value makes.
+// of calls add with each term for value.
 func (t Term) of(profile uint8, value string, add func(string)) {
 	switch t.Kind {
 	case TermExact:
@@ -78,15 +76,15 @@ func (t Term) of(profile uint8, value string, add func(string)) {
 	}
 }
 
-// requirement is what a criterion asks of a document's terms: to have one of them, or one of those
-// that a segment has for the lookups.
+// requirement is a criterion translated into terms. A document meets it if it has one of the terms, or a term found by
+// one of the dictionary lookups.
 type requirement struct {
 	terms   []string
 	lookups []lookup
 }
 
-// requirements turns a conjunction into requirements that every document for
-// which it holds meets. A criterion that no kind of term serves asks for nothing.
+// requirements translates a conjunction into requirements that every matching document meets. Criteria that no term can
+// express are omitted.
 func (p *Profile) requirements(all []Criterion) []requirement {
 	var needed []requirement
 	for i := range all {
@@ -99,7 +97,7 @@ func (p *Profile) requirements(all []Criterion) []requirement {
 		}
 		needed = p.require(needed, c)
 	}
-	// Few terms first: where a segment has none of them the others are not looked up.
+	// Cheapest first: if a segment fails one requirement, the rest are skipped.
 	slices.SortStableFunc(needed, func(a, b requirement) int {
 		return cmp.Or(cmp.Compare(len(a.lookups), len(b.lookups)), cmp.Compare(len(a.terms), len(b.terms)))
 	})
@@ -128,9 +126,8 @@ func (p *Profile) require(needed []requirement, c *Criterion) []requirement {
 	return append(needed, any)
 }
 
-// termsFor returns terms one of which every document has that satisfies c by the
-// field f. It returns false when the field's terms cannot tell. Of several kinds
-// the first that can, exact before coarse.
+// termsFor returns a requirement met by every document whose field f satisfies c, using the most precise applicable
+// kind of term. It returns false if no kind applies.
 func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 	for _, kind := range []TermKind{TermExact, TermDate, TermStart, TermWords} {
 		at := slices.IndexFunc(p.Terms, func(t Term) bool { return t.Field == f && t.Kind == kind })
@@ -167,15 +164,15 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 	return requirement{}, false
 }
 
-// asking makes terms of one field for a search.
+// asking builds the query terms for one field.
 type asking struct {
 	profile uint8
 	field   Field
 	first   int
 }
 
-// terms returns the terms of one kind one of which every document has that satisfies c;
-// false when this kind cannot tell.
+// terms returns terms of the given kind such that every document satisfying c has at least one. It returns false if the
+// kind cannot express c.
 func (a asking) terms(kind TermKind, c *Criterion) ([]string, bool) {
 	switch {
 	case kind == TermDate:

@@ -9,8 +9,8 @@ const (
 	lastYear  = 2149
 )
 
-// isDate reports whether value is YYYYMMDD with a year that date terms cover.
-// Whether the day exists does not matter here: text order is what counts.
+// isDate reports whether value is YYYYMMDD with a year in the indexed range. The day is not validated, since only text
+// order matters.
 func isDate(value string) bool {
 	if len(value) != 8 {
 		return false
@@ -70,9 +70,8 @@ func (a asking) dates(c *Criterion) ([]string, bool) {
 	return nil, false
 }
 
-// cover returns the years, months and days that hold every date of a range: whole
-// years and, at its ends, months; days only within one month, since a month's worth
-// too many of candidates is cheaper than thirty more terms in every segment.
+// cover returns terms that cover a date range: whole years, with months at the ends. It uses days only within a single
+// month, because an extra month of candidates is cheaper than thirty more lookups per segment.
 func (a asking) cover(bounds []string) (terms []string, ok bool) {
 	if len(bounds) != 2 {
 		return nil, false
@@ -81,7 +80,7 @@ func (a asking) cover(bounds []string) (terms []string, ok bool) {
 	switch len(low) {
 	case 0:
 		low = fmt.Sprintf("%04d0101", firstYear)
-	case 4, 6: // a year or a month, which is before its days
+	case 4, 6: // a year or month sorts before its first day
 		low += "0101"[len(low)-4:]
 	}
 	if high == "" {

@@ -7,11 +7,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Every value in a range has one of the terms that the range asks for, dates and
-// what only looks like one.
+// Every value in a range has one of the range's terms, even if it is not a valid date.
 func TestDateTermsCoverTheirRange(t *testing.T) {
 	date := rapid.OneOf(rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])(0[1-9]|[12][0-9]|3[01])`), dateValue())
-	low := rapid.OneOf(date, rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])?`)) // which a range may begin with
+	low := rapid.OneOf(date, rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])?`)) // a lower bound may be a year or month
 	ask := asking{profile: 1, field: birth}
 	rapid.Check(t, func(t *rapid.T) {
 		value, bounds := date.Draw(t, "value"), []string{low.Draw(t, "low"), date.Draw(t, "high")}

@@ -10,37 +10,36 @@ import (
 	"github.com/blevesearch/vellum/levenshtein"
 )
 
-// lookup finds terms in the dictionary of a segment: those that start as head does, and of them
-// those whose rest the automaton accepts. Names are near each other in a few terms of a hundred
-// thousand, which a walk through the dictionary finds in less time than it takes to read one document.
+// lookup finds the terms in a segment's dictionary that start with head and whose remainder the automaton accepts. Only
+// a few of some 100,000 names are close to a given one, and finding them is faster than reading one document.
 type lookup struct {
 	head      string
-	word      string // what rest is near to
+	word      string // the word to match approximately
 	edits     int
-	automaton segments.Automaton // nil: every term of the head
+	automaton segments.Automaton // if nil, all terms with the prefix match
 }
 
-// automata are the makers of automata that accept what Edits counts up to one and up to two for, and a
-// little more: they count characters and not bytes.
+// automata returns the Levenshtein automaton builders for distances 1 and 2. They count characters rather than bytes,
+// so they accept slightly more than [Edits] does.
 var automata = sync.OnceValue(func() []*levenshtein.LevenshteinAutomatonBuilder {
 	builders := make([]*levenshtein.LevenshteinAutomatonBuilder, tooManyEdits-1)
 	for i := range builders {
 		var err error
 		if builders[i], err = levenshtein.NewLevenshteinAutomatonBuilder(uint8(i+1), true); err != nil {
-			panic(err) // it depends on nothing but the two numbers
+			panic(err) // unreachable: the arguments are fixed
 		}
 	}
 	return builders
 })
 
-// behind accepts what its automaton does, behind a head.
+// behind is an automaton that matches a literal prefix and then delegates to another.
 type behind struct {
 	head string
 	segments.Automaton
 }
 
-// strayed is the state of a term that does not have the head. Within the head a state is what is
-// left of it, below 0.
+// strayed is the dead state for a term without the prefix. Within the prefix, the state is the negated number of bytes
+// remaining.
 const strayed = math.MinInt
 
 // Start implements segments.Automaton.
@@ -72,7 +71,8 @@ func (b behind) WillAlwaysMatch(state int) bool {
 	return state >= 0 && b.Automaton.WillAlwaysMatch(state)
 }
 
-// found returns the requirement's terms in a segment; false when they are more than are worth it.
+// found expands the requirement against a segment's dictionary. It returns false if there are more than maxAlternatives
+// terms.
 func (r requirement) found(dictionary segments.TermDictionary) (terms []string, ok bool, err error) {
 	terms = slices.Clone(r.terms)
 	for _, l := range r.lookups {

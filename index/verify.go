@@ -7,11 +7,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// TermDigest is a fingerprint of a document's terms as bleve has them: the sum of
-// their hashes, so that it can be taken in whatever order they come.
+// TermDigest is an order-independent fingerprint of a document's terms: the sum of their hashes.
 type TermDigest uint64
 
-// Digest is the fingerprint that a document has in bleve when it is indexed right.
+// Digest returns the fingerprint that d has when it is indexed correctly.
 func (p *Profile) Digest(d Document) TermDigest {
 	var sum TermDigest
 	for term := range p.frequencies(d) {
@@ -20,10 +19,9 @@ func (p *Profile) Digest(d Document) TermDigest {
 	return sum
 }
 
-// Digests calls visit with every live document that bleve has and the fingerprint
-// of its terms, until visit returns false. It walks every posting list once, so it
-// is for an offline check: with a million documents it takes seconds and eight bytes
-// a document. What is still in the queue is not among them: Flush first.
+// Digests calls visit with the fingerprint of every live document in bleve, until visit returns false. It reads every
+// posting list and is meant for offline checks: a million documents take seconds, and 8 bytes of memory each. Call
+// Flush first to include queued updates.
 func (e *Engine) Digests(ctx context.Context, visit func(slot uint16, profile uint8, id string, digest TermDigest) bool) error {
 	return e.guarded(func() error {
 		reader, err := e.index.Reader()

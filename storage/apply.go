@@ -9,11 +9,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// batchBytes is where a batch is committed although more entries wait: pebble
-// writes batches over half a memtable in a way of their own, which is slower.
+// batchBytes is the size at which a batch is committed even if more entries are waiting. Pebble takes a slower path for
+// batches larger than half a memtable.
 const batchBytes = 8 << 20
 
-// Entry is what stands under one index of a group's log.
+// Entry is a decoded raft log entry.
 type Entry struct {
 	Index, Term uint64
 	Commands    []record.Command
@@ -28,15 +28,13 @@ func (s *Shard) Apply(index, term uint64, commands []record.Command) ([]record.R
 	return results[0], nil
 }
 
-// ApplyBatch applies entries in log order and returns a result for each of their
-// commands. What an entry changes and the applied index that says so are in one
-// batch, and so on disk together or not at all; several entries may share a batch.
-// The outcome depends on nothing but the shard's state and the entries, in whatever
-// portions they come.
+// ApplyBatch applies entries in log order and returns a result for each command. An entry's changes are written
+// atomically with the applied index, and several entries may share a batch. The results depend only on the shard's
+// state and the entries, not on how the entries are batched.
 //
-// One goroutine calls it. Entries must be above AppliedIndex, or ErrOutOfOrder is
-// returned and nothing is changed. With ErrNoNeighbour the entries before the merge are applied, and have results. After any other error the shard applies nothing
-// more: every later call returns that error.
+// ApplyBatch must not be called concurrently. If an entry is not above AppliedIndex, it returns [ErrOutOfOrder] and
+// changes nothing. If it returns [ErrNoNeighbour], the entries before the merge have been applied and their results are
+// returned. Any other error is permanent, and every later call returns it.
 func (s *Shard) ApplyBatch(entries []Entry) ([][]record.Result, error) {
 	if s.failed != nil {
 		return nil, s.failed
@@ -67,7 +65,7 @@ func (s *Shard) ApplyBatch(entries []Entry) ([][]record.Result, error) {
 	return results, nil
 }
 
-// applySome applies the first entry, and those behind it that fit the same batch.
+// applySome applies the first entry and as many of the following ones as fit in the same batch.
 func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error) {
 	if _, absorbs := entries[0].Absorption(); absorbs {
 		s.store.merging.Lock()
@@ -93,7 +91,7 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	}
 	defer func() { err = errors.Join(err, a.closeIterator(), a.batch.Close()) }()
 	if s.heads.at != a.next.index {
-		s.heads.forget() // they are of another state: an import has come between
+		s.heads.forget() // an import has replaced the state
 	}
 	s.prepareRecent()
 	for i := range entries {
@@ -109,9 +107,8 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	return results, a.commit()
 }
 
-// isUpkeep reports whether an entry collects, wipes, splits or merges. Such an entry reads what is
-// written before it in the same batch, so it gets an indexed batch to itself; for
-// the others that would be a second skiplist insertion for each of their many keys.
+// isUpkeep reports whether an entry collects, wipes, splits or merges. Such an entry reads its own writes, so it gets
+// an indexed batch to itself. Other entries avoid indexed batches, which cost an extra skiplist insertion per key.
 func isUpkeep(commands []record.Command) bool {
 	for i := range commands {
 		switch commands[i].Kind {
@@ -122,25 +119,25 @@ func isUpkeep(commands []record.Command) bool {
 	return false
 }
 
-// applier applies the entries of one batch. It overlays what they wrote on what the
-// database holds, since the batch of common entries cannot be read.
+// applier applies the entries of one batch. An unindexed batch cannot be read, so the applier keeps its writes in maps
+// that overlay the database.
 type applier struct {
 	shard   *Shard
 	batch   *pebble.Batch
 	reader  pebble.Reader
 	indexed bool // reader is the batch
-	wiped   bool // so heads that were kept are no more
+	wiped   bool // cached heads are invalid
 	it      *pebble.Iterator
-	tables  *pebble.Iterator // leaves out the memtables
+	tables  *pebble.Iterator // skips the memtables
 
 	next     bookkeeping
-	born     *bookkeeping     // of the shard that a split of this batch makes
-	absorbed *Shard           // by a merge of this batch
+	born     *bookkeeping     // shard created by a split in this batch
+	absorbed *Shard           // shard absorbed by a merge in this batch
 	heads    map[string]*head // by record key without version
-	written  []newVersion     // what the store's readCache is told
+	written  []newVersion     // updates for the store's readCache
 	outcomes map[string]outcomeAt
 
-	// Ordinals within the entry, each the last part of some key.
+	// Per-entry counters, each used as the suffix of one kind of key.
 	queued, replaced, expiring, appended, events uint32
 
 	key, value []byte // scratch
@@ -149,10 +146,10 @@ type applier struct {
 // head is the newest version of a record.
 type head struct {
 	versionHeader
-	index    uint64 // 0: no version at all
-	touched  uint64 // the entry of this batch that wrote it
-	loaded   bool   // document and postings are
-	encoded  string // both, as the database has them; "" is not known
+	index    uint64 // 0 if the record has no version
+	touched  uint64 // index of the entry in this batch that wrote it
+	loaded   bool   // document and postings are valid
+	encoded  string // their stored encoding, or "" if unknown
 	document []byte
 	postings []record.Posting
 }
@@ -177,7 +174,7 @@ func (a *applier) commit() error {
 	if err := a.batch.Set(a.key, a.next.append(nil), nil); err != nil {
 		return err
 	}
-	// The floor first: a view that sees what was collected must see the floor too.
+	// Publish the floor first: a view that observes the collection must also observe the new floor.
 	a.shard.floor.Store(a.next.floor)
 	var err error
 	switch {
@@ -185,7 +182,7 @@ func (a *applier) commit() error {
 		err = a.commitSplit()
 	case a.absorbed != nil:
 		err = a.commitAbsorb()
-	case a.shard.absorbed.Load(): // its group outlives it for a moment, and its bookkeeping must not come back
+	case a.shard.absorbed.Load(): // the group briefly outlives the shard; do not recreate its metadata
 	default:
 		err = a.batch.Commit(pebble.NoSync)
 	}
@@ -200,7 +197,7 @@ func (a *applier) commit() error {
 	a.shard.publish(a.next)
 	a.keep()
 	if a.shard.recent.at = a.next.index; a.absorbed != nil {
-		a.shard.recent = recentKeys{} // it lacks what the neighbour wrote
+		a.shard.recent = recentKeys{} // the filter lacks the neighbour's writes
 	}
 	return nil
 }
@@ -246,10 +243,10 @@ func (a *applier) entry(e *Entry) ([]record.Result, error) {
 	return results, nil
 }
 
-// trim drops the events up to an index that is below the entry's own.
+// trim drops the events at or below floor, excluding those of the current entry.
 func (a *applier) trim(floor uint64) error {
 	floor, applied := min(floor, a.next.index-1), a.shard.AppliedIndex()
-	if floor > applied { // those of this batch, which need not be readable
+	if floor > applied { // events in this batch, which may be unindexed
 		own := indexSpan(spaceEvent, a.shard.id, applied, floor)
 		if err := a.batch.DeleteRange(own.low, own.high, nil); err != nil {
 			return err
@@ -260,7 +257,7 @@ func (a *applier) trim(floor uint64) error {
 
 func (a *applier) mutation(m *record.Mutation, result *record.Result) error {
 	if err := a.next.accepts(m); err != nil && a.next.Generation > 0 {
-		result.Conflict = &record.Conflict{Key: record.Key{Subject: m.Subject}} // it was decided before a split
+		result.Conflict = &record.Conflict{Key: record.Key{Subject: m.Subject}} // proposed before a split
 		return nil
 	} else if err != nil {
 		return err
@@ -294,8 +291,8 @@ func (a *applier) write(m *record.Mutation) error {
 	for i := range m.Appends {
 		k := appendKey(m.Appends[i].Key, a.next.index, a.appended)
 		a.appended++
-		// The key is new, so the database is not asked for it. An entry of the same batch may change the
-		// record, and finds it among the heads: the database has it only after the batch.
+		// The key is new, so no lookup is needed. Add it to heads, because a later entry in this batch may change the
+		// record before it reaches the database.
 		a.key = appendRecord(a.key[:0], k)
 		a.heads[string(a.key)] = &head{versionHeader: first, index: a.next.index, touched: a.next.index}
 		if err := a.putVersion(k, first, nil, m.Appends[i].Body); err != nil {
@@ -319,10 +316,9 @@ func (a *applier) write(m *record.Mutation) error {
 	return a.putOrdered(spaceExpiry, m.Subject, &a.expiring, e.append(a.value[:0]))
 }
 
-// conflict returns the first condition of the mutation that does not hold. Besides
-// the versions read, nothing may be read or written that an earlier command of the
-// same entry wrote: the log index tells versions apart, so a record has at most one
-// in an entry.
+// conflict returns the first precondition of m that fails, or nil. A mutation also conflicts if it reads or writes a
+// record written earlier in the same entry: versions are keyed by log index, so an entry can create only one per
+// record.
 func (a *applier) conflict(m *record.Mutation) (*record.Conflict, error) {
 	for i := range m.Reads {
 		h, err := a.head(m.Reads[i].Key, m.Reads[i].Version == 0)
@@ -345,12 +341,12 @@ func (a *applier) conflict(m *record.Mutation) (*record.Conflict, error) {
 	return nil, nil
 }
 
-// replaces reports whether a write that names the version it was made for finds it there.
+// replaces reports whether index matches the version that w expects to replace, if w names one.
 func replaces(w *record.Write, index uint64) bool {
 	return (w.SameDocument == 0 || w.SameDocument == index) && (w.Reindexes == 0 || w.Reindexes == index)
 }
 
-// writesTwice looks through the few writes of a mutation for a second one of a key.
+// writesTwice reports whether earlier contains a write to k. Mutations are small, so a linear search suffices.
 func writesTwice(earlier []record.Write, k record.Key) bool {
 	for i := range earlier {
 		if earlier[i].Key == k {
@@ -369,7 +365,7 @@ func (a *applier) iterator() (*pebble.Iterator, error) {
 	return it, err
 }
 
-// head finds the newest version of a record, in the batch or in the database. likelyNew changes the cost alone.
+// head returns the newest version of a record from the batch or the database. likelyNew is only a performance hint.
 func (a *applier) head(k record.Key, likelyNew bool) (*head, error) {
 	a.key = appendRecord(a.key[:0], k)
 	if h, ok := a.heads[string(a.key)]; ok {
@@ -377,7 +373,7 @@ func (a *applier) head(k record.Key, likelyNew bool) (*head, error) {
 	}
 	h := &head{}
 	a.heads[string(a.key)] = h
-	if !a.indexed { // an entry of upkeep reads what it wrote itself, from its batch
+	if !a.indexed { // a maintenance entry must read its own writes from the batch
 		if kept, ok := a.shard.heads.get(a.key); ok {
 			h.versionHeader, h.index, h.encoded = kept.versionHeader, kept.index, kept.document
 			return h, nil
@@ -404,7 +400,7 @@ func (a *applier) head(k record.Key, likelyNew bool) (*head, error) {
 	return h, err
 }
 
-// outcome finds the first answer to a request, in the batch or in the database.
+// outcome looks up a request's stored outcome in the batch or the database.
 func (a *applier) outcome(subject record.Subject, id record.RequestID) (outcomeAt, bool, error) {
 	a.key = appendRecord(a.key[:0], outcomeKey(subject, id))
 	if o, ok := a.outcomes[string(a.key)]; ok {

@@ -7,18 +7,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// comparePostings bounds the work of finding out which postings a record had
-// already. Over it all are written again, which is only slower.
+// comparePostings limits the comparisons made to find a record's unchanged postings. Above the limit, all postings are
+// rewritten, which is slower but equivalent.
 const comparePostings = 1024
 
-// writeRecord writes one version of a record and all that goes with it.
+// writeRecord writes a record version with its search document, postings, index queue entry and garbage marker.
 func (a *applier) writeRecord(w *record.Write) error {
 	h, err := a.head(w.Key, false)
 	if err != nil {
 		return err
 	}
 	if w.Version == 0 && h.version == 0 {
-		h.touched = a.next.index // deleting what is absent changes nothing, and happened
+		h.touched = a.next.index // deleting an absent record is a no-op, but still conflicts
 		return nil
 	}
 	next := head{index: a.next.index, touched: a.next.index, loaded: true}
@@ -32,10 +32,10 @@ func (a *applier) writeRecord(w *record.Write) error {
 	if err := a.writeDocument(w, h, &next); err != nil {
 		return err
 	}
-	// A build that reindexes may have other terms for the same document.
+	// A reindexing release may derive different terms from the same document.
 	same := w.Reindexes == 0 && isSearched(&next) && isSearched(h) && bytes.Equal(next.document, h.document)
-	// The search index is told of changes alone: a third of the cost of a write was indexing again, at
-	// every replica, what most changes to a record leave alone.
+	// Queue only changed documents. Most updates leave the document alone, and reindexing it on every replica would be
+	// about a third of the cost of a write.
 	switch {
 	case w.Key.Table.IsRecalled() && h.version == 0:
 		err = a.putQueued(queuedDeletion, w.Key, []byte{1})
@@ -60,7 +60,7 @@ func (a *applier) writeRecord(w *record.Write) error {
 	return nil
 }
 
-// isSearched reports whether the search index has, or is to have, a version's document.
+// isSearched reports whether the version's document belongs in the search index.
 func isSearched(h *head) bool {
 	return h.flags&flagDocument != 0 && h.flags&flagPostingsOnly == 0
 }
@@ -82,8 +82,8 @@ func writeFlags(w *record.Write, replaced *head) byte {
 			flags |= flagPostingsOnly
 		}
 	case replaced.flags&(flagDocument|flagNoDocument) != 0:
-		// Handed on: the version that said so first may be collected while a version before
-		// it is kept as history, whose search record would then come up again.
+		// Propagate the document tombstone. The version that first carried it may be collected while an older one is
+		// retained as history, whose document would then reappear.
 		flags |= flagNoDocument
 	}
 	return flags
@@ -97,7 +97,7 @@ func (a *applier) putVersion(k record.Key, h versionHeader, attributes, body []b
 	return a.setVersion(k)
 }
 
-// setVersion writes a.value as the version of a record that the entry makes.
+// setVersion writes a.value as the version of k at the current entry's index.
 func (a *applier) setVersion(k record.Key) error {
 	a.key = appendRecord(a.key[:0], k)
 	a.written = append(a.written, a.shard.store.reads.version(a.key, a.next.index, a.value))
@@ -106,8 +106,7 @@ func (a *applier) setVersion(k record.Key) error {
 	return a.batch.Set(a.key, a.value, nil)
 }
 
-// writeDocument writes the search record of a version with its postings; nothing where it has
-// that of the version before.
+// writeDocument writes a version's search document and postings, unless it inherits them from the previous version.
 func (a *applier) writeDocument(w *record.Write, h, next *head) error {
 	if next.flags&(flagDocument|flagNoDocument) == 0 {
 		return nil
@@ -134,8 +133,8 @@ func (a *applier) writeDocument(w *record.Write, h, next *head) error {
 	return a.writePostings(w.Key, h.postings, d)
 }
 
-// writePostings writes the postings of a search record that the one before did not have, and
-// those that cover. What covered the one before, and does not this one, is a candidate from now on.
+// writePostings writes the postings that are new in d and all its covering postings. Postings that covered the previous
+// document but do not cover d lose their copy and become plain candidates.
 func (a *applier) writePostings(k record.Key, before []record.Posting, d documentValue) error {
 	compared := len(before)*len(d.postings) <= comparePostings
 	for _, p := range before {
@@ -167,7 +166,7 @@ func (a *applier) setPosting(k record.Key, p record.Posting, cover []byte) error
 	return a.set(k.Subject, a.key, cover)
 }
 
-// carries reports whether a posting is among others, whatever they cover.
+// carries reports whether postings contains p, ignoring Covers.
 func carries(postings []record.Posting, p record.Posting) bool {
 	for _, q := range postings {
 		if q.Field == p.Field && bytes.Equal(q.Value, p.Value) {
@@ -177,14 +176,14 @@ func carries(postings []record.Posting, p record.Posting) bool {
 	return false
 }
 
-// covers reports whether a posting is among others and covers there.
+// covers reports whether postings contains p as a covering posting.
 func covers(postings []record.Posting, p record.Posting) bool {
 	return slices.ContainsFunc(postings, func(q record.Posting) bool {
 		return q.Covers && q.Field == p.Field && bytes.Equal(q.Value, p.Value)
 	})
 }
 
-// loadDocument reads the search record of a head that is not of this batch.
+// loadDocument loads the search document of a head written before this batch.
 func (a *applier) loadDocument(k record.Key, h *head) error {
 	if h.loaded || h.flags&flagDocument == 0 {
 		return nil
@@ -214,7 +213,8 @@ func clonedPostings(postings []record.Posting) []record.Posting {
 	return out
 }
 
-// putOrdered writes a value into one of the spaces in log order. The subject is that of a note for collection.
+// putOrdered appends a value to a key space ordered by log index. The subject is needed only for garbage and expiry
+// markers.
 func (a *applier) putOrdered(space byte, subject record.Subject, ordinal *uint32, value []byte) error {
 	a.value = value
 	a.key = appendIndexed(a.key[:0], space, a.shard.id, a.next.index, *ordinal)

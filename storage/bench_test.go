@@ -8,8 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// benchmark figures are for a record as people have them: a body of 2.5 KB that
-// compresses, a search record of 200 bytes, a dozen postings.
+// The benchmarks use a typical patient record: a compressible 2.5 KB body, a 200-byte search document and 12 postings.
 const benchPostings = 12
 
 func benchSubject(i int) record.Subject { return record.Subject(fmt.Sprintf("9%09d", i)) }
@@ -166,7 +165,7 @@ func benchmarkApply(b *testing.B, size int, update bool) {
 	b.ReportMetric(float64(n)/b.Elapsed().Seconds(), "mutations/s")
 }
 
-// BenchmarkWipe is a reset of the sandbox that leaves one table.
+// BenchmarkWipe measures a sandbox reset that keeps one table.
 func BenchmarkWipe(b *testing.B) {
 	s, shard := benchShard(b, NewMemFS(), 64<<20, 0)
 	defer s.Close()

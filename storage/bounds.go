@@ -6,41 +6,43 @@ import (
 	"vertebra/storage/record"
 )
 
-// Bounds say which slots a shard holds, how it came by them, and how far its next split or merge is. A shard that was never
-// split or merged has only Low and High.
+// Bounds describes a shard's slot range, its latest split or merge, and the progress of the next one. Only Low and High
+// are set for a shard that has never been split or merged.
 type Bounds struct {
-	// Low and High are the shard's slots, both included.
+	// Low and High delimit the shard's slots, inclusive.
 	Low, High record.Slot
 	// Generation rises with each split or merge that led to these slots, and Since is the log index of the last one.
 	Generation uint32
 	Since      uint64
-	// Gave is the shard that got the slots above High, up to GaveHigh, in that split; 0 in the shard that got them.
+	// Gave is the shard that received the slots in (High, GaveHigh] in the last split. It is 0 in the receiving shard.
 	Gave     ShardID
 	GaveHigh record.Slot
-	// Next is the shard that is to get the upper half of the slots, 0 while none is. divided is the log index from which on
-	// that shard's keys are written too.
+	// Next is the shard that will receive the upper half of the slots, or 0 if no split is pending. From log index
+	// [divided] onwards, keys are written for that shard as well.
 	Next    ShardID
 	divided uint64
-	// sorted is the key with which the next sort command goes on; "" when there is nothing to sort.
+	// sorted is the key at which the next KindSort command resumes, or "" if no keys need migrating.
 	sorted string
-	// Into is the shard that is to absorb this one, which has not changed since the log index Frozen; 0 while none is.
+	// Into is the shard that will absorb this one, or 0. If it is set, this shard has been immutable since log index
+	// Frozen.
 	Into   ShardID
 	Frozen uint64
-	// Took is the shard that this one absorbed last, with the slots tookLow to tookHigh; 0 if none was since its last split.
+	// Took is the most recently absorbed shard, which had the slots tookLow to tookHigh. It is 0 if there has been no
+	// merge since the last split.
 	Took              ShardID
 	tookLow, tookHigh record.Slot
-	// home is what Home returns where Took is not 0.
+	// home is the result of Home when [Took] is nonzero.
 	home Home
 }
 
-// Home is what a shard was after its last split, or when it was founded. A merge leaves it as it is.
+// Home describes a shard as it was after its creation or last split. Merges do not change it.
 type Home struct {
 	Low, High  record.Slot
 	Generation uint32
 	Since      uint64
 }
 
-// Home returns what the shard was before it absorbed others.
+// Home returns the shard's bounds before it absorbed any neighbours.
 func (b *Bounds) Home() Home {
 	if b.Took != 0 {
 		return b.home
@@ -48,34 +50,34 @@ func (b *Bounds) Home() Home {
 	return Home{b.Low, b.High, b.Generation, b.Since}
 }
 
-// Folding reports whether some keys of the shard are still under the number of Took.
+// Folding reports whether some keys are still stored under the absorbed shard's ID.
 func (b *Bounds) Folding() bool { return b.Took != 0 && b.Next == 0 && b.Sorting() }
 
-// unfolded reports whether a subject may have keys under the number of Took.
+// unfolded reports whether subject may have keys under the absorbed shard's ID.
 func (b *Bounds) unfolded(subject record.Subject) bool {
 	return b.Folding() && b.tookLow <= subject.Slot() && subject.Slot() <= b.tookHigh
 }
 
-// Owns reports whether a slot is the shard's.
+// Owns reports whether slot belongs to the shard.
 func (b *Bounds) Owns(slot record.Slot) bool { return b.Low <= slot && slot <= b.High }
 
-// Sorting reports whether sort commands have work: copying keys for Next, removing those that went to Gave, or folding.
+// Sorting reports whether keys remain to be migrated: copied before a split, removed after it, or moved after a merge.
 func (b *Bounds) Sorting() bool { return b.sorted != "" }
 
-// Middle is the first slot of the upper half.
+// Middle returns the first slot of the upper half.
 func (b *Bounds) Middle() record.Slot { return b.Low + (b.High-b.Low+1)/2 }
 
-// gives reports whether a subject is one of those that Next is to get.
+// gives reports whether the pending split will move subject to the new shard.
 func (b *Bounds) gives(subject record.Subject) bool {
 	return b.Next != 0 && subject.Slot() >= b.Middle()
 }
 
-// gave reports whether a subject that a posting or a note of the shard names has left it in a split.
+// gave reports whether subject, found in one of the shard's postings or markers, has been moved away by a split.
 func (b *Bounds) gave(subject record.Subject) bool {
 	return b.Generation > 0 && !b.Owns(subject.Slot())
 }
 
-// follows reports whether a shard with the earlier bounds can have come to have these.
+// follows reports whether b can result from earlier through splits and merges.
 func (b *Bounds) follows(earlier *Bounds) bool {
 	if b.Generation == earlier.Generation {
 		return b.Low == earlier.Low && b.High == earlier.High
@@ -83,8 +85,8 @@ func (b *Bounds) follows(earlier *Bounds) bool {
 	return b.Generation > earlier.Generation && b.Low <= earlier.Low // a split keeps the lower half
 }
 
-// appendSplits appends all but the slots. That is nothing for a shard that no split or merge has touched, so that builds from before
-// there were splits read what is written of it.
+// appendSplits encodes all fields except Low and High. It appends nothing for a shard that was never split or merged,
+// so that releases without splits can read the value.
 func (b *Bounds) appendSplits(to []byte) []byte {
 	if *b == (Bounds{Low: b.Low, High: b.High}) {
 		return to
@@ -104,7 +106,7 @@ func (b *Bounds) appendSplits(to []byte) []byte {
 	return to
 }
 
-// cutSplits reads what appendSplits wrote, which is the rest of a value.
+// cutSplits is the inverse of appendSplits. It consumes the rest of the value.
 func (b *Bounds) cutSplits(r *valueReader) {
 	if r.Bad || len(r.Rest) == 0 {
 		return

@@ -12,24 +12,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// DefaultFindings is how many findings a check reports when its options do not say.
+// DefaultFindings is the default for CheckOptions.MaxFindings.
 const DefaultFindings = 100
 
-// CheckOptions say how to check a store.
+// CheckOptions configures a consistency check.
 type CheckOptions struct {
-	// FS is where the store lives; nil is the machine's file system.
+	// FS is the store's file system. If nil, the operating system's is used.
 	FS FS
-	// CacheBytes bounds the block cache; 0 is DefaultCacheBytes.
+	// CacheBytes is the size of the block cache. Zero means DefaultCacheBytes.
 	CacheBytes int64
-	// MaxFindings bounds how many findings are reported; 0 is DefaultFindings. The
-	// report counts them all.
+	// MaxFindings limits the calls to [Found], but not the count in the report. Zero means DefaultFindings.
 	MaxFindings int
-	// Found is told of each finding as it is made; may be nil.
+	// Found, if set, is called for each finding.
 	Found func(Finding)
 }
 
-// Finding is one thing that does not fit. It names the record by slot, table and
-// redacted subject.
+// Finding describes an inconsistency. It identifies the record by slot, table and redacted subject.
 type Finding struct {
 	Shard   ShardID
 	Problem Problem
@@ -39,56 +37,56 @@ type Finding struct {
 	Index   uint64         // log index, 0 where there is none
 }
 
-// String prints the finding as one line.
+// String formats the finding as one line.
 func (f Finding) String() string {
 	return fmt.Sprintf("shard %d: %s: slot %d, table %d, %v, log index %d",
 		f.Shard, f.Problem, f.Slot, f.Table, f.Subject, f.Index)
 }
 
-// Problem says what does not fit.
+// Problem is a kind of inconsistency.
 type Problem string
 
-// The problems that a check knows.
+// The problems that a check can detect.
 const (
-	// ProblemKey: a key that this package does not write.
+	// ProblemKey is a malformed key.
 	ProblemKey Problem = "unreadable key"
-	// ProblemValue: a value that this package does not write.
+	// ProblemValue is a malformed value.
 	ProblemValue Problem = "unreadable value"
-	// ProblemSlot: a record in a slot that is not its subject's, or that no shard has.
+	// ProblemSlot is a record stored outside its subject's slot, or in a slot that no shard owns.
 	ProblemSlot Problem = "record in a wrong slot"
-	// ProblemAhead: something written by an entry above the applied index.
+	// ProblemAhead is data written by an entry above the applied index.
 	ProblemAhead Problem = "written above the applied index"
-	// ProblemDocument: a version without the search record that it should have, or one
-	// that is another version's.
+	// ProblemDocument is a search document that is missing or belongs to a different version.
 	ProblemDocument Problem = "search record does not fit its record"
-	// ProblemPostingMissing: a search record carries a posting that is not there.
+	// ProblemPostingMissing is a posting that is listed in a search document but not stored.
 	ProblemPostingMissing Problem = "posting missing"
-	// ProblemPostingCover: a posting covers another search record than its record has.
+	// ProblemPostingCover is a covering posting whose copy of the search document is out of date.
 	ProblemPostingCover Problem = "posting covers another search record"
-	// ProblemPostingDead: a posting that no kept version of its record carries.
+	// ProblemPostingDead is a posting that no retained version of its record lists.
 	ProblemPostingDead Problem = "posting that no version carries"
-	// ProblemOutcome: an expiry without its outcome.
+	// ProblemOutcome is an expiry marker whose outcome is missing.
 	ProblemOutcome Problem = "expiry without an outcome"
-	// ProblemLogGap: a log that misses entries between its first and its last.
+	// ProblemLogGap is a gap in a log.
 	ProblemLogGap Problem = "log with a gap"
-	// ProblemLogShort: a log that does not reach the applied index of its state, or
-	// begins behind it, so that the state cannot be brought up to date.
+	// ProblemLogShort is a log that ends before the applied index, or starts too late to be replayed from it.
 	ProblemLogShort Problem = "log does not meet its state"
 )
 
-// CheckReport sums a check up.
+// CheckReport summarises a check.
 type CheckReport struct {
 	Shards, Records, Versions, Documents, Postings, Queued, Outcomes, LogEntries uint64
-	// Findings counts all, also those that were not reported.
+	// Findings counts all findings, including those beyond MaxFindings.
 	Findings uint64
 }
 
-// CheckStore opens the store in dir for reading and checks all of it: that keys and
-// values can be read, that records and their search records fit, that every posting
-// carried is there and every posting there is carried, that nothing is newer than the
-// applied index, that logs have no gaps and meet their states (a shard's log is the
-// group's of the same number). Reading everything also verifies the database's own
-// checksums: a block that fails them ends the check with ErrDamaged.
+// CheckStore opens the store in dir read-only and verifies that:
+//
+//   - all keys and values can be decoded;
+//   - records match their search documents, and documents match the stored postings;
+//   - nothing is newer than the applied index;
+//   - each log has no gaps and connects to the state of the shard with the same ID.
+//
+// Reading everything also verifies pebble's block checksums. A mismatch ends the check with [ErrDamaged].
 func CheckStore(dir string, o CheckOptions) (report CheckReport, err error) {
 	s, err := Open(dir, Options{FS: o.FS, CacheBytes: o.CacheBytes, ReadOnly: true})
 	if err != nil {
@@ -98,7 +96,8 @@ func CheckStore(dir string, o CheckOptions) (report CheckReport, err error) {
 	return s.Check(o)
 }
 
-// Check checks an open store, as its state is at the call: a node writes on its own account too.
+// Check is like [CheckStore] for an open store. It reads a snapshot of the state, because even an idle node writes in
+// the background.
 func (s *Store) Check(o CheckOptions) (report CheckReport, err error) {
 	if o.MaxFindings == 0 {
 		o.MaxFindings = DefaultFindings
@@ -120,14 +119,14 @@ type checker struct {
 
 	shard   ShardID
 	kept    bookkeeping
-	seek    *pebble.Iterator // for looking one key up
-	carried []carriedPosting // those that wait to be looked up
-	owed    uint64           // how many postings the search records carry
-	cover   []byte           // what a posting of the newest version of the search record at hand may have
+	seek    *pebble.Iterator // for point lookups
+	carried []carriedPosting // postings waiting to be looked up
+	owed    uint64           // number of postings listed by search documents
+	cover   []byte           // expected value of the current document's covering postings
 }
 
-// carriedPosting is a posting that must be there, with what it may cover: nothing, unless the
-// newest version of the record carries it.
+// carriedPosting is a posting that must exist. Its value must be empty or equal to cover, which is set only if the
+// record's newest version lists the posting.
 type carriedPosting struct{ key, cover []byte }
 
 func (c *checker) found(p Problem, k record.Key, index uint64) {
@@ -162,7 +161,7 @@ func (c *checker) shards() error {
 			return err
 		}
 	}
-	// What is left lies in slots that no shard has.
+	// Any remaining records are in slots that no shard owns.
 	slices.SortFunc(at, func(a, b span) int { return bytes.Compare(a.low, b.low) })
 	between := within([]byte{spaceRecord})
 	c.shard = 0
@@ -194,17 +193,17 @@ func (c *checker) oneShard() (err error) {
 	return errors.Join(c.postings(), c.upkeep())
 }
 
-// records checks all versions of all records and search records.
+// records checks every version of every record and search document.
 func (c *checker) records() error {
 	var prefix []byte
-	var of []record.Posting // what the versions of the search record at hand carry
+	var of []record.Posting // postings listed by any version of the current document
 	var last record.Key
 	for kv, err := range scan(c.db, slotSpan(c.kept.Low, c.kept.High)) {
 		if err != nil {
 			return err
 		}
 		k, index, err := cutRecord(kv.key)
-		if err == nil { // the slot need not be its own
+		if err == nil { // re-encode with the stored slot, which may be wrong
 			again := appendPart(appendSlotTable(nil, slotOf(kv.key), k.Table), string(k.Subject))
 			if !bytes.Equal(kv.key, appendVersion(appendPart(again, k.Rest), index)) {
 				err = errKey
@@ -241,7 +240,7 @@ func (c *checker) records() error {
 	return c.owe(last, of)
 }
 
-// version checks one version of a record, and that its search record is there.
+// version checks a record version and the presence of its search document.
 func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	c.report.Versions++
 	h, _, _, err := cutVersionValue(value)
@@ -275,8 +274,7 @@ func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	return nil
 }
 
-// document checks that a search record stands beside a version, and collects what
-// postings its versions carry.
+// document checks that a search document belongs to a record version, and adds its postings to of.
 func (c *checker) document(k record.Key, index uint64, value []byte, of []record.Posting) ([]record.Posting, error) {
 	c.report.Documents++
 	d, err := cutDocumentValue(value)
@@ -294,18 +292,18 @@ func (c *checker) document(k record.Key, index uint64, value []byte, of []record
 		return of, err
 	}
 	carried := clonedPostings(d.postings)
-	newest := c.cover == nil // it is not from here on, though it may be empty
+	newest := c.cover == nil // non-nil from here on, even if empty
 	if newest {
 		c.cover = d.appendCover([]byte{}, index)
 	}
 	for i := range carried {
-		carried[i].Covers = newest // or may
+		carried[i].Covers = newest // may be covering
 	}
 	return append(of, without(carried, of)...), nil
 }
 
-// isHad reports whether a version has the search record that was written at an index: the one
-// written with it, or the first that is kept of those behind, which took it over.
+// isHad reports whether a retained version uses the search document written at the given index: either the version
+// written with it, or the next retained one, by inheritance.
 func (c *checker) isHad(owner record.Key, at uint64) (bool, error) {
 	prefix := appendRecord(nil, owner)
 	if !c.seek.SeekLT(appendVersion(bytes.Clone(prefix), at-1)) || !bytes.HasPrefix(c.seek.Key(), prefix) {
@@ -321,13 +319,13 @@ func (c *checker) isHad(owner record.Key, at uint64) (bool, error) {
 	}
 	h, _, _, err := cutVersionValue(value)
 	if err != nil || h.flags&flagSameDocument == 0 {
-		return false, nil // what cannot be read is reported where its record is
+		return false, nil // a malformed value is reported with its record
 	}
 	_, of, err := seekDocument(c.seek, owner, first)
 	return of == at, err
 }
 
-// owe notes that these postings of a search record must be there.
+// owe queues a search document's postings to be checked for existence.
 func (c *checker) owe(k record.Key, postings []record.Posting) error {
 	const atOnce = 1 << 14
 	if len(postings) == 0 {
@@ -335,7 +333,7 @@ func (c *checker) owe(k record.Key, postings []record.Posting) error {
 	}
 	owner, err := documentOf(k)
 	if err != nil {
-		return nil // reported where it was read
+		return nil // already reported
 	}
 	for i, p := range postings {
 		if !carries(postings[:i], p) { // one version may name a posting twice
@@ -353,8 +351,7 @@ func (c *checker) owe(k record.Key, postings []record.Posting) error {
 	return c.lookUp()
 }
 
-// lookUp looks for the postings owed in key order, so that each seek begins where the
-// last one ended.
+// lookUp checks the queued postings in key order, so that the iterator only moves forward.
 func (c *checker) lookUp() error {
 	slices.SortFunc(c.carried, func(a, b carriedPosting) int { return bytes.Compare(a.key, b.key) })
 	it, err := c.db.NewIter(within([]byte{spacePosting}).options())
@@ -378,7 +375,7 @@ func (c *checker) lookUp() error {
 	return it.Error()
 }
 
-// space yields the shard's keys of one space, those that are not folded in yet too.
+// space yields the shard's keys in one key space, including those still under an absorbed shard's ID.
 func (c *checker) space(space byte) iter.Seq2[pair, error] {
 	return func(yield func(pair, error) bool) {
 		for _, s := range append([]span{spaceSpan(space, c.shard)}, c.kept.otherSpans()...) {
@@ -394,8 +391,8 @@ func (c *checker) space(space byte) iter.Seq2[pair, error] {
 	}
 }
 
-// postings counts the postings that are there. When all that are owed were found and
-// there are no more than that, none is dead; only otherwise is each asked for its record.
+// postings looks for orphaned postings. If the stored and expected counts match and none is missing, there can be no
+// orphans, so records are looked up only when the counts differ.
 func (c *checker) postings() error {
 	var there uint64
 	for kv, err := range c.space(spacePosting) {

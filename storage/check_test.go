@@ -12,7 +12,7 @@ import (
 
 func isError(err, target error) bool { return errors.Is(err, target) }
 
-// TestCheckFindsPlantedDamage breaks a sound store in every way that a check knows.
+// Check detects each kind of injected inconsistency.
 func TestCheckFindsPlantedDamage(t *testing.T) {
 	k := record.Key{Subject: "9000000009", Table: record.Demographics}
 	version := appendVersion(appendRecord(nil, k), 1)
@@ -84,12 +84,11 @@ func TestCheckFindsPlantedDamage(t *testing.T) {
 	}
 }
 
-// TestCheckSeesOneState: what is applied while a check runs is none of its business. A finding
-// at the beginning is when this is applied.
+// Check is isolated from concurrent writes. The test applies them from the callback for an early finding.
 func TestCheckSeesOneState(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
-	must(t, r.store.state.Set(appendSlotTable(nil, 0, record.Demographics), nil, pebble.NoSync)) // no key of ours
+	must(t, r.store.state.Set(appendSlotTable(nil, 0, record.Demographics), nil, pebble.NoSync)) // a malformed key
 	if _, err := r.shard.ApplyBatch(changes(1, 20)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// upkeep checks the spaces that are in log order.
+// upkeep checks the key spaces that are ordered by log index.
 func (c *checker) upkeep() error {
 	return errors.Join(
 		c.ordered(spaceQueue, func(kv pair, _ uint64) error {
@@ -65,7 +65,7 @@ func (c *checker) ordered(space byte, value func(pair, uint64) error) error {
 	return nil
 }
 
-// logs checks that the logs have no gaps and meet the states made of them.
+// logs checks that each log has no gaps and connects to its shard's applied index.
 func (c *checker) logs(db *pebble.DB) error {
 	groups, err := groupsIn(db)
 	if err != nil {

@@ -8,12 +8,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// Checksum is over everything that the view sees of the slots low to high, both
-// included: records, search records with their postings, appends, events. Replicas
-// that are equal have equal checksums at the same index, whatever each has applied
-// or collected since. So outcomes, which expire without a trace, are not in it; nor
-// are the keys of postings, where those of dead versions differ until they are
-// collected: Check holds them against the records.
+// Checksum hashes the records and search documents visible in the slots from low to high inclusive. Equal replicas have
+// equal checksums at the same index, regardless of any later entries or garbage collection. For that reason it excludes
+// outcomes and events, whose removal is not versioned, and posting keys, which linger until they are collected.
+// [Store.Check] verifies the postings against the documents.
 func (v *View) Checksum(low, high record.Slot) (uint64, error) {
 	var sum checksum
 	sum.Reset()
@@ -36,8 +34,7 @@ type checksum struct {
 	length []byte
 }
 
-// add takes a key and a value with their lengths, so that no two lists of pairs are
-// the same bytes.
+// add hashes a key and value with their lengths, so that the encoding is unambiguous.
 func (c *checksum) add(kv pair) {
 	for _, part := range [][]byte{kv.key, kv.value} {
 		c.length = binary.AppendUvarint(c.length[:0], uint64(len(part)))
@@ -46,8 +43,7 @@ func (c *checksum) add(kv pair) {
 	}
 }
 
-// isTransient reports whether something may be gone on one replica and not yet on
-// another: what says that there is nothing, and outcomes.
+// isTransient reports whether kv is a tombstone or an outcome, which one replica may have collected before another.
 func isTransient(kv pair) (bool, error) {
 	switch tableOf(kv.key) {
 	case record.Outcomes:

@@ -11,24 +11,23 @@ import (
 )
 
 const (
-	// collectSteps bounds the work of one collect command, in versions looked at and
-	// outcomes dropped. What is left is for the next one.
+	// collectSteps limits the versions examined and outcomes dropped by one collect command. The next command continues
+	// the work.
 	collectSteps = 1024
 	// outcomeLife is how long an outcome is kept, in microseconds of the shard's time.
 	outcomeLife = 24 * 60 * 60 * 1_000_000
 )
 
-// collect raises the floor and drops what no read at or above it needs.
+// collect raises the floor and drops the versions that no read at or above it needs.
 //
-// Apply leaves a note for every version that it replaces, in log order, so
-// collecting costs what there is to collect. A cursor over all records was the other
-// way: it reads a million records to find the hundred that changed.
+// Apply writes a garbage marker for every version that it replaces, in log order, so the cost of collection is
+// proportional to the amount of garbage rather than to the size of the shard.
 func (a *applier) collect(floor uint64) error {
 	if a.next.Folding() {
 		return nil
 	}
 	a.shard.releaseTaken()
-	if err := a.closeIterator(); err != nil { // it would go on seeing what is dropped
+	if err := a.closeIterator(); err != nil { // it would still see the dropped keys
 		return err
 	}
 	a.next.floor = max(a.next.floor, min(floor, a.next.index))
@@ -60,17 +59,17 @@ func (a *applier) collect(floor uint64) error {
 	return a.collectOutcomes(&left)
 }
 
-// notes are those up to a floor. Collection goes on where the last one ended: what that deleted stays in the way
-// until the database has compacted it.
+// notes returns the span of garbage markers up to floor. It starts where the last collection ended, to avoid scanning
+// tombstones that have not been compacted yet.
 func (s *Shard) notes(floor uint64) span {
 	return indexSpan(spaceGarbage, s.id, s.collected.Load(), floor)
 }
 
-// drop removes the version that was replaced, and what replaced it when that is a
-// deletion with nothing left to hide.
+// drop removes a replaced version. If it was replaced by a deletion and no older version remains, the deletion is
+// removed too.
 func (a *applier) drop(g garbage, at uint64, left *int) error {
 	if a.next.gave(g.key.Subject) {
-		return nil // the shard that has the record now has the note too
+		return nil // the record's new shard has a copy of the marker
 	}
 	if err := a.dropVersion(g.key, g.replaced, at, left); err != nil || !g.deletion {
 		return err
@@ -97,15 +96,14 @@ func (a *applier) upTo(k record.Key, index uint64) (at uint64, err error) {
 	return 0, nil
 }
 
-// dropVersion removes one version, and its search record with the postings that no other one
-// carries, unless a version that stays has it too: the next one, or one before that is kept as
-// history. next is the index of the version that replaced it, 0 when there is none that may have
-// the same search record.
+// dropVersion removes one version. It also removes the version's search document, and the postings that no other
+// document lists, unless the next version or a retained older one shares the document. next is the index of the
+// replacing version, or 0 if no later version can share it.
 func (a *applier) dropVersion(k record.Key, index, next uint64, left *int) error {
 	key := appendVersion(appendRecord(nil, k), index)
 	value, closer, err := a.reader.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
-		return nil // a deletion that went with what it had deleted
+		return nil // a deletion already removed with the version that it hid
 	}
 	if err != nil {
 		return err
@@ -141,8 +139,8 @@ func (a *applier) dropVersion(k record.Key, index, next uint64, left *int) error
 	return a.batch.Delete(appendVersion(appendRecord(nil, document), at), nil)
 }
 
-// dropPostings walks the search records of all versions until every posting of the
-// one that goes was met in another: as a rule the next.
+// dropPostings removes the postings listed only by the document at index. It stops scanning the record's other
+// documents once they account for every posting, usually after the first.
 func (a *applier) dropPostings(k record.Key, index uint64, left *int) error {
 	document := appendRecord(nil, documentKey(k))
 	value, closer, err := a.reader.Get(appendVersion(bytes.Clone(document), index))
@@ -197,8 +195,7 @@ func without(postings, others []record.Posting) []record.Posting {
 	})
 }
 
-// collectOutcomes drops outcomes in the order in which they were written, which is
-// the order of their times.
+// collectOutcomes drops expired outcomes in log order, which is also expiry order.
 func (a *applier) collectOutcomes(left *int) error {
 	for kv, err := range scan(a.reader, indexSpan(spaceExpiry, a.shard.id, a.shard.expired.Load(), a.next.floor)) {
 		if err != nil || *left <= 0 {
@@ -229,11 +226,10 @@ func (a *applier) collectOutcomes(left *int) error {
 	return nil
 }
 
-// Collectable reports whether versions wait below the floor that a collect command
-// left for the next one: it is bounded.
+// Collectable reports whether garbage remains below the floor because the last collect command reached its work limit.
 func (s *Shard) Collectable() (bool, error) {
 	if b := s.Bounds(); b.Folding() || b.Into != 0 {
-		return false, nil // no command would collect them now
+		return false, nil // collection is suspended during a merge
 	}
 	for _, err := range scan(s.db, s.notes(s.Floor())) {
 		return err == nil, err
@@ -241,7 +237,7 @@ func (s *Shard) Collectable() (bool, error) {
 	return false, nil
 }
 
-// FloorAfter returns the lowest floor that lets so many more versions go; most, where that lets fewer go.
+// FloorAfter returns the lowest floor that makes the given number of additional versions collectable, capped at most.
 func (s *Shard) FloorAfter(versions int, most uint64) (uint64, error) {
 	for kv, err := range scan(s.db, indexSpan(spaceGarbage, s.id, min(s.Floor(), most), most)) {
 		if err != nil {

@@ -10,8 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestReadersBesideApply: while entries are applied, collected and flushed, every
-// view shows one state from its first read to its last. Run with -race too.
+// Each view stays consistent during concurrent apply, garbage collection and flushes.
 func TestReadersBesideApply(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)

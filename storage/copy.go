@@ -16,7 +16,7 @@ func (s *Store) Copy(dir string) error {
 	if err == nil {
 		err = s.state.Checkpoint(filepath.Join(draft, StateFolder))
 	}
-	if err == nil { // later: a state must never be ahead of its log
+	if err == nil { // log last: the state must never be ahead of it
 		err = s.logs.Checkpoint(filepath.Join(draft, LogFolder), pebble.WithFlushedWAL())
 	}
 	if err == nil {

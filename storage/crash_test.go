@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// change is a mutation of one of a few people, made of the seed alone.
+// change returns a mutation of one of a few patients, determined by index.
 func change(index uint64) record.Command {
 	r := rand.New(rand.NewPCG(index, 7))
 	k := record.Key{Subject: record.Subject(fmt.Sprint("p", r.IntN(5))), Table: record.Demographics}
@@ -35,9 +35,8 @@ func changes(first, last uint64) (entries []Entry) {
 	return entries
 }
 
-// TestStateCrash: state has no log of its own. After a loss of power it is what a
-// shard is that applied the entries up to its applied index and no more, and what was
-// flushed is in it; applying the rest again leads to the same state.
+// After a power loss, the state matches a prefix of the log that includes everything flushed, and replaying the rest
+// reproduces the original state.
 func TestStateCrash(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(crashSeeds()) {
@@ -81,8 +80,7 @@ func TestStateCrash(t *testing.T) {
 	}
 }
 
-// contents is every key and value of the shard but the queue, which is dropped as
-// the search index gets on, and the store's own.
+// contents returns the shard's keys and values, excluding the index queue and the store's metadata.
 func contents(t *testing.T, r *replica) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
@@ -97,8 +95,7 @@ func contents(t *testing.T, r *replica) map[string]string {
 	return all
 }
 
-// TestViewOutlivesCollection: a view goes on seeing what it saw when versions are
-// collected and the shard is wiped under it; a new one there is refused.
+// An open view is unaffected by garbage collection and wipes, but a new view at its index is rejected.
 func TestViewOutlivesCollection(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)

@@ -12,36 +12,36 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// ErrDamaged: what is on disk is not what was written. Nothing that is not on disk as it
-// was written is ever returned: every block that is read is held against its checksum.
+// ErrDamaged indicates file corruption. Every block is verified against its checksum when read, so corrupt data is
+// never returned.
 var ErrDamaged = errors.New("storage: a file is damaged")
 
-// The two databases of a store, and the names of their folders.
+// The subdirectories of a store. The first two each hold a database.
 const (
 	StateFolder = "state"
 	LogFolder   = "log"
-	// ImportFolder has what has come of snapshots that are not state yet.
+	// ImportFolder holds the received parts of snapshots that are not yet installed.
 	ImportFolder = "import"
 )
 
-// DamageError says which file is damaged. It is ErrDamaged.
+// DamageError identifies a corrupt file. It wraps [ErrDamaged].
 type DamageError struct {
 	// Folder is StateFolder or LogFolder.
 	Folder string
-	// File is its path, or what is known of it.
+	// File is the file's path, or the directory if the file is unknown.
 	File string
-	// Reason is what was found. It holds nothing of what is in the file.
+	// Reason describes the corruption. It never includes file contents.
 	Reason string
 }
 
 // Error implements error.
 func (e *DamageError) Error() string { return fmt.Sprintf("%v: %s: %s", ErrDamaged, e.File, e.Reason) }
 
-// Unwrap makes it ErrDamaged.
+// Unwrap returns ErrDamaged.
 func (e *DamageError) Unwrap() error { return ErrDamaged }
 
-// damageOf tells damage from other errors of a database that is opened or read; nil when
-// it is none. Other errors may pass: a lock, a full disk, a format of a later build.
+// damageOf converts a database error to a DamageError. It returns nil for errors that do not indicate corruption, such
+// as a held lock, a full disk or a newer format.
 func damageOf(folder string, err error) *DamageError {
 	if err == nil {
 		return nil
@@ -58,15 +58,15 @@ func damageOf(folder string, err error) *DamageError {
 	case errors.As(err, &header) && (errors.Is(err, sealed.ErrHeader) || errors.Is(err, sealed.ErrPlain)):
 		return &DamageError{folder, header.Path, header.Err.Error()}
 	case pebble.IsCorruptionError(err):
-		return &DamageError{folder, folder, err.Error()} // of a log or a manifest: keys are not in it
+		return &DamageError{folder, folder, err.Error()} // from a WAL or manifest; contains no keys
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, io.ErrUnexpectedEOF):
 		return &DamageError{folder, folder, "a file is missing or shorter than it was"}
 	}
 	return nil
 }
 
-// damagedTable is the damage of a table, of the database in whose folder it is: what
-// finishes the work of both at once cannot say of which one the error was.
+// damagedTable returns the error for a corrupt sstable. It infers the database from the path, because some callers
+// operate on both databases at once.
 func damagedTable(path string) *DamageError {
 	folder := StateFolder
 	if filepath.Base(filepath.Dir(path)) == LogFolder {
@@ -75,7 +75,7 @@ func damagedTable(path string) *DamageError {
 	return &DamageError{folder, path, "a block is not what its checksum says, or the file is missing"}
 }
 
-// orDamage makes an error a DamageError when it is one.
+// orDamage returns err, converted to a DamageError if it indicates corruption.
 func orDamage(folder string, err error) error {
 	if d := damageOf(folder, err); d != nil {
 		return d

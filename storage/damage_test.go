@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// change one byte of a file, or cut it off there.
+// damageFile changes one byte of a file, or truncates the file there.
 func damageFile(t *testing.T, fs FS, name string, at int, cut bool) {
 	t.Helper()
 	content, err := ReadFile(fs, name)
@@ -41,7 +41,7 @@ func fileOf(t *testing.T, fs FS, folder, prefix, suffix string) string {
 	return ""
 }
 
-// interrupted is a disk with a store that did not come to its end.
+// interrupted returns a disk holding a store that was not closed cleanly.
 func interrupted(t *testing.T) *CrashableFS {
 	t.Helper()
 	r := openReplica(t, NewCrashableMemFS())
@@ -56,8 +56,7 @@ func interrupted(t *testing.T) *CrashableFS {
 	return left
 }
 
-// TestDamageIsToldFromATornWrite: a record of a list of tables that was synced is missed, also when it is the last one.
-// What follows it may end anywhere.
+// Losing a synced manifest record is corruption, even if it is the last. The unsynced tail may be torn anywhere.
 func TestDamageIsToldFromATornWrite(t *testing.T) {
 	whole := interrupted(t)
 	for _, folder := range []string{StateFolder, LogFolder} {
@@ -81,7 +80,8 @@ func TestDamageIsToldFromATornWrite(t *testing.T) {
 	}
 }
 
-// TestNotesGoWithTheirLists: each start begins a list of tables, and may be given the name of one that the power took.
+// Sync markers are removed with their manifests. Each Open creates a manifest, and may reuse the name of one lost in a
+// crash.
 func TestNotesGoWithTheirLists(t *testing.T) {
 	fs := interrupted(t)
 	for range 5 {
@@ -101,7 +101,7 @@ func TestNotesGoWithTheirLists(t *testing.T) {
 	}
 }
 
-// TestClosedStoreIsHeldAgainstItsSums: each byte of what has no checksum of its own.
+// After a clean shutdown, corruption is detected in the files that are not sstables.
 func TestClosedStoreIsHeldAgainstItsSums(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	_, err := r.shard.ApplyBatch(changes(1, 20))
@@ -123,11 +123,11 @@ func TestClosedStoreIsHeldAgainstItsSums(t *testing.T) {
 			}
 		}
 	}
-	openReplica(t, CrashClone(r.fs, 100, 1)).close(t) // and nothing is wrong with the whole one
+	openReplica(t, CrashClone(r.fs, 100, 1)).close(t) // the intact store still opens
 }
 
-// TestDamagedStateHidesNoDamagedLog: who is told of state alone puts that aside and trusts the log. State
-// is missing where a node died while it put both aside.
+// Log corruption takes precedence, because a caller that sees only state corruption discards the state and trusts the
+// log. The state may also be missing, after a crash while both were being moved aside.
 func TestDamagedStateHidesNoDamagedLog(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	must(t, r.store.Log(1).Append(1, entriesFor(1, 1, 50)))
@@ -149,7 +149,7 @@ func TestDamagedStateHidesNoDamagedLog(t *testing.T) {
 	}
 }
 
-// TestScrubFindsADamagedTable: and a read of it is an error that is told, never a wrong answer.
+// Scrub detects a corrupt sstable, and reading it returns an error rather than wrong data.
 func TestScrubFindsADamagedTable(t *testing.T) {
 	fs := NewCrashableMemFS()
 	r := openReplica(t, fs)
@@ -176,7 +176,7 @@ func TestScrubFindsADamagedTable(t *testing.T) {
 	}
 }
 
-// TestCheckOfADamagedTable: it ends with an error, whether anybody is to be told of damage or not.
+// Check fails on a corrupt sstable with or without a corruption callback.
 func TestCheckOfADamagedTable(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	_, err := r.shard.ApplyBatch(changes(1, 40))
@@ -188,7 +188,7 @@ func TestCheckOfADamagedTable(t *testing.T) {
 	}
 }
 
-// listWith is a list of tables with more behind what is in it, in records of about so many bytes.
+// listWith returns a manifest extended by records of roughly the given sizes.
 func listWith(t *testing.T, list []byte, sizes ...int) []byte {
 	t.Helper()
 	var longer bytes.Buffer
@@ -199,7 +199,7 @@ func listWith(t *testing.T, list []byte, sizes ...int) []byte {
 		_, err = w.WriteRecord(content)
 		must(t, err)
 	}
-	nextFile := []byte{3, 0xff, 0x7f} // an edit that says which number the next file gets
+	nextFile := []byte{3, 0xff, 0x7f} // an edit that sets the next file number
 	for _, size := range sizes {
 		_, err := w.WriteRecord(bytes.Repeat(nextFile, size/len(nextFile)))
 		must(t, err)
@@ -208,20 +208,19 @@ func listWith(t *testing.T, list []byte, sizes ...int) []byte {
 	return longer.Bytes()
 }
 
-// withoutPage is a file of which one page did not get to the disk, from some byte on.
+// withoutPage simulates a lost page by zeroing content from the given offset to the page's end.
 func withoutPage(content []byte, from int) []byte {
 	const page = 4 << 10
 	clear(content[from : (from/page+1)*page])
 	return content
 }
 
-// TestPowerLostInAListOfTables: the pages of a file get to the disk in any order. What a sync had not
-// come to the end of is no damage, whatever is there of it.
+// Pages reach the disk in any order, so no state of a manifest's unsynced tail counts as corruption.
 func TestPowerLostInAListOfTables(t *testing.T) {
 	whole := interrupted(t)
 	for _, folder := range []string{"data/state", "data/log"} {
 		fs := CrashClone(whole, 100, 1)
-		next := withoutPage(listWith(t, nil, 100<<10, 200), 0) // it was to take the other's place
+		next := withoutPage(listWith(t, nil, 100<<10, 200), 0) // an unfinished replacement manifest
 		must(t, writeFile(fs, folder+"/MANIFEST-999999", next))
 		openReplica(t, fs).close(t)
 
@@ -239,7 +238,7 @@ func TestPowerLostInAListOfTables(t *testing.T) {
 	}
 }
 
-// TestDamageInALongListOfTables: a busy node's gets 20 MB a day.
+// A busy node's manifest grows by 20 MB a day.
 func TestDamageInALongListOfTables(t *testing.T) {
 	fs := interrupted(t)
 	name := fileOf(t, fs, "data/log", "MANIFEST-", "")
@@ -253,7 +252,7 @@ func TestDamageInALongListOfTables(t *testing.T) {
 	}
 }
 
-// TestDamageTakesNoCore: the database reads the properties of its tables in the background, until it has them all.
+// Pebble retries loading table properties in the background, which must not become a busy loop on a corrupt table.
 func TestDamageTakesNoCore(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	r.close(t)

@@ -7,13 +7,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// DiskUsage says how full a disk is, in bytes. Available is what this process may
-// still write.
+// DiskUsage holds a disk's size and the space available to this process, in bytes.
 type DiskUsage struct{ Available, Total uint64 }
 
-// DiskUsage asks Options.DiskUsage about the disk that the store is on. A watchdog
-// asks it now and then: a log that cannot be written stops the process, so a node must
-// stop taking writes before that.
+// DiskUsage returns the usage of the store's disk, as reported by Options.DiskUsage. A node polls it so that it can
+// reject writes before the log runs out of space.
 func (s *Store) DiskUsage() (DiskUsage, error) {
 	u, err := s.diskUsage(s.dir)
 	if err != nil {
@@ -22,8 +20,8 @@ func (s *Store) DiskUsage() (DiskUsage, error) {
 	return u, nil
 }
 
-// DiskUsageOf says how full the disk of a folder is, before there is a store in it; a nil
-// file system is the machine's.
+// DiskUsageOf returns the usage of the disk that holds dir, which need not contain a store. If fs is nil, the operating
+// system's file system is used.
 func DiskUsageOf(fs FS, dir string) (DiskUsage, error) {
 	if fs == nil {
 		fs = MachineFS()
@@ -35,7 +33,7 @@ func DiskUsageOf(fs FS, dir string) (DiskUsage, error) {
 	return u, nil
 }
 
-// statDisk asks the file system that the store is on.
+// statDisk returns the default Options.DiskUsage function for fs.
 func statDisk(fs FS) func(dir string) (DiskUsage, error) {
 	return func(dir string) (DiskUsage, error) {
 		u, err := fs.GetDiskUsage(dir)
@@ -46,9 +44,9 @@ func statDisk(fs FS) func(dir string) (DiskUsage, error) {
 // probeBytes is more than the log writes at once.
 const probeBytes = 1 << 20
 
-// TryRoom writes a file in a folder and removes it. It returns ErrNoSpace when there is no room for one, which the
-// figures of the disk may not tell: a quota may be spent, or there may be no inodes left. A nil file system is the
-// machine's.
+// TryRoom writes and removes a temporary file in dir, returning [ErrNoSpace] if it does not fit. This detects an
+// exhausted quota or inode table, which DiskUsage may not show. If fs is nil, the operating system's file system is
+// used.
 func TryRoom(fs FS, dir string) error {
 	if fs == nil {
 		fs = MachineFS()
@@ -61,7 +59,7 @@ func TryRoom(fs FS, dir string) error {
 	return noSpace(err)
 }
 
-// noSpace marks the errors of a full disk as ErrNoSpace, and leaves others alone.
+// noSpace wraps a disk-full error in ErrNoSpace and returns other errors unchanged.
 func noSpace(err error) error {
 	if err == nil || errors.Is(err, ErrNoSpace) || !vfs.IsNoSpaceError(err) {
 		return err

@@ -11,12 +11,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// fullDisk is a file system on which nothing can be written to some files while it is full.
+// fullDisk returns a file system that fails writes to matching paths while full is set.
 func fullDisk(full *atomic.Bool, on func(path string) bool) FS {
 	return refusingDisk(full, syscall.ENOSPC, func(op errorfs.Op) bool { return isWrite(op) && on(op.Path) })
 }
 
-// refusingDisk fails what hits says with an error while it is full.
+// refusingDisk returns a file system that fails matching operations while full is set.
 func refusingDisk(full *atomic.Bool, with error, hits func(errorfs.Op) bool) FS {
 	return errorfs.Wrap(NewMemFS(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full.Load() && hits(op) {
@@ -26,14 +26,13 @@ func refusingDisk(full *atomic.Bool, with error, hits func(errorfs.Op) bool) FS 
 	}))
 }
 
-// plainAndEncrypted runs a test on a disk as it is, and with encryption above it.
+// plainAndEncrypted runs a test with and without encryption.
 func plainAndEncrypted(t *testing.T, test func(t *testing.T, on func(FS) FS)) {
 	t.Run("plain", func(t *testing.T) { test(t, func(disk FS) FS { return disk }) })
 	t.Run("encrypted", func(t *testing.T) { test(t, encrypted) })
 }
 
-// TestFullDiskStopsFlush: a flush that finds the disk full is reported as such, and
-// goes on when there is room again.
+// A flush on a full disk reports ErrNoSpace and completes once space is available.
 func TestFullDiskStopsFlush(t *testing.T) { plainAndEncrypted(t, fullDiskStopsFlush) }
 
 func fullDiskStopsFlush(t *testing.T, on func(FS) FS) {
@@ -62,7 +61,7 @@ func fullDiskStopsFlush(t *testing.T, on func(FS) FS) {
 	must(t, s.Close())
 }
 
-// TestFullDiskStopsLog: an append that finds the disk full is fatal, and says why.
+// An append on a full disk is fatal and reports ErrNoSpace.
 func TestFullDiskStopsLog(t *testing.T) { plainAndEncrypted(t, fullDiskStopsLog) }
 
 func fullDiskStopsLog(t *testing.T, on func(FS) FS) {
@@ -91,8 +90,7 @@ func fullDiskStopsLog(t *testing.T, on func(FS) FS) {
 	}
 }
 
-// TestFullDiskStopsImport: a part that does not fit is refused as such, and taken when
-// there is room.
+// Adding a part on a full disk fails with ErrNoSpace and succeeds once space is available.
 func TestFullDiskStopsImport(t *testing.T) { plainAndEncrypted(t, fullDiskStopsImport) }
 
 func fullDiskStopsImport(t *testing.T, on func(FS) FS) {
@@ -113,7 +111,7 @@ func fullDiskStopsImport(t *testing.T, on func(FS) FS) {
 	must(t, s.Close())
 }
 
-// TestFilesGoWhileTheDiskIsFull: writes wait for room, and what makes it does not.
+// Files can be removed while writes are waiting for space.
 func TestFilesGoWhileTheDiskIsFull(t *testing.T) { plainAndEncrypted(t, filesGoWhileTheDiskIsFull) }
 
 func filesGoWhileTheDiskIsFull(t *testing.T, on func(FS) FS) {

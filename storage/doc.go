@@ -1,26 +1,22 @@
-// Package storage is what a node has on disk: the state of one replica of each shard
-// (Shard) and a log of bytes for each raft group (Log), in one Store.
+// Package storage manages a node's data on disk. A [Store] holds the state of each local replica ([Shard]) and the log
+// of each raft group ([Log]).
 //
-// It is mechanical. A mutation arrives decided and validated. Applying it compares versions
-// and writes one batch, and the result depends only on the state and the command: no clock,
-// no randomness, no configuration. So replicas that apply the same log are equal, whichever
-// build they run.
+// The package contains no policy. Mutations arrive already validated, and applying one only compares versions and
+// writes a batch. The result depends on the state and the command alone, never on a clock, randomness or configuration,
+// so replicas that apply the same log are equal even if they run different releases.
 //
-// The contract:
+// The package guarantees the following:
 //
-//   - An entry is applied whole or not at all, together with the applied index. State has
-//     no log of its own: after a loss of power it is as it was after some entry, at least
-//     DurableIndex, and the caller applies the following ones again.
-//   - A Log is on disk when Append, DeleteRange or SetStable returns.
-//   - Records are versioned by log index. A View at V sees the newest version at or below V
-//     of every record until it is closed, whatever is applied meanwhile. Views below the
-//     collection floor are refused with ErrCollected.
-//   - A Snapshot is a shard at its applied index, in parts that another node pulls. An
-//     Importer checks them and makes them that node's state in one step. DropShard removes
-//     a replica, with its log and votes.
-//   - One goroutine applies to a shard. Everything else is safe for concurrent use.
-//   - Errors are wrapped and told apart with errors.Is. None has a subject in it.
+//   - An entry is applied atomically, together with the applied index. The state has no write-ahead log. After a power
+//     loss it reflects some entry at or after DurableIndex, and the caller replays the rest.
+//   - Changes to a Log are durable when Append, DeleteRange or SetStable returns.
+//   - Records are versioned by log index. A [View] sees the newest version of each record at or below its index,
+//     regardless of later entries. Opening a view below the garbage collection floor fails with [ErrCollected].
+//   - A [Snapshot] holds a shard at its applied index, in parts that another node fetches. An [Importer] verifies the
+//     parts and installs them atomically. DropShard removes a replica together with its log and vote.
+//   - Only one goroutine may apply entries to a shard. All other operations are safe for concurrent use.
+//   - Errors can be tested with errors.Is and never contain a subject.
 //
-// Only this package imports pebble. keys.go alone knows the layout of keys, and value.go
-// that of values. DESIGN.md has the reasons.
+// Pebble is hidden from the rest of the project. The key layout is confined to keys.go and the value layout to
+// value.go. See DESIGN.md for the rationale.
 package storage

@@ -8,18 +8,16 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// DropShard removes a shard from this node: its state, the node's notes on it, an
-// import under way, and the log and stable values of the group with the same number,
-// so that it can come back as a new replica that has voted for nobody. It is durable
-// when it returns, and finished by Open when a crash comes between: the two databases
-// cannot be written in one step, and a state without the log that goes with it, or the
-// other way round, must never be taken for a replica.
+// DropShard removes a replica from this node: its state, local values, any partial import, and the log and stable
+// values of its raft group. The shard can later return as a new replica that has never voted. The removal is durable
+// when DropShard returns. The two databases cannot be updated atomically, so Open completes an interrupted removal; a
+// state without its log, or the reverse, is never mistaken for a replica.
 //
-// Nothing may be applied to the shard or appended to its log any more. Views and
-// snapshots made before go on; new ones get ErrDropped.
+// The caller must have stopped applying to the shard and appending to its log. Existing views and snapshots remain
+// valid, and new ones fail with [ErrDropped].
 //
-// Of a shard that was absorbed only the log and the node's own keys are left. The caller has flushed the merge: a crash must not
-// find the frozen state with word that it is to be removed.
+// For an absorbed shard, only the log and the node-local keys remain to be removed. The caller must flush the merge
+// first, or a crash could leave the frozen state marked for removal.
 func (s *Store) DropShard(id ShardID) error {
 	s.merging.RLock()
 	defer s.merging.RUnlock()
@@ -40,9 +38,9 @@ func (s *Store) DropShard(id ShardID) error {
 	return nil
 }
 
-// drop removes the replica's part of the log and leaves word that the state is to
-// follow. A name with a slash in it, such as "raft/CurrentTerm", is the replica's; one
-// without is the node's, which keeps its own few values in the log of group 0: those stay.
+// drop removes the replica's entries and stable values, and writes a marker that its state must be removed too. Stable
+// values whose names contain a slash, such as "raft/CurrentTerm", belong to the replica. The others belong to the node,
+// which stores them in the log of group 0, and are preserved.
 func (l *Log) drop() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,7 +50,7 @@ func (l *Log) drop() error {
 	if err := batch.DeleteRange(entries.low, entries.high, nil); err != nil {
 		return err
 	}
-	for kv, err := range scan(l.db, values) { // few
+	for kv, err := range scan(l.db, values) {
 		if err != nil {
 			return err
 		}
@@ -70,7 +68,7 @@ func (l *Log) drop() error {
 	return batch.Commit(l.sync)
 }
 
-// dropState removes the state and then the word that it is to be removed.
+// dropState removes the shard's state and then the drop marker.
 func (s *Store) dropState(log *Log, id ShardID) error {
 	kept, found, err := s.keptOf(id)
 	if err != nil {
@@ -99,8 +97,8 @@ func (s *Store) dropState(log *Log, id ShardID) error {
 	return s.logs.Delete(log.key(logDropped), s.logSync)
 }
 
-// empty reports whether there is nothing in any of some spans: then nothing has to be flushed,
-// which costs a node that is given a shard for the first time more than the rest of it.
+// empty reports whether the spans contain no keys. It lets dropState skip a flush, which would dominate the cost of
+// adding a new replica.
 func (s *Store) empty(spans []span) (bool, error) {
 	for _, r := range spans {
 		for _, err := range scan(s.state, r) {

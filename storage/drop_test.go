@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestDropShard: nothing is left of a shard that was dropped, and it comes back new.
+// A dropped shard leaves nothing behind and can be recreated empty.
 func TestDropShard(t *testing.T) {
 	r, snapshot, _ := filled(t)
 	s, log := r.store, r.store.Log(1)
@@ -34,7 +34,7 @@ func TestDropShard(t *testing.T) {
 	if vote, err := s.Log(2).Stable("raft/vote"); err != nil || string(vote) != "y" {
 		t.Errorf("the other log's vote is %q, %v", vote, err)
 	}
-	shard, err := s.Shard(1, 0, 99) // other slots, even
+	shard, err := s.Shard(1, 0, 99) // even with different slots
 	must(t, err)
 	if shard.AppliedIndex() != 0 {
 		t.Errorf("applied %d", shard.AppliedIndex())
@@ -61,8 +61,7 @@ func expectGone(t *testing.T, s *Store) {
 	}
 }
 
-// TestDropCrash: a shard is found whole or gone, never its state without its log or
-// the other way round.
+// After a crash during DropShard, the state and the log are both present or both gone.
 func TestDropCrash(t *testing.T) {
 	t.Parallel()
 	const operations = 24
@@ -103,7 +102,7 @@ func TestDropCrash(t *testing.T) {
 		must(t, s.Close())
 	}
 	t.Logf("found whole %d times, gone %d times", whole, gone)
-	if whole == 0 && testenv.Long() || gone < crashSeeds()/4 { // few moments leave the shard whole
+	if whole == 0 && testenv.Long() || gone < crashSeeds()/4 { // few crash points leave the shard intact
 		t.Fatal("power was not lost at telling moments")
 	}
 }

@@ -7,41 +7,40 @@ import (
 	"vertebra/storage/record"
 )
 
-// Errors of this package. They are wrapped with what is known beside them; none
-// carries a subject in the clear.
+// Errors returned by this package. They may be wrapped with context, but never with an unredacted subject.
 var (
-	// ErrCollected: the view's log index is below the shard's floor. What it would have
-	// seen may be gone; read at a higher index.
+	// ErrCollected indicates that a view's index is below the garbage collection floor. Retry at a higher index.
 	ErrCollected = errors.New("storage: below the collection floor")
-	// ErrNotApplied: the view's log index is above what this replica has applied.
+	// ErrNotApplied indicates that a view's index is above the replica's applied index.
 	ErrNotApplied = errors.New("storage: above the applied index")
-	// ErrOutOfOrder: an entry at or below the applied index was given to Apply.
+	// ErrOutOfOrder indicates that Apply was given an entry at or below the applied index.
 	ErrOutOfOrder = errors.New("storage: entry out of log order")
-	// ErrMisplaced: a key is not of the shard's slots, or of a table that storage writes
-	// itself. Apply stops at it, since it can only come from a bug above the log.
+	// ErrMisplaced indicates a key outside the shard's slots or in a table reserved for this package. It can only
+	// result from a bug in the proposer, so it stops Apply.
 	ErrMisplaced = errors.New("storage: key does not belong to the shard")
-	// ErrShardRange: the shard is there with other slots, or its slots are another's.
+	// ErrShardRange indicates that the shard exists with different slots, or that its slots overlap another shard's.
 	ErrShardRange = errors.New("storage: slots of the shard do not fit")
-	// ErrBeforeSplit: a snapshot is from before a split that the replica is behind. It is an ErrShardRange.
+	// ErrBeforeSplit indicates that a snapshot predates a split that the replica has already applied. It wraps
+	// ErrShardRange.
 	ErrBeforeSplit = fmt.Errorf("%w: the snapshot is from before a split", ErrShardRange)
-	// ErrCorrupt: what is on disk is not what this package writes.
+	// ErrCorrupt indicates that a stored key or value cannot be decoded.
 	ErrCorrupt = errors.New("storage: corrupt")
-	// ErrFormat: the store was written by a build with another layout.
+	// ErrFormat indicates that the store was written in a layout that this release does not support.
 	ErrFormat = errors.New("storage: unknown format")
-	// ErrInUse: another process has the store open.
+	// ErrInUse indicates that another process has the store open.
 	ErrInUse = errors.New("storage: another process has the folder open")
-	// ErrCopiedOver: a folder has files of two stores, one of which was copied over the other.
+	// ErrCopiedOver indicates that a directory mixes the files of two stores, because one was copied over the other.
 	ErrCopiedOver = errors.New("storage: the folder was copied over another: empty it, and copy it again")
-	// ErrTakenAway: a folder of the open store was deleted, moved or replaced, or its disk unmounted.
+	// ErrTakenAway indicates that a directory of the open store was deleted, moved or replaced, or its disk unmounted.
 	ErrTakenAway = errors.New("storage: the data folder was deleted or replaced, or its disk unmounted, while it was in use")
 
-	// ErrPart: a part of a snapshot is missing, or is not what the manifest names.
+	// ErrPart indicates that a snapshot part is missing or does not match the manifest.
 	ErrPart = errors.New("storage: wrong part of a snapshot")
-	// ErrDropped: the shard was removed from this node.
+	// ErrDropped indicates that the shard was removed from this node.
 	ErrDropped = errors.New("storage: shard was dropped")
-	// ErrClosed: the store was closed.
+	// ErrClosed indicates that the store is closed.
 	ErrClosed = errors.New("storage: closed")
-	// ErrNoSpace: the disk is full.
+	// ErrNoSpace indicates that the disk is full.
 	ErrNoSpace = errors.New("storage: no space left on the disk")
 
 	errKey = fmt.Errorf("%w: key", ErrCorrupt)

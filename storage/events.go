@@ -9,15 +9,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// databaseLogger hands what pebble logs to slog. Pebble's "info" is a line per
-// flush and compaction: debug, for us.
+// databaseLogger adapts slog to pebble.Logger. Pebble logs every flush and compaction at info level, so that level is
+// mapped to debug.
 type databaseLogger struct {
 	logger *slog.Logger
 	fatal  func(error)
 	errors *errorPace
 }
 
-// errorPace bounds how many errors are logged in errorSpan. Pebble tries a flush that failed again and again, with an error each time.
+// errorPace limits the errors logged per errorSpan. Pebble retries a failed flush indefinitely and logs each failure.
 type errorPace struct {
 	mu    sync.Mutex
 	began time.Time
@@ -51,8 +51,8 @@ func (l databaseLogger) Errorf(format string, args ...any) {
 	}
 }
 
-// Fatalf implements pebble.Logger, which says that it does not return. Exiting the
-// process here would leave the caller no way to tell why, and a test none to look.
+// Fatalf implements pebble.Logger and so must not return. It panics rather than exiting, so that callers and tests can
+// observe the cause.
 func (l databaseLogger) Fatalf(format string, args ...any) {
 	err := fmt.Errorf("storage: fatal: "+format, args...)
 	for _, a := range args {
@@ -68,8 +68,8 @@ func (l databaseLogger) Fatalf(format string, args ...any) {
 }
 
 func newEventListener(e Events, log databaseLogger) *pebble.EventListener {
-	// Without this one pebble ends the process, and prints the keys that a damaged table begins
-	// and ends with. Who reads of it gets an error as well.
+	// Pebble's default handler exits the process and prints the corrupt table's first and last keys. The read that
+	// found the corruption still returns an error.
 	l := &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
 	if e.Damaged != nil {
 		l.DataCorruption = func(info pebble.DataCorruptionInfo) { e.Damaged(damagedTable(info.Path)) }
@@ -85,6 +85,6 @@ func newEventListener(e Events, log databaseLogger) *pebble.EventListener {
 	return l
 }
 
-// failurePause holds up background work that has failed. Pebble tries again at once, which takes a core for as long as the cause
-// lasts. It holds its lock meanwhile, so the pause is short.
+// failurePause delays the retry of failed background work, which pebble would otherwise repeat in a busy loop. It is
+// short because pebble holds its lock during the callback.
 const failurePause = 10 * time.Millisecond

@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// faults is a file system that fails what it is told to, while it is told to.
+// faults fails selected file system operations while it is enabled.
 type faults struct {
 	on    atomic.Bool
 	count atomic.Int64
@@ -44,7 +44,7 @@ func faultyShard(t *testing.T, f *faults, e Events) (*Store, *Shard) {
 	return s, shard
 }
 
-// TestFlushOutlivesFaults: a disk that fails for a while delays a flush and loses nothing.
+// A temporary disk failure delays a flush but loses no data.
 func TestFlushOutlivesFaults(t *testing.T) {
 	f := &faults{hit: func(op errorfs.Op) bool { return isWrite(op) && strings.HasSuffix(op.Path, ".sst") }}
 	seen := make(chan error, 64)
@@ -68,7 +68,7 @@ func TestFlushOutlivesFaults(t *testing.T) {
 	must(t, s.Close())
 }
 
-// TestFaultsTakeNoCore: work in the background that fails is not tried again at once.
+// Failed background work is retried after a pause.
 func TestFaultsTakeNoCore(t *testing.T) {
 	const tries = 20
 	f := &faults{hit: func(op errorfs.Op) bool { return op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") }}
@@ -82,14 +82,13 @@ func TestFaultsTakeNoCore(t *testing.T) {
 	must(t, s.Close())
 }
 
-// TestLogFaultIsFatal: an append whose sync fails is never acknowledged: the store
-// stops, since nobody can know what is on disk.
+// A failed log sync is never acknowledged. It is fatal, because the contents of the disk are then unknown.
 func TestLogFaultIsFatal(t *testing.T) {
 	f := &faults{hit: func(op errorfs.Op) bool {
 		return isWrite(op) && strings.Contains(op.Path, "log/") && strings.HasSuffix(op.Path, ".log")
 	}}
-	// The panic is in one of pebble's goroutines, where no test could recover it: Fatal
-	// keeps the first word and does not return.
+	// The panic would occur on a pebble goroutine, where the test cannot recover it, so Fatal records the first error
+	// and blocks.
 	told := make(chan error, 1)
 	s, _ := faultyShard(t, f, Events{Fatal: func(err error) {
 		select {
@@ -113,7 +112,7 @@ func TestLogFaultIsFatal(t *testing.T) {
 	}
 }
 
-// TestReadFaults: a block that cannot be read is an error of the read, and of no other.
+// An unreadable block fails only the read that needs it.
 func TestReadFaults(t *testing.T) {
 	f := &faults{hit: func(op errorfs.Op) bool {
 		return op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".sst")
@@ -154,7 +153,7 @@ func TestReadFaults(t *testing.T) {
 	must(t, s.Close())
 }
 
-// TestApplyStopsAtMisplacedKeys: what can only be a bug above is refused for good.
+// A misplaced key indicates a bug in the proposer and stops Apply permanently.
 func TestApplyStopsAtMisplacedKeys(t *testing.T) {
 	for name, k := range map[string]record.Key{
 		"slot":  {Subject: "control/clock", Table: record.Settings},
@@ -216,8 +215,7 @@ func TestOpenRefuses(t *testing.T) {
 	must(t, s.Close())
 }
 
-// TestCollectIsBounded: one command does so much and no more, and what it leaves the
-// next one finds.
+// A collect command does bounded work, and the next one finishes the rest.
 func TestCollectIsBounded(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)

@@ -8,9 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestAbsentReadsNoData: a record that is not there is not looked for in data blocks,
-// on whatever level the table is that might hold it, and
-// the filters are in the cache.
+// Looking up an absent record uses cached Bloom filters and reads no data blocks, at any level.
 func TestAbsentReadsNoData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // Compact waits for flushPatience
 		const asked = 1000

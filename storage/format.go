@@ -6,10 +6,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// formats are what the databases' files are written in, each with the cluster version from which on every node's build
-// reads it. Pebble never goes back to an older one: with its newest, a node could not be given the former build again,
-// and the older builds of a cluster that is being upgraded would refuse the parts of its snapshots. A format that a
-// later pebble brings is added with a cluster version of its own.
+// formats lists the pebble file formats in use, each with the first cluster version in which all nodes can read it.
+// Pebble cannot downgrade a database, so adopting its newest format automatically would prevent rollback and make older
+// nodes reject snapshot parts. Add each new format with its own cluster version.
 var formats = []format{{since: 1, of: pebble.FormatValueSeparation}}
 
 type format struct {
@@ -17,12 +16,12 @@ type format struct {
 	of    pebble.FormatMajorVersion
 }
 
-// AllKnow tells the store that every node's build knows a cluster version. It writes in that one's format from then on.
+// AllKnow upgrades the store's file format to that of the given cluster version, which every node must support.
 func (s *Store) AllKnow(version int) error {
 	if s.readOnly {
 		return nil
 	}
-	s.mu.Lock() // a database refuses to be told by two at once
+	s.mu.Lock() // pebble rejects concurrent format upgrades
 	defer s.mu.Unlock()
 	for _, f := range formats {
 		for _, db := range []*pebble.DB{s.state, s.logs} {

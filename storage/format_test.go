@@ -7,8 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// TestFormatWaitsForAllNodes: a build that knows a newer format opens a store, and makes parts of snapshots, in a way
-// that the build before can read, until all nodes know better.
+// The store and its snapshot parts stay in the older format until all nodes support the newer one.
 func TestFormatWaitsForAllNodes(t *testing.T) {
 	later := formats
 	defer func() { formats = later }()
@@ -49,7 +48,7 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 	expect("while a node has the build before", pebble.FormatColumnarBlocks)
 	must(t, r.store.AllKnow(7))
 	expect("when all have this one", pebble.FormatValueSeparation)
-	must(t, r.store.AllKnow(6)) // a node that knows less was seen late
+	must(t, r.store.AllKnow(6)) // a late report of an older version
 	reopen()
 	expect("opened again", pebble.FormatValueSeparation)
 	r.close(t)

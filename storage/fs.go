@@ -7,20 +7,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS is the file system that a store lives on. It is pebble's, named here so that
-// only this package imports pebble.
+// FS is pebble's file system interface. The alias saves other packages from importing pebble.
 type FS = vfs.FS
 
-// CrashableFS is a file system in memory that remembers what was synced.
+// CrashableFS is an in-memory file system that tracks which data has been synced.
 type CrashableFS = vfs.MemFS
 
-// MachineFS is the machine's file system.
+// MachineFS returns the operating system's file system.
 func MachineFS() FS { return zeroing{vfs.Default} }
 
-// ordered is a file system on which a database's marker is on disk when the file is that it names, and
-// the one before it goes when it is there. All are names in one folder, which may get to the disk in any
-// order until it is synced: after a loss of power in between, the database was taken for damaged, or for
-// none.
+// ordered is a file system that syncs the directory before a pebble marker file is created or removed. Unsynced
+// directory entries can reach the disk in any order, so a power loss could otherwise leave a marker that names a
+// missing file, or no marker at all, and the database would look corrupt or absent.
 type ordered struct{ vfs.FS }
 
 // Create implements vfs.FS.
@@ -39,7 +37,7 @@ func (o ordered) Remove(name string) error {
 	return o.FS.Remove(name)
 }
 
-// settle syncs a marker's folder.
+// settle syncs the parent directory if name is a marker file.
 func (o ordered) settle(name string) error {
 	if !strings.HasPrefix(o.PathBase(name), "marker.") {
 		return nil
@@ -50,16 +48,14 @@ func (o ordered) settle(name string) error {
 // Unwrap implements vfs.FS.
 func (o ordered) Unwrap() vfs.FS { return o.FS }
 
-// NewMemFS makes an empty file system in memory.
+// NewMemFS returns an empty in-memory file system.
 func NewMemFS() FS { return vfs.NewMem() }
 
-// NewCrashableMemFS makes an empty file system in memory that CrashClone can
-// pull the plug on. It is slower than NewMemFS.
+// NewCrashableMemFS returns an empty in-memory file system for use with [CrashClone]. It is slower than NewMemFS.
 func NewCrashableMemFS() *CrashableFS { return vfs.NewCrashableMem() }
 
-// CrashClone is the file system as it would be found after a loss of power now:
-// everything that was synced, and each piece of the rest with the given
-// probability, decided by the seed. The original goes on unharmed.
+// CrashClone returns a copy of fs as it might be after a power loss. The copy has all synced data and a random share of
+// the unsynced data, chosen by seed. The original is unchanged.
 func CrashClone(fs *CrashableFS, unsyncedPercent int, seed uint64) *CrashableFS {
 	return fs.CrashClone(vfs.CrashCloneCfg{
 		UnsyncedDataPercent: unsyncedPercent,

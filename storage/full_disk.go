@@ -9,10 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// awaitRoom has writes wait for room, and nothing that makes it.
+// awaitRoom wraps fs so that a write to a full disk calls wait and is retried. Removals, which free space, never wait.
 func awaitRoom(fs FS, wait func()) FS { return patient{vfs.OnDiskFull(fs, wait), fs} }
 
-// patient is a file system on which every operation waits while one waits for room, except the removal of files.
+// patient is a file system in which removals bypass the disk-full wrapper, which blocks all other operations while it
+// waits for space.
 type patient struct {
 	vfs.FS
 	below vfs.FS
@@ -27,13 +28,12 @@ func (p patient) RemoveAll(name string) error { return p.below.RemoveAll(name) }
 // Unwrap implements vfs.FS.
 func (p patient) Unwrap() vfs.FS { return p.FS }
 
-// namesFull is a file system whose errors for want of room are all found by pebble. vfs.OnDiskFull follows only
-// errors that wrap a single one, so it misses an ENOSPC that a layer below has joined with another error, and it
-// takes a spent quota for an error like any other. A log that begins a new file then ends the process instead of
-// waiting for room.
+// namesFull is a file system that converts every disk-full error to a form that pebble recognises. vfs.OnDiskFull
+// misses EDQUOT, and ENOSPC inside a joined error. Without the conversion, rotating the log on a full disk would exit
+// the process instead of waiting for space.
 type namesFull struct{ vfs.FS }
 
-// noRoom has the text of an error, and ENOSPC as its only cause.
+// noRoom preserves an error's text but wraps only ENOSPC.
 type noRoom struct{ text string }
 
 // Error implements error.
@@ -49,7 +49,7 @@ func nameFull(err error) error {
 	return noRoom{err.Error()}
 }
 
-// file wraps what was opened.
+// file wraps the result of opening a file.
 func (namesFull) file(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, nameFull(err)
@@ -72,7 +72,7 @@ func (fs namesFull) ReuseForWrite(oldname, newname string, category vfs.DiskWrit
 	return fs.file(fs.FS.ReuseForWrite(oldname, newname, category))
 }
 
-// OpenDir implements vfs.FS. A folder is synced.
+// OpenDir implements vfs.FS. Directories are wrapped because syncing one can fail.
 func (fs namesFull) OpenDir(name string) (vfs.File, error) { return fs.file(fs.FS.OpenDir(name)) }
 
 // Link implements vfs.FS.
@@ -105,7 +105,7 @@ func (fs namesFull) Lock(name string) (io.Closer, error) {
 // Unwrap implements vfs.FS.
 func (fs namesFull) Unwrap() vfs.FS { return fs.FS }
 
-// namesFullFile is a file of namesFull that may be written.
+// namesFullFile is a writable file opened through namesFull.
 type namesFullFile struct{ vfs.File }
 
 // Write implements vfs.File.

@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// crowdedDisk is one on which, while it is full, files that were written before can be written, since they have
-// their blocks, and new ones cannot.
+// crowdedDisk returns a file system on which, while full is set, existing files can be overwritten but new ones cannot
+// be written.
 func crowdedDisk(full *atomic.Bool) FS {
 	var had sync.Map
 	return errorfs.Wrap(NewMemFS(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -33,7 +33,7 @@ func crowdedDisk(full *atomic.Bool) FS {
 	}))
 }
 
-// roomyWhenAsked opens a store that counts how often it waited for room, which there is then.
+// roomyWhenAsked opens a store whose AwaitRoom callback frees the disk, and returns a count of its calls.
 func roomyWhenAsked(t *testing.T, fs FS, full *atomic.Bool) (*Store, *atomic.Int64) {
 	t.Helper()
 	awaited := new(atomic.Int64)
@@ -42,7 +42,7 @@ func roomyWhenAsked(t *testing.T, fs FS, full *atomic.Bool) (*Store, *atomic.Int
 	return s, awaited
 }
 
-// TestNewLogFileAwaitsRoom: a log that begins its next file on a full disk waits for room.
+// Creating a WAL file on a full disk waits for space.
 func TestNewLogFileAwaitsRoom(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, on func(FS) FS) {
 		var full atomic.Bool
@@ -58,7 +58,7 @@ func TestNewLogFileAwaitsRoom(t *testing.T) {
 	})
 }
 
-// TestSteadyLogAwaitsRoom: the same of a store that writes over its former log files by the time the disk is full.
+// A store that is already recycling WAL files also waits for space.
 func TestSteadyLogAwaitsRoom(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, on func(FS) FS) {
 		var full atomic.Bool
@@ -80,7 +80,7 @@ func TestSteadyLogAwaitsRoom(t *testing.T) {
 	})
 }
 
-// TestOpenAwaitsRoom: a store whose disk is full opens when there is room.
+// Open waits for space on a full disk.
 func TestOpenAwaitsRoom(t *testing.T) {
 	for _, reason := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		t.Run(reason.Error(), func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestOpenAwaitsRoom(t *testing.T) {
 	}
 }
 
-// TestEveryOperationNamesAFullDisk: whatever a layer below makes of the error, pebble's own finds it.
+// Pebble recognises a disk-full error from every operation, however a lower layer wraps it.
 func TestEveryOperationNamesAFullDisk(t *testing.T) {
 	other := errors.New("and the file could not be closed")
 	for name, of := range map[string]func(error) error{

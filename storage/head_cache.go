@@ -1,39 +1,35 @@
 package storage
 
-// headCacheBytes is what all shards of a store together keep of the heads of records
-// that were written lately, about; headCacheLeast is what a shard may keep however many
-// there are.
+// headCacheBytes is the approximate total size of a store's head caches. headCacheLeast is the minimum size per shard.
 const (
 	headCacheBytes = 32 << 20
 	headCacheLeast = 1 << 20
 )
 
-// headCache keeps the newest versions of records that were written or looked for lately,
-// without their bodies, for the goroutine that applies. To find them in the database
-// was three quarters of what applying cost: each look-up walks a memtable of 64 MiB
-// that no core's cache holds, and who is written to is written to again.
+// headCache caches the newest versions of recently written or checked records, without their bodies. Only the applying
+// goroutine uses it. Recently written records tend to be written again, and seeking them in a memtable much larger than
+// the CPU cache would dominate the cost of apply.
 //
-// It never decides anything that the database would not: what it has is what a seek
-// would find, at the applied index that it is of; an import has another. A wipe changes heads
-// other than by a version on top, and forgets them. A collection leaves the newest version
-// of a record alone, unless that is a deletion; those are not kept.
+// The cache always agrees with the database at the applied index in the field at. An import changes that index and so
+// invalidates it, and a wipe clears it. Garbage collection removes a record's newest version only if it is a deletion,
+// and deletions are not cached.
 //
-// Two generations instead of a list in order of use: when the younger is full the older is
-// dropped. A head costs one look-up and no pointers.
+// It uses two generations instead of an LRU list: when the young one is full, the old one is dropped. Entries therefore
+// need no list pointers.
 type headCache struct {
 	young, old map[string]cachedHead
-	bytes      int    // of the younger, about
-	at         uint64 // the applied index that they are of
+	bytes      int    // approximate size of young
+	at         uint64 // applied index at which the cache is valid
 }
 
-// cachedHead is a head with its document as the database has it.
+// cachedHead is a head with its document in stored form.
 type cachedHead struct {
 	versionHeader
 	index    uint64
-	document string // an encoded documentValue; "" is not known
+	document string // an encoded documentValue, or "" if unknown
 }
 
-// headOverhead is about what a head takes in a map beside its key and document.
+// headOverhead is the approximate size of a cache entry, excluding its key and document.
 const headOverhead = 96
 
 func (c *headCache) get(key []byte) (h cachedHead, ok bool) {
@@ -43,8 +39,7 @@ func (c *headCache) get(key []byte) (h cachedHead, ok bool) {
 	return h, ok
 }
 
-// put keeps a head, within about so many bytes in all; one that is a deletion is forgotten
-// instead.
+// put caches h, keeping the total size near the given limit. If h is a deletion, the key is evicted instead.
 func (c *headCache) put(key string, h cachedHead, most int) {
 	if h.deleted() {
 		delete(c.young, key)
@@ -65,10 +60,10 @@ func (c *headCache) put(key string, h cachedHead, most int) {
 	c.bytes += len(h.document) - len(before.document)
 }
 
-// forget drops everything.
+// forget empties the cache.
 func (c *headCache) forget() { *c = headCache{} }
 
-// keep hands the heads of a batch that was committed to the cache.
+// keep adds the heads of a committed batch to the cache.
 func (a *applier) keep() {
 	if a.wiped {
 		a.shard.heads.forget()

@@ -8,15 +8,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestHeadCacheIsBounded: the last heads are there, the first are not, and what is kept stays
-// within the bound. TestModel shows that a cache or none makes no difference.
+// The cache evicts its oldest heads to stay within its limit. TestModel checks that it does not affect results.
 func TestHeadCacheIsBounded(t *testing.T) {
 	const most, heads = 64 << 10, 1000
 	var c headCache
 	document := strings.Repeat("d", 400)
 	for i := range heads {
 		c.put(fmt.Sprint(i), cachedHead{index: uint64(i + 1), document: document}, most)
-		c.put(fmt.Sprint(i), cachedHead{index: uint64(i + 1), document: document}, most) // again is not twice
+		c.put(fmt.Sprint(i), cachedHead{index: uint64(i + 1), document: document}, most) // must not be counted twice
 	}
 	kept := 0
 	for i := range heads {
@@ -39,7 +38,7 @@ func TestHeadCacheIsBounded(t *testing.T) {
 	}
 }
 
-// TestHeadCacheForgetsDeletions: a collection may take a deletion away.
+// Deletions are not cached, because garbage collection may remove them.
 func TestHeadCacheForgetsDeletions(t *testing.T) {
 	var c headCache
 	c.put("a", cachedHead{index: 1}, 1<<20)
@@ -49,8 +48,8 @@ func TestHeadCacheForgetsDeletions(t *testing.T) {
 	}
 }
 
-// TestAppendedRecordIsChangedInItsBatch: a follower that catches up gets a message and its
-// acknowledgement in one batch, and must come to what the leader has, who had them one by one.
+// A lagging follower may apply a message and its acknowledgement in one batch. It must reach the same state as the
+// leader, which applied them separately.
 func TestAppendedRecordIsChangedInItsBatch(t *testing.T) {
 	inbox := record.Key{Subject: "90", Table: record.Inboxes}
 	message := appendKey(inbox, 1, 0)
@@ -71,8 +70,7 @@ func TestAppendedRecordIsChangedInItsBatch(t *testing.T) {
 	equalChecksums(t, leader.shard, follower.shard)
 }
 
-// TestHeadCacheIsOfOneState: after an import it is the imported state that conditions are held
-// against.
+// After an import, preconditions are checked against the imported state and not the cache.
 func TestHeadCacheIsOfOneState(t *testing.T) {
 	k := record.Key{Subject: "90", Table: record.Demographics}
 	version := func(v uint64) Entry {

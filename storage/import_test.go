@@ -16,12 +16,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// blackout is a file system that takes what a loss of power would leave, once, at one
-// of the operations on it.
+// blackout captures the result of a power loss at one chosen file system operation.
 type blackout struct {
 	fs   *CrashableFS
 	seed uint64
-	left atomic.Int64 // operations until then; negative before it is armed and after
+	left atomic.Int64 // operations until the crash; negative when not armed
 	dark atomic.Pointer[CrashableFS]
 }
 
@@ -55,13 +54,12 @@ func openOn(t failer, fs FS) *replica {
 	return &replica{store: s, shard: shard}
 }
 
-// TestImportCrash: wherever power is lost in an import, the shard is found as it was
-// after some entry of its old state, or as the snapshot was; once Commit has returned,
-// as the snapshot was. The import then goes on with the parts that are there.
+// A power loss during an import leaves either a prefix of the old state or the snapshot, and always the snapshot once
+// Commit has returned. The import then resumes with the stored parts.
 func TestImportCrash(t *testing.T) {
 	t.Parallel()
 	const last = 40
-	operations := int64(1 << 40) // that an import takes, as the first seed finds
+	operations := int64(1 << 40) // per import; measured with the first seed
 	from := openReplica(t, NewCrashableMemFS())
 	defer from.close(t)
 	_, err := from.shard.ApplyBatch(changes(1, last))
@@ -83,7 +81,7 @@ func TestImportCrash(t *testing.T) {
 		snapshot := snapshotOf(t, from.shard)
 		moment := r.Int64N(operations)
 		if seed%3 == 0 {
-			moment = operations - 1 - moment/10 // most happens at the end
+			moment = operations - 1 - moment/10 // favour the end, where the commit happens
 		}
 		b.left.Store(moment)
 		transferNoting(t, snapshot, to.store)
@@ -91,7 +89,7 @@ func TestImportCrash(t *testing.T) {
 		done := left >= 0
 		if done {
 			operations = min(operations, moment-left+5)
-			b.strike() // Commit has returned: all of it must be there
+			b.strike() // Commit has returned, so it must be durable
 		}
 		to.close(t)
 
@@ -125,7 +123,7 @@ func TestImportCrash(t *testing.T) {
 	}
 }
 
-// transferNoting returns how many parts were there before it.
+// transferNoting imports a snapshot and returns the number of parts that were already stored.
 func transferNoting(t failer, from *Snapshot, to *Store) (kept int) {
 	t.Helper()
 	i := begin(t, from, to)
@@ -139,7 +137,7 @@ func transferNoting(t failer, from *Snapshot, to *Store) (kept int) {
 	return len(i.have) - len(missing)
 }
 
-// olderContents is what a shard holds after each entry.
+// olderContents returns the shard's contents after each entry.
 func olderContents(t *testing.T, last uint64) (all []map[string]string) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -151,7 +149,7 @@ func olderContents(t *testing.T, last uint64) (all []map[string]string) {
 	return all
 }
 
-// filled is a replica with entries and a snapshot of it in several parts.
+// filled returns a populated replica and a multi-part snapshot of it.
 func filled(t *testing.T) (*replica, *Snapshot, Manifest) {
 	r := openReplica(t, NewCrashableMemFS())
 	_, err := r.shard.ApplyBatch(changes(1, 40))
@@ -169,8 +167,7 @@ func filled(t *testing.T) (*replica, *Snapshot, Manifest) {
 	return r, snapshot, m
 }
 
-// TestPartRefused: no byte of a part can change, no part stand for another, and no
-// manifest say what its parts do not.
+// A part is rejected if it is modified, has the wrong number or disagrees with the manifest.
 func TestPartRefused(t *testing.T) {
 	_, snapshot, m := filled(t)
 	to := openReplica(t, NewCrashableMemFS())
@@ -206,8 +203,8 @@ func TestPartRefused(t *testing.T) {
 	}
 }
 
-// TestManifestRefused: a part left out, or out of place, is seen before one is sent;
-// an applied index that is not that of the parts when they come.
+// Missing or reordered parts are detected from the manifest alone. A wrong applied index is detected when the parts
+// arrive.
 func TestManifestRefused(t *testing.T) {
 	_, snapshot, m := filled(t)
 	for n := range m.Parts {
@@ -248,8 +245,7 @@ func TestManifestRefused(t *testing.T) {
 	}
 }
 
-// TestPartsAreMadeAgain: a part is the same however often it is asked for, whatever is
-// applied, collected, wiped and compacted meanwhile.
+// A part's contents are unaffected by later entries, garbage collection, wipes and compactions.
 func TestPartsAreMadeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // Compact waits for flushPatience
 		r, snapshot, m := filled(t)
@@ -280,8 +276,8 @@ func TestPartsAreMadeAgain(t *testing.T) {
 	})
 }
 
-// TestImportOverOpenShard: views made before go on seeing what they saw, new ones see
-// the new state, older ones than its floor are refused; an older snapshot is.
+// After an import, existing views keep the old state and new views see the new one. Views below the new floor and older
+// snapshots are rejected.
 func TestImportOverOpenShard(t *testing.T) {
 	from, snapshot, m := filled(t)
 	to := openReplica(t, NewCrashableMemFS())
@@ -314,8 +310,7 @@ func TestImportOverOpenShard(t *testing.T) {
 	}
 }
 
-// TestImportResumes: parts that came before a restart are kept for the same manifest,
-// and forgotten for another.
+// Parts received before a restart are reused only if they match the new manifest.
 func TestImportResumes(t *testing.T) {
 	r, snapshot, m := filled(t)
 	to := openReplica(t, NewCrashableMemFS())
@@ -347,7 +342,7 @@ func TestImportResumes(t *testing.T) {
 	}
 }
 
-// TestSnapshotBesideApply: a shard is exported while it is applied to. Run with -race too.
+// Snapshots can be read concurrently with Apply.
 func TestSnapshotBesideApply(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -383,7 +378,7 @@ func TestSnapshotBesideApply(t *testing.T) {
 	}
 }
 
-// TestPace: the caller says how fast a snapshot is read, and can end it.
+// Pace can throttle and abort the reading of a snapshot.
 func TestPace(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -418,7 +413,7 @@ func TestSnapshotOfNothing(t *testing.T) {
 	}
 }
 
-// TestImportRange: other slots than the shard has, or than are free, are refused.
+// A snapshot is rejected if its slots differ from the shard's or overlap another shard.
 func TestImportRange(t *testing.T) {
 	_, _, m := filled(t)
 	for _, slots := range [][2]record.Slot{{0, 99}, {99, 200}} {
@@ -433,7 +428,7 @@ func TestImportRange(t *testing.T) {
 	}
 }
 
-// TestNeighbour: an import and a drop leave the other shards of the store alone.
+// Imports and drops do not affect other shards.
 func TestNeighbour(t *testing.T) {
 	const half = record.Slots / 2
 	fs := NewCrashableMemFS()
@@ -471,15 +466,14 @@ func TestNeighbour(t *testing.T) {
 	must(t, s.Close())
 }
 
-// holds says whether a key is of the shard.
+// holds reports whether key belongs to the shard.
 func holds(s *Shard, key []byte) bool {
 	return slices.ContainsFunc(append(sharedSpans(s.id, s.Bounds()), ownSpans(s.id)...), func(r span) bool {
 		return bytes.Compare(r.low, key) <= 0 && bytes.Compare(key, r.high) < 0
 	})
 }
 
-// TestImportKeepsWhatIsAlike: a pull that goes on at another log index, at another source, has the parts in which
-// nothing was written since.
+// A transfer that resumes from another source at a different index reuses the unmodified parts.
 func TestImportKeepsWhatIsAlike(t *testing.T) {
 	from, to := openReplica(t, NewCrashableMemFS()), openReplica(t, NewCrashableMemFS())
 	defer from.close(t)

@@ -11,24 +11,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// This file alone knows what the keys of the state store look like; Example_layout
-// prints the table. Every key begins with one byte that names its space.
+// The key layout of the state database is confined to this file; see also Example_layout. The first byte of a key
+// identifies its key space.
 //
-//	d slot table subject rest ^index     a version of a record
-//	p shard field value slot subject table rest   a posting
-//	s shard                              the shard's bookkeeping
-//	l shard name                         the node's own note on the shard
-//	q shard index ordinal                the index queue
-//	g shard index ordinal                a version that the entry replaced
-//	x shard index ordinal                an outcome that will expire
-//	e shard index ordinal                an event
-//	m name                               the store's own
+//	d slot table subject rest ^index              record version
+//	p shard field value slot subject table rest   posting
+//	s shard                                       shard metadata
+//	l shard name                                  node-local value
+//	q shard index ordinal                         index queue entry
+//	g shard index ordinal                         garbage marker for a replaced version
+//	x shard index ordinal                         expiry marker for an outcome
+//	e shard index ordinal                         event
+//	m name                                        store metadata
 //
-// Numbers are big-endian, so that byte order is number order. ^index is the
-// complement, so that the newest version comes first. The parts of variable
-// length (subject, rest, value) are escaped and terminated: they keep their order,
-// and no key's prefix is another key's prefix. A length in front of each was
-// simpler and did not keep the order.
+// Numbers are big-endian, so that they sort numerically. ^index is the bitwise complement, so that the newest version
+// sorts first. Variable-length parts (subject, rest, value) are escaped and terminated, which makes the encoding
+// prefix-free and, unlike a length prefix, preserves their order.
 const (
 	spaceRecord  = 'd'
 	spacePosting = 'p'
@@ -43,8 +41,8 @@ const (
 
 const (
 	escape     = 0x00
-	terminator = 0x01 // escape terminator: the part ends here
-	escaped    = 0xff // escape escaped: a zero byte of the part
+	terminator = 0x01 // after escape: end of the part
+	escaped    = 0xff // after escape: a literal zero byte
 
 	recordHeaderLen = 1 + 2 + 1 // space, slot, table
 	versionLen      = 8
@@ -65,8 +63,7 @@ func appendPart[T string | []byte](b []byte, part T) []byte {
 	return append(appendEscaped(b, part), escape, terminator)
 }
 
-// partEnd returns the offset behind the terminator of the part that begins b, or
-// -1 when there is none.
+// partEnd returns the offset just past the first part's terminator, or -1 if there is none.
 func partEnd(b []byte) int {
 	for at := 0; ; {
 		i := bytes.IndexByte(b[at:], escape)
@@ -80,8 +77,8 @@ func partEnd(b []byte) int {
 	}
 }
 
-// cutPart returns the first part of b, unescaped, and what is behind it. The part
-// aliases b when nothing in it was escaped.
+// cutPart returns the first part of b, unescaped, and the remaining bytes. The part aliases b if it contains no
+// escapes.
 func cutPart(b []byte) (part, rest []byte, err error) {
 	end := partEnd(b)
 	if end < 0 {
@@ -105,9 +102,8 @@ func cutPart(b []byte) (part, rest []byte, err error) {
 	return out, rest, nil
 }
 
-// recordSplit is the comparer's Split: the version is the suffix of a record's
-// key, so that bloom filters hold whole records and a read of one version of a
-// record asks them. Other keys, and what pebble shortens keys to, have no suffix.
+// recordSplit implements the comparer's Split. The version is the suffix of a record key, so Bloom filters are built
+// per record and serve reads at any version. Other keys, including pebble's shortened separators, have no suffix.
 func recordSplit(key []byte) int {
 	if end, ok := recordEnd(key); ok {
 		return end
@@ -115,7 +111,7 @@ func recordSplit(key []byte) int {
 	return len(key)
 }
 
-// recordEnd is where the version of a record's key begins.
+// recordEnd returns the offset of the version in a record key.
 func recordEnd(key []byte) (int, bool) {
 	if len(key) <= recordHeaderLen || key[0] != spaceRecord {
 		return 0, false
@@ -131,9 +127,9 @@ func recordEnd(key []byte) (int, bool) {
 	return recordHeaderLen + subject + rest, true
 }
 
-// recordSuccessor is the comparer's ImmediateSuccessor: the first key behind all
-// versions of a record. Pebble's own appends a zero byte, which is in front of them:
-// NextPrefix then gave each version in a memtable as a record of its own.
+// recordSuccessor implements the comparer's ImmediateSuccessor, returning the first key after all versions of a record.
+// Pebble's default appends a zero byte, which sorts before the versions and makes NextPrefix stop at each version in a
+// memtable.
 func recordSuccessor(dst, prefix []byte) []byte {
 	dst = append(dst, prefix...)
 	if end, ok := recordEnd(prefix); ok && end == len(prefix) {
@@ -143,8 +139,8 @@ func recordSuccessor(dst, prefix []byte) []byte {
 	return append(dst, 0)
 }
 
-// newComparer orders keys byte by byte. Because the parts are terminated, that is
-// also the order by prefix and then by suffix, which pebble asks for.
+// newComparer returns a bytewise comparer. Because parts are terminated, byte order is also the prefix-then-suffix
+// order that pebble requires.
 func newComparer() *pebble.Comparer {
 	c := *pebble.DefaultComparer
 	c.Name = "vertebra.state.1"
@@ -154,7 +150,7 @@ func newComparer() *pebble.Comparer {
 	c.Equal = bytes.Equal
 	c.ComparePointSuffixes = bytes.Compare
 	c.CompareRangeSuffixes = bytes.Compare
-	// For what pebble says in logs and errors: the space, and the slot or shard behind it. The rest may name a person.
+	// Show only the key space and the slot or shard in pebble's logs and errors. The rest may identify a patient.
 	c.FormatKey = func(key []byte) fmt.Formatter { return pebble.DefaultComparer.FormatKey(key[:min(len(key), 3)]) }
 	return &c
 }
@@ -180,12 +176,12 @@ func appendVersion(b []byte, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, ^index)
 }
 
-// documentKey is the key under which the compact search record of k is kept.
+// documentKey returns the key of k's search document.
 func documentKey(k record.Key) record.Key {
 	return record.Key{Subject: k.Subject, Table: record.Documents, Rest: string([]byte{byte(k.Table)}) + k.Rest}
 }
 
-// documentOf is the record whose search record the key names.
+// documentOf is the inverse of documentKey.
 func documentOf(k record.Key) (record.Key, error) {
 	if k.Table != record.Documents || len(k.Rest) == 0 {
 		return record.Key{}, errKey
@@ -197,15 +193,14 @@ func outcomeKey(subject record.Subject, id record.RequestID) record.Key {
 	return record.Key{Subject: subject, Table: record.Outcomes, Rest: string(id[:])}
 }
 
-// appendKey is the key that an append is kept under: nothing else in the log has
-// the same index and ordinal.
+// appendKey returns the key under which a record.Append is stored. The index and ordinal make it unique.
 func appendKey(k record.Key, index uint64, ordinal uint32) record.Key {
 	rest := binary.BigEndian.AppendUint64([]byte(k.Rest), index)
 	k.Rest = string(binary.BigEndian.AppendUint32(rest, ordinal))
 	return k
 }
 
-// cutRecord takes a record's key apart.
+// cutRecord decodes a record key and its log index.
 func cutRecord(b []byte) (record.Key, uint64, error) {
 	if len(b) < recordHeaderLen || b[0] != spaceRecord {
 		return record.Key{}, 0, errKey
@@ -242,7 +237,7 @@ func appendPosting(b []byte, shard ShardID, p record.Posting, k record.Key) []by
 	return appendPart(append(b, byte(k.Table)), k.Rest)
 }
 
-// cutPosting takes a posting's key apart. The value aliases b unless it was escaped.
+// cutPosting decodes a posting key. The value aliases b unless it contains escapes.
 func cutPosting(b []byte) (field uint16, p Posting, err error) {
 	const header = 1 + 2 + 2
 	if len(b) < header {
@@ -266,7 +261,7 @@ func cutPosting(b []byte) (field uint16, p Posting, err error) {
 	return field, Posting{Value: value, Key: key}, nil
 }
 
-// appendSpace begins a key of one of the shard's own spaces.
+// appendSpace appends the prefix of a per-shard key space.
 func appendSpace(b []byte, space byte, shard ShardID) []byte {
 	return binary.BigEndian.AppendUint16(append(b, space), uint16(shard))
 }
@@ -283,10 +278,10 @@ func cutIndexed(b []byte) (index uint64, ordinal uint32, err error) {
 	return binary.BigEndian.Uint64(b[3:]), binary.BigEndian.Uint32(b[11:]), nil
 }
 
-// span is a range of keys: low belongs to it, high does not.
+// span is the half-open key range [low, high).
 type span struct{ low, high []byte }
 
-// within is the span of all keys that begin with prefix, which must not be all 0xff.
+// within returns the span of all keys that begin with prefix, which must not be all 0xff.
 func within(prefix []byte) span {
 	high := bytes.Clone(prefix)
 	for i := len(high) - 1; ; i-- {
@@ -305,7 +300,7 @@ func slotSpan(low, high record.Slot) span {
 
 func spaceSpan(space byte, shard ShardID) span { return within(appendSpace(nil, space, shard)) }
 
-// indexSpan covers (from, to] of one of the spaces in log order.
+// indexSpan returns the span of log indexes (from, to] in a key space ordered by index.
 func indexSpan(space byte, shard ShardID, from, to uint64) span {
 	s := spaceSpan(space, shard)
 	if from == math.MaxUint64 {
@@ -318,7 +313,7 @@ func indexSpan(space byte, shard ShardID, from, to uint64) span {
 	return s
 }
 
-// valueSpan covers the postings of a field with low <= value < high; nil is open.
+// valueSpan returns the span of a field's postings with low <= value < high. A nil bound is unlimited.
 func valueSpan(shard ShardID, field uint16, low, high []byte) span {
 	prefix := appendField(nil, shard, field)
 	s := within(prefix)

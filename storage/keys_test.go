@@ -44,7 +44,7 @@ func Example_layout() {
 	// event         e\x00\x01\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x02
 }
 
-// TestKeysPrintNobody: pebble prints keys, and subjects and what they are found by are in them.
+// Keys formatted by pebble must not reveal subjects or search terms.
 func TestKeysPrintNobody(t *testing.T) {
 	k := record.Key{Subject: "9000000009", Table: record.Demographics}
 	for want, key := range map[string][]byte{
@@ -83,8 +83,7 @@ func TestKeysReadBack(t *testing.T) {
 	})
 }
 
-// TestKeysKeepOrder: the order of keys is the order of what they are made of, and
-// the comparer keeps what pebble asks of it.
+// The key encoding preserves order, and the comparer meets pebble's requirements.
 func TestKeysKeepOrder(t *testing.T) {
 	c := newComparer()
 	rapid.Check(t, func(t *rapid.T) {
@@ -110,7 +109,7 @@ func TestKeysKeepOrder(t *testing.T) {
 	})
 }
 
-// TestValueSpan: a span of values takes exactly the values between its ends.
+// A value span contains exactly the values between its bounds.
 func TestValueSpan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		low, value, high := awkward(t, "low"), awkward(t, "value"), awkward(t, "high")
@@ -123,7 +122,7 @@ func TestValueSpan(t *testing.T) {
 	})
 }
 
-// FuzzCutKeys: no bytes make reading a key panic, and what is read is written back equal.
+// FuzzCutKeys checks that decoding a key never panics and that accepted keys round-trip.
 func FuzzCutKeys(f *testing.F) {
 	k := record.Key{Subject: "9\x00", Table: 1, Rest: "r"}
 	f.Add(appendVersion(appendRecord(nil, k), 5))

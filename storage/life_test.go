@@ -9,8 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestPowerGoesAtAnyMoment: wherever power is lost in the life of a store, while it is opened or closed
-// too, nothing is taken for damaged, and the log has what it had acknowledged.
+// A power loss at any point, including during Open and Close, is never mistaken for corruption and loses no
+// acknowledged log entry.
 func TestPowerGoesAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	lost := 0
@@ -18,7 +18,7 @@ func TestPowerGoesAtAnyMoment(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 11))
 		b, markers := newBlackout(seed), r.IntN(8)
 		disk := noticingFS{b.wrapped(), func(name string) {
-			// What a database opens with changes when its marker does.
+			// Changing a marker switches the files from which the database recovers.
 			if strings.HasPrefix(path.Base(name), "marker.") {
 				if markers--; markers == 0 {
 					b.left.Store(1)
@@ -51,8 +51,7 @@ func TestPowerGoesAtAnyMoment(t *testing.T) {
 	}
 }
 
-// live opens a store, writes to it and closes it. It returns to where the log was acknowledged before
-// power was lost.
+// live opens a store, writes to it and closes it. It returns the last log index acknowledged before the power loss.
 func live(t *testing.T, disk FS, r *rand.Rand, acknowledged uint64, dark func() bool) uint64 {
 	t.Helper()
 	s, err := Open("data", Options{FS: disk})
@@ -76,7 +75,7 @@ func live(t *testing.T, disk FS, r *rand.Rand, acknowledged uint64, dark func() 
 	return acknowledged
 }
 
-// removingFS tells of each file before it is removed.
+// removingFS calls a hook before removing each file.
 type removingFS struct {
 	FS
 	removes func(name string)
@@ -87,12 +86,11 @@ func (f removingFS) Remove(name string) error {
 	return f.FS.Remove(name)
 }
 
-// A marker that gives way to another may be gone from the disk before that is there: then the database
-// would be taken for one that there never was.
+// An old marker must not disappear before its replacement is durable, or the database would seem not to exist.
 func TestAMarkerGoesWhenTheNextIsThere(t *testing.T) {
 	disk := NewCrashableMemFS()
 	var left []*CrashableFS
-	for range 3 { // a database that is opened again begins another list of its tables
+	for range 3 { // each Open starts a new manifest
 		left = nil
 		s, err := Open("data", Options{FS: removingFS{disk, func(name string) {
 			if strings.HasPrefix(path.Base(name), "marker.") {

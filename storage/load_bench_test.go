@@ -16,9 +16,8 @@ func settle(b *testing.B, s *Store) {
 	}
 }
 
-// BenchmarkGetAbsent asks for records that are not there, as a load of fresh ones does
-// for each. reads/op is how many data blocks were looked into: filters that said
-// "perhaps".
+// BenchmarkGetAbsent looks up absent records, as a bulk load does. reads/op counts the data blocks read because of
+// Bloom filter false positives.
 func BenchmarkGetAbsent(b *testing.B) {
 	const records = 300_000
 	s, shard := benchShard(b, NewMemFS(), DefaultCacheBytes, records)
@@ -44,8 +43,8 @@ func BenchmarkGetAbsent(b *testing.B) {
 	b.ReportMetric(float64(after.BlockCache.Misses-before.BlockCache.Misses)/float64(n), "cache-misses/op")
 }
 
-// BenchmarkLoad is a bulk load of fresh records, each looked for first as the service
-// does, with all the processor time of flushes and compactions until the store is at rest.
+// BenchmarkLoad measures a bulk load of new records, including the lookup before each write and the CPU time of all
+// resulting flushes and compactions.
 func BenchmarkLoad(b *testing.B) {
 	const records = 200_000
 	for b.Loop() {
@@ -84,7 +83,7 @@ func processorTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkSnapshot exports a shard from one disk and imports it on another folder of it.
+// BenchmarkSnapshot transfers a shard between two directories on one disk.
 func BenchmarkSnapshot(b *testing.B) {
 	const records = 200_000
 	from, shard := benchShardIn(b, b.TempDir(), Options{}, records)

@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// lockStore keeps other processes out of a store: from before anything of it is read until its
-// checksums are written (sums.go). The lock is the one that the database of the state has always
-// taken, which it lets go too soon when it is closed. nil: there is nothing to read.
+// lockStore locks the store against other processes. It takes the state database's own lock file, but holds it for
+// longer than pebble would: from before any file is read until Close has written the checksums (see sums.go). It
+// returns nil if readOnly is set and the store does not exist.
 func lockStore(fs FS, dir string, readOnly bool) (*pebble.Lock, error) {
 	folder := filepath.Join(dir, StateFolder)
 	if !readOnly {
@@ -23,7 +23,7 @@ func lockStore(fs FS, dir string, readOnly bool) (*pebble.Lock, error) {
 			return nil, fmt.Errorf("storage: make folder: %w", noSpace(err))
 		}
 	} else if _, err := fs.Stat(folder); errors.Is(err, os.ErrNotExist) {
-		return nil, nil // who opens the database says so
+		return nil, nil // opening the database reports the error
 	}
 	lock, err := pebble.LockDirectory(folder, fs)
 	if errors.Is(err, syscall.EAGAIN) {
@@ -35,7 +35,7 @@ func lockStore(fs FS, dir string, readOnly bool) (*pebble.Lock, error) {
 	return lock, nil
 }
 
-// InUse returns ErrInUse while another process has the store open that is in a folder, if there is one.
+// InUse returns [ErrInUse] if another process has a store open in dir.
 func InUse(fs FS, dir string) error {
 	lock, err := lockStore(fs, dir, true)
 	if err != nil {
@@ -51,14 +51,13 @@ func unlock(lock *pebble.Lock) error {
 	return lock.Close()
 }
 
-// lockFile is one that a database holds open in its folder for as long as it is open.
+// lockFile identifies the LOCK file of an open database.
 type lockFile struct {
 	path string
 	info os.FileInfo
 }
 
-// lockFiles are those of both databases, which have just been opened; none where the store is not on the
-// machine's own file system.
+// lockFiles returns the lock files of both newly opened databases, or nil if fs is not the operating system's.
 func lockFiles(fs FS, dir string) (files []lockFile, err error) {
 	if vfs.Root(fs) != vfs.Default {
 		return nil, nil
@@ -74,8 +73,8 @@ func lockFiles(fs FS, dir string) (files []lockFile, err error) {
 	return files, nil
 }
 
-// InPlace returns ErrTakenAway when the folders of the store are not those any more that it has open. What
-// it writes then still succeeds, since its files are there until it closes them, and nobody finds it later.
+// InPlace returns [ErrTakenAway] if the store's directories have been removed or replaced since it was opened. Writes
+// to the open files would still succeed, but would be lost on close.
 func (s *Store) InPlace() error {
 	for _, f := range s.lockFiles {
 		now, err := os.Stat(f.path)
@@ -83,19 +82,19 @@ func (s *Store) InPlace() error {
 			return fmt.Errorf("%w: %s", ErrTakenAway, filepath.Dir(f.path))
 		}
 	}
-	return nil // any other error is for who reads and writes there
+	return nil // reads and writes report other errors
 }
 
-// hasTables reports whether a folder has a list of tables, as each database. A lock file that is missing beside
-// it was deleted alone, as one left behind: that does no harm until another process opens the store.
+// hasTables reports whether the directory contains a manifest. If so, a missing lock file was probably deleted as
+// stale, which is harmless until another process opens the store.
 func hasTables(folder string) bool {
 	files, err := os.ReadDir(folder)
 	return !errors.Is(err, os.ErrNotExist) &&
 		(err != nil || slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.HasPrefix(f.Name(), "MANIFEST-") }))
 }
 
-// makeFolder makes a folder, durably, with those above it that are missing. Nobody but the node's user may
-// look into it: the databases leave it to the umask who can read their files, and everybody can by most.
+// makeFolder durably creates a directory and any missing parents, accessible only to the owner. Pebble leaves file
+// permissions to the umask, which usually makes them world-readable.
 func makeFolder(fs FS, path string) error {
 	above := fs.PathDir(path)
 	if _, err := fs.Stat(path); err == nil || above == path {

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// noticingFS tells of each file that is made.
+// noticingFS calls a hook for each created file.
 type noticingFS struct {
 	FS
 	made func(name string)
@@ -21,8 +21,8 @@ func (f noticingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	return f.FS.Create(name, category)
 }
 
-// A store is in use until its checksums are written. Who opened it before that would have them in the
-// folder, of files that he writes to since: after a crash all were taken for damaged.
+// The lock is held until Close has written the checksums. Otherwise they could describe files that a second process is
+// modifying, which would look corrupt after a crash.
 func TestAStoreIsInUseUntilItsEnd(t *testing.T) {
 	disk, ended := NewMemFS(), false
 	s, err := Open("data", Options{FS: noticingFS{disk, func(name string) {
@@ -46,7 +46,7 @@ func TestAStoreIsInUseUntilItsEnd(t *testing.T) {
 	must(t, s.Close())
 }
 
-// Who else has an account on the machine reads nobody's records, whatever the umask.
+// Other local users cannot read the store, regardless of the umask.
 func TestOnlyTheNodesUserLooksIntoAStore(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{})
@@ -61,7 +61,7 @@ func TestOnlyTheNodesUserLooksIntoAStore(t *testing.T) {
 	}
 }
 
-// A backup that is copied over the folder that it was made of is not taken for either.
+// Open rejects a backup that was copied over its original directory.
 func TestAStoreCopiedOverAnotherIsRefused(t *testing.T) {
 	dir, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
 	change := func() {
@@ -88,7 +88,7 @@ func TestAStoreCopiedOverAnotherIsRefused(t *testing.T) {
 	must(t, s.Close())
 }
 
-// Someone may take the file for one that was left behind, or clear old files away.
+// An operator or a cleanup job may delete a lock file that looks stale.
 func TestAStoreIsInPlaceWithoutItsLockFile(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{})
@@ -99,7 +99,7 @@ func TestAStoreIsInPlaceWithoutItsLockFile(t *testing.T) {
 	must(t, s.Close())
 }
 
-// A store notices that a folder of it is not the one that it has open, and closes all the same.
+// A store detects that its directory was removed or replaced, and Close still returns.
 func TestAStoreNoticesThatItsFolderIsGone(t *testing.T) {
 	for name, take := range map[string]func(dir string) error{
 		"all is deleted":       os.RemoveAll,
@@ -123,7 +123,7 @@ func TestAStoreNoticesThatItsFolderIsGone(t *testing.T) {
 			must(t, err)
 			must(t, s.InPlace())
 			must(t, take(dir))
-			must(t, s.Log(1).SetStable("vote", []byte("n1"))) // why it has to be asked
+			must(t, s.Log(1).SetStable("vote", []byte("n1"))) // writes still succeed, hence the check
 			if err := s.InPlace(); !errors.Is(err, ErrTakenAway) {
 				t.Errorf("in place: %v", err)
 			}

@@ -10,28 +10,27 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Keys of the log database: `group | e | log index` for entries, `group | s | name`
-// for the rest, `group | d` while DropShard is at work.
+// The keys of the log database are `group | e | index` for entries, `group | s | name` for stable values, and `group |
+// d` for the marker of an unfinished DropShard.
 const (
 	logEntry   = 'e'
 	logStable  = 's'
 	logDropped = 'd' // the state is to be removed too
 )
 
-// Log is the log of one group: bytes under consecutive numbers, and a few named
-// values. What it was told is durable when the call returns. It is safe for
-// concurrent use; the logs of all groups share their syncs.
+// Log stores one raft group's entries by index, and a few named stable values. Unless noted otherwise, writes are
+// durable when they return. A Log is safe for concurrent use, and the logs of all groups share disk syncs.
 type Log struct {
 	db    *pebble.DB
 	group uint32
 	sync  *pebble.WriteOptions
 
-	mu          sync.Mutex // bounds are read on every append and would cost two seeks
+	mu          sync.Mutex // guards the cached bounds, which save two seeks per append
 	known       bool
 	first, last uint64
 }
 
-// groupsIn lists the groups that a log database has anything of.
+// groupsIn lists the groups that have any key in the log database.
 func groupsIn(db *pebble.DB) (groups []uint32, err error) {
 	it, err := db.NewIter(nil)
 	if err != nil {
@@ -58,7 +57,7 @@ func (l *Log) entryKey(index uint64) []byte {
 	return binary.BigEndian.AppendUint64(l.key(logEntry), index)
 }
 
-// Append writes entries under first, first+1 and so on: all of them or none.
+// Append atomically writes entries at consecutive indexes, starting at first.
 func (l *Log) Append(first uint64, entries [][]byte) error {
 	if len(entries) == 0 {
 		return nil
@@ -90,7 +89,7 @@ func (l *Log) Append(first uint64, entries [][]byte) error {
 	return nil
 }
 
-// Get returns the entry under index, which is the caller's to keep; nil when there is none.
+// Get returns a copy of the entry at index, or nil if there is none.
 func (l *Log) Get(index uint64) ([]byte, error) { return l.get(l.entryKey(index)) }
 
 func (l *Log) get(key []byte) ([]byte, error) {
@@ -134,7 +133,7 @@ func (l *Log) loadBounds() (err error) {
 	return it.Error()
 }
 
-// DeleteRange deletes the entries first to last, both included.
+// DeleteRange deletes the entries from first to last inclusive.
 func (l *Log) DeleteRange(first, last uint64) error {
 	if first > last {
 		return nil
@@ -152,8 +151,8 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// SetStable keeps a value under a name. With a slash in it the name is the group's
-// replica's and goes with DropShard; without, it is the node's and stays.
+// SetStable durably stores a named value. A name that contains a slash belongs to the replica and is removed by
+// DropShard. Other names belong to the node and are preserved.
 func (l *Log) SetStable(name string, value []byte) error {
 	if err := l.db.Set(append(l.key(logStable), name...), value, l.sync); err != nil {
 		return fmt.Errorf("storage: log: %w", err)
@@ -161,7 +160,7 @@ func (l *Log) SetStable(name string, value []byte) error {
 	return nil
 }
 
-// SetStables keeps several values under their names, as SetStable does: all of them or none.
+// SetStables is like SetStable but stores several values atomically.
 func (l *Log) SetStables(values map[string][]byte) error {
 	batch := l.db.NewBatch()
 	defer batch.Close()
@@ -176,7 +175,7 @@ func (l *Log) SetStables(values map[string][]byte) error {
 	return nil
 }
 
-// SetStableSoon keeps a value as SetStable does, but for the sync: it is durable when what is written next is.
+// SetStableSoon is like SetStable but does not sync. The value becomes durable with the next synced write.
 func (l *Log) SetStableSoon(name string, value []byte) error {
 	if err := l.db.Set(append(l.key(logStable), name...), value, pebble.NoSync); err != nil {
 		return fmt.Errorf("storage: log: %w", err)
@@ -184,7 +183,7 @@ func (l *Log) SetStableSoon(name string, value []byte) error {
 	return nil
 }
 
-// Stable returns the value under a name; nil when there is none.
+// Stable returns the named value, or nil if there is none.
 func (l *Log) Stable(name string) ([]byte, error) {
 	return l.get(append(l.key(logStable), name...))
 }

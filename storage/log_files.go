@@ -6,21 +6,21 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// zeroAhead is how many zeros are written at once. All of a file at once would hold up an append for milliseconds, and most
-// files of a node that has just started end far below their 8 MiB.
+// zeroAhead is the number of zero bytes written at a time. Zeroing a whole file would delay an append by milliseconds,
+// and the first files after startup use far less than their 8 MiB.
 const zeroAhead = 256 << 10
 
-// zeroFrom is the size below which a file gets no zeros. Encryption's header is synced alone before that: zeros that outlived
-// a loss of power without it would be taken for a damaged header.
+// zeroFrom is the file size at which zero-filling starts. The encryption header must be synced first, because zeros
+// that survived a power loss without it would look like a corrupt header.
 const zeroFrom = 4 << 10
 
-// zeroing is a file system that writes zeros ahead of what pebble writes to its logs. A sync then finds the file's size and
-// blocks as they were, and writes the data alone. Pebble's own preallocation reserves blocks but leaves the size, and the first
-// write to each changes the file's extents. Its reuse of files helps from the third full one after a start on, and only as far as
-// the file was written before.
+// zeroing is a file system that zero-fills pebble's WAL files ahead of the write position, so that a sync has only data
+// to write and no metadata. Pebble's preallocation does not achieve this: it reserves blocks without setting the size,
+// and the first write to each block still updates the extents. Its WAL recycling helps only from the third full file
+// after startup, and only up to the file's previous length.
 //
-// Pebble reads zeros behind the last record as it reads what a reused file had before. This layer must be below encryption:
-// encrypted zeros would show the key stream of what is written over them.
+// Pebble treats zeros after the last record like the stale contents of a recycled file. This layer must be below
+// encryption, because encrypted zeros would reveal the key stream for the data that overwrites them.
 type zeroing struct{ vfs.FS }
 
 // Create implements vfs.FS.
@@ -35,7 +35,7 @@ func (z zeroing) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCa
 	return zeroed(file, category, err)
 }
 
-// OpenReadWrite implements vfs.FS. Encryption reuses a file by it.
+// OpenReadWrite implements vfs.FS. The encryption layer uses it to recycle a file.
 func (z zeroing) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	file, err := z.FS.OpenReadWrite(name, category, opts...)
 	return zeroed(file, category, err)
@@ -44,7 +44,7 @@ func (z zeroing) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts
 // Unwrap implements vfs.FS.
 func (z zeroing) Unwrap() vfs.FS { return z.FS }
 
-// logCategory is what pebble says of a log when it opens one to write.
+// logCategory is the category with which pebble opens WAL files.
 const logCategory vfs.DiskWriteCategory = "pebble-wal"
 
 func zeroed(file vfs.File, category vfs.DiskWriteCategory, err error) (vfs.File, error) {
@@ -58,11 +58,11 @@ func zeroed(file vfs.File, category vfs.DiskWriteCategory, err error) (vfs.File,
 	return &zeroedFile{File: file, size: info.Size()}, nil
 }
 
-// zeroedFile is a log that is being written, by one goroutine at a time.
+// zeroedFile is a WAL file open for writing. It is not safe for concurrent use.
 type zeroedFile struct {
 	vfs.File
-	written int64 // where Write goes on
-	size    int64 // nothing was written at or behind it
+	written int64 // offset of the next Write
+	size    int64 // file size, including zeros
 }
 
 // Write implements vfs.File.
@@ -80,7 +80,7 @@ func (f *zeroedFile) WriteAt(p []byte, offset int64) (int, error) {
 	return n, err
 }
 
-// extend writes zeros behind a write that made the file longer. Where they find no room the log goes on without them.
+// extend writes zeros after a write that grew the file. A failure is ignored, since the zeros are only an optimisation.
 func (f *zeroedFile) extend(end int64, failed error) {
 	if end <= f.size {
 		return

@@ -25,7 +25,7 @@ func logSizes(t *testing.T, fs FS) (sum int64) {
 	return sum
 }
 
-// TestAppendsLeaveTheFileItsSize: in new files and in reused ones that were shorter.
+// Most appends do not change the size of the WAL file, whether it is new or recycled.
 func TestAppendsLeaveTheFileItsSize(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, on func(FS) FS) {
 		disk := NewCrashableMemFS()
@@ -56,7 +56,7 @@ func TestAppendsLeaveTheFileItsSize(t *testing.T) {
 	})
 }
 
-// TestZerosFollowTheHeader: a file that has only encryption's header, which is not yet synced, has nothing behind it.
+// No zeros are written before the encryption header is synced.
 func TestZerosFollowTheHeader(t *testing.T) {
 	file, err := encrypted(zeroing{NewMemFS()}).Create("1.log", logCategory)
 	must(t, err)
@@ -66,7 +66,7 @@ func TestZerosFollowTheHeader(t *testing.T) {
 	}
 }
 
-// TestZerosNeedNoRoom: what is written is kept although the zeros behind it find the disk full, and later ones cover none of it.
+// A write succeeds even if zero-filling finds the disk full, and later zeros do not overwrite it.
 func TestZerosNeedNoRoom(t *testing.T) {
 	var full atomic.Bool
 	disk := NewMemFS()

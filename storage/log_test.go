@@ -85,14 +85,14 @@ func expectBounds(t *testing.T, l *Log, first, last uint64) {
 // crashSeeds returns how many power failures a test simulates.
 func crashSeeds() int { return testenv.Size(20, 200) }
 
-// TestLogCrash: whatever a log has acknowledged is there after a loss of power.
+// Acknowledged log writes survive a power loss.
 func TestLogCrash(t *testing.T) {
 	if bad := crashLogs(t, false); len(bad) > 0 {
 		t.Fatalf("%d of %d seeds: %s", len(bad), crashSeeds(), bad[0])
 	}
 }
 
-// TestLogCrashFindsSkippedSync plants the bug that TestLogCrash is there for.
+// The crash test detects a log that skips its sync.
 func TestLogCrashFindsSkippedSync(t *testing.T) {
 	bad := crashLogs(t, true)
 	if len(bad) < crashSeeds()/2 {
@@ -110,8 +110,8 @@ func crashLogs(t *testing.T, skipSync bool) (bad []string) {
 	return bad
 }
 
-// crashLog has two groups append, truncate and vote at the same time, pulls the plug
-// at the end of all acknowledged work, twice over, and says what is missing.
+// crashLog runs two groups that concurrently append, truncate and vote, and then simulates a power loss. It does this
+// twice and describes any acknowledged data that was lost.
 func crashLog(t *testing.T, seed uint64, skipSync bool) (lost string) {
 	fs := newDisk(seed)
 	on := on

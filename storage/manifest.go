@@ -12,13 +12,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/record"
 )
 
-// A database that opens reads its list of tables up to the first record that is not whole,
-// and takes that for the one that was being written when the power went. In the
-// middle of the list, or in what is noted as synced, it is damage, and the rest of the list is
-// tables that the database would forget, and delete.
+// Pebble reads its manifest up to the first incomplete record and assumes that a power loss tore that write. If the
+// record is in the middle of the manifest, or is known to have been synced, it is corrupt instead, and pebble would
+// forget and delete the tables listed after it. This file detects both cases.
 
-// verifyManifest looks at the list that a database opens with. Another one was about to take its
-// place when the power went, and may be there in any part.
+// verifyManifest checks a database's current manifest. It ignores other manifests, which a power loss may have left
+// incomplete.
 func verifyManifest(fs FS, folder, path string) error {
 	found, err := pebble.Peek(path, fs)
 	if errors.Is(err, os.ErrNotExist) {
@@ -33,7 +32,7 @@ func verifyManifest(fs FS, folder, path string) error {
 	file := found.ManifestFilename
 	content, err := ReadFile(fs, file)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // who opens the database says so
+		return nil // opening the database reports the error
 	}
 	if err != nil {
 		return orDamage(folder, err)
@@ -54,7 +53,7 @@ func verifyManifest(fs FS, folder, path string) error {
 	return nil
 }
 
-// wholeRecords is where the last record ends that can be read.
+// wholeRecords returns the end offset of the last readable record.
 func wholeRecords(content []byte) (end int) {
 	records := record.NewReader(bytes.NewReader(content), 0)
 	for {
@@ -69,21 +68,21 @@ func wholeRecords(content []byte) (end int) {
 	}
 }
 
-// The chunks of the list: checksum, length, type, then the bytes; in blocks of 32 KiB.
+// A manifest consists of 32 KiB blocks of chunks. Each chunk has a checksum, a length, a type and a payload.
 const (
-	wholeChunk  = 1 // a record
-	firstChunk  = 2 // the first of a record's
+	wholeChunk  = 1 // a complete record
+	firstChunk  = 2 // the first chunk of a record
 	chunkHeader = 7
 	blockBytes  = 32 << 10
-	// checksumDelta is what the database adds to a checksum that is stored.
+	// checksumDelta is the constant that pebble adds to a stored checksum.
 	checksumDelta = 0xa282ead8
 )
 
-// followed reports whether a chunk that is whole and begins a record lies anywhere behind a place.
-// The others may be of the record that was being written: its pages get to the disk in any order.
+// followed reports whether rest, which starts at file offset from, contains a valid chunk that begins a later record.
+// Continuation chunks do not count: they may belong to the torn record, whose pages can reach the disk in any order.
 func followed(rest []byte, from int) bool {
 	table := crc32.MakeTable(crc32.Castagnoli)
-	torn := 0 // where the record begins that was being written: in the next block, where no header fits this one
+	torn := 0 // start of the torn record, after any block padding
 	if left := blockBytes - from%blockBytes; left < chunkHeader {
 		torn = left
 	}

@@ -9,22 +9,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Nothing follows the last record of a list of tables, so the list itself cannot tell whether that record was damaged or
-// torn. A note beside it can: an empty file whose name says how much of the list is synced, such as
-// synced.MANIFEST-000006.123. It is on disk before the sync returns, and so before the database deletes what the record
-// replaces. A name is changed whole or not at all, and needs no room.
+// The manifest alone cannot show whether its last record is corrupt or merely torn. The synced length is therefore
+// recorded in the name of an empty marker file, such as synced.MANIFEST-000006.123. The marker is durable before the
+// sync returns, and hence before pebble deletes the files that the record replaces. Renaming is atomic and needs no
+// disk space.
 
-// noting is a file system that keeps these notes.
+// noting is a file system that maintains a sync marker for each manifest.
 type noting struct{ vfs.FS }
 
 func isManifest(fs FS, path string) bool { return strings.HasPrefix(fs.PathBase(path), "MANIFEST-") }
 
-// notePrefix is the path of a list's note, without the length.
+// notePrefix returns the path of a manifest's sync marker, without the length.
 func notePrefix(fs FS, manifest string) string {
 	return fs.PathJoin(fs.PathDir(manifest), "synced."+fs.PathBase(manifest)+".")
 }
 
-// notesOf returns the lengths that are noted of a list, by the note's path. Releases that kept no notes leave none.
+// notesOf returns the synced lengths recorded for a manifest, keyed by marker path. Older releases write no markers.
 func notesOf(fs FS, manifest string) (map[string]int, error) {
 	folder, prefix := fs.PathDir(manifest), notePrefix(fs, manifest)
 	names, err := fs.List(folder)
@@ -32,7 +32,7 @@ func notesOf(fs FS, manifest string) (map[string]int, error) {
 	for _, name := range names {
 		path := fs.PathJoin(folder, name)
 		if text, is := strings.CutPrefix(path, prefix); is {
-			notes[path], _ = strconv.Atoi(text) // what is no number says nothing
+			notes[path], _ = strconv.Atoi(text) // a malformed length counts as 0
 		}
 	}
 	return notes, err
@@ -43,7 +43,7 @@ func (n noting) Create(name string, category vfs.DiskWriteCategory) (vfs.File, e
 	if !isManifest(n, name) {
 		return n.FS.Create(name, category)
 	}
-	if err := n.forget(name); err != nil { // a loss of power may have kept the note of a list, and not the list
+	if err := n.forget(name); err != nil { // a marker may have outlived its manifest in a power loss
 		return nil, err
 	}
 	file, err := n.FS.Create(name, category)
@@ -74,12 +74,12 @@ func (n noting) forget(manifest string) error {
 // Unwrap implements vfs.FS.
 func (n noting) Unwrap() vfs.FS { return n.FS }
 
-// notedFile is a list of tables that is being written. The database writes and syncs it under a lock of its own.
+// notedFile is a manifest open for writing. Pebble serialises its writes and syncs.
 type notedFile struct {
 	vfs.File
 	fs      FS
 	prefix  string
-	note    string // its path, when there is one
+	note    string // path of the current marker, if any
 	written int
 }
 
@@ -90,7 +90,7 @@ func (f *notedFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Sync implements vfs.File. On a full disk the note may lag: an error here would end the process.
+// Sync implements vfs.File. On a full disk it lets the marker lag, because pebble treats an error here as fatal.
 func (f *notedFile) Sync() error {
 	if err := f.File.Sync(); err != nil {
 		return err

@@ -11,33 +11,37 @@ import (
 	"vertebra/storage/record"
 )
 
-// A merge gives all slots of a shard to its neighbour. Records stay where they are:
+// A merge transfers all of a shard's slots to its neighbour. Records do not move. The steps are:
 //
-//  1. KindFreeze, in the log of the shard that ends: it refuses every later command, so all replicas stop in the same state
-//  2. KindAbsorb, in the neighbour's log and at a higher index: one batch widens the neighbour and removes the frozen shard's
-//     bookkeeping. The postings, notes and events under the frozen shard's number are the neighbour's from here on
-//  3. KindSort, repeated: these are folded in under the neighbour's own number. A posting is in one of the two places at any
-//     moment, and views read both. Collection waits, since it takes a record's notes in their order
+//   1. KindFreeze, in the log of the shard being absorbed. The shard rejects all later commands, so its replicas stop
+//     in the same state.
+//   2. KindAbsorb, at a higher index in the neighbour's log. One batch widens the neighbour and removes the frozen
+//     shard's metadata. The postings, markers and events stored under the frozen shard's ID now belong to the
+//     neighbour.
+//   3. KindSort, repeated. Those keys are folded in, that is, moved to the neighbour's ID. Each posting is always under
+//     exactly one of the two IDs, and views read both. Garbage collection is suspended, because it must process a
+//     record's markers in order.
 //
-// Step 2 is the one command that depends on another shard's state. Where the store lacks that, nothing is applied, and the
-// replica needs a copy from behind the merge.
+// KindAbsorb is the only command that depends on another shard's state. If the store lacks that state, the entry is not
+// applied and the replica needs a snapshot taken after the merge.
 
-// ErrNoNeighbour: an entry absorbs a shard that this store does not have in its frozen state. The entry is not applied.
+// ErrNoNeighbour indicates that an entry was not applied because the store lacks the frozen shard that it absorbs.
 var ErrNoNeighbour = errors.New("storage: the shard that is absorbed is not here")
 
-// originShift: a note or an event that is folded in keeps its log index, and gets the number of the shard whose log that is
-// above its ordinal. So no two of them have the same key.
+// originShift is the position of the source shard's ID within the ordinal of a folded marker or event. These keys keep
+// their log index, so the ID prevents collisions between the two logs.
 const originShift = 21
 
-// EventOrigin cuts the ordinal of an event. The shard is 0 unless a merge has brought the event from that shard's log.
+// EventOrigin splits an event's ordinal into its source shard and original ordinal. The shard is 0 unless the event
+// arrived through a merge.
 func EventOrigin(ordinal int) (ShardID, int) {
 	return ShardID(ordinal >> originShift), ordinal & (1<<originShift - 1)
 }
 
-// foldedSpaces are those that a shard takes over from one that it absorbs, in key order.
+// foldedSpaces returns the key spaces inherited from an absorbed shard, in key order.
 func foldedSpaces() []byte { return []byte{spaceEvent, spaceGarbage, spacePosting, spaceExpiry} }
 
-// Absorption returns the merge that an entry makes unless it is refused.
+// Absorption returns the merge that the entry attempts, if any.
 func (e *Entry) Absorption() (record.Merge, bool) {
 	for i := range e.Commands {
 		if e.Commands[i].Kind == record.KindAbsorb {
@@ -47,7 +51,7 @@ func (e *Entry) Absorption() (record.Merge, bool) {
 	return record.Merge{}, false
 }
 
-// freeze ends the shard's changes. It is refused during a split or a merge, and if an event stands above the command's Floor.
+// freeze makes the shard immutable. It is rejected during a split or merge, or if there is an event above c.Floor.
 func (a *applier) freeze(c *record.Command, result *record.Result) error {
 	b, into := &a.next.Bounds, ShardID(c.Merge.With)
 	late, err := a.hasEventAbove(c.Floor)
@@ -59,8 +63,8 @@ func (a *applier) freeze(c *record.Command, result *record.Result) error {
 	return err
 }
 
-// absorb takes over a frozen neighbour. It is refused during a split or a merge, at an index that is not above all of the
-// neighbour's versions, and unless the conditions of its mutation hold. The caller has store.merging.
+// absorb takes over a frozen neighbour. It is rejected during a split or merge, if the entry's index is not above all
+// the neighbour's versions, or if its mutation conflicts. The caller must hold store.merging.
 func (a *applier) absorb(c *record.Command, result *record.Result) error {
 	b := &a.next.Bounds
 	if c.Merge.Generation != b.Generation || b.Next != 0 || b.Sorting() || a.next.index <= c.Merge.Frozen {
@@ -90,7 +94,7 @@ func (a *applier) absorb(c *record.Command, result *record.Result) error {
 	return errors.Join(a.batch.Delete(appendSpace(nil, spaceState, other.id), nil), a.takeQueue(was.Generation, other))
 }
 
-// commitAbsorb commits the batch of a merge and closes the shard that ends, under the store's lock like commitSplit.
+// commitAbsorb commits a merge and closes the absorbed shard. Like commitSplit, it holds the store's lock.
 func (a *applier) commitAbsorb() error {
 	s, store := a.shard, a.shard.store
 	store.mu.Lock()
@@ -98,9 +102,9 @@ func (a *applier) commitAbsorb() error {
 	if err := a.batch.Commit(pebble.NoSync); err != nil {
 		return err
 	}
-	store.reads.began(a.absorbed, ^uint64(0)) // its views do not know what is written from here on
+	store.reads.began(a.absorbed, ^uint64(0)) // its views miss later writes and must not fill the cache
 	store.reads.began(s, a.next.index)
-	s.heads.forget() // they may be of slots that a split took, and that were written since
+	s.heads.forget() // may be stale for slots that were split off and now return
 	s.collected.Store(0)
 	s.expired.Store(0)
 	s.releaseTaken()
@@ -113,7 +117,7 @@ func (a *applier) commitAbsorb() error {
 	return nil
 }
 
-// fold moves some keys from under the number of the shard that was absorbed.
+// fold moves a bounded number of keys from the absorbed shard's ID to this shard's.
 func (a *applier) fold() error {
 	b := &a.next.Bounds
 	var spans []span
@@ -135,19 +139,19 @@ func (a *applier) fold() error {
 	})
 }
 
-// Taken returns the shard that this one absorbed last, for reads that began before the merge; nil if there is none. Its views show
-// records as they were at its own log indexes, until this shard collects.
+// Taken returns the most recently absorbed shard, or nil. It serves reads that began before the merge, at its own log
+// indexes, until this shard next collects garbage.
 func (s *Shard) Taken() *Shard { return s.taken.Load() }
 
-// releaseTaken comes before versions are removed that the views of Taken may need.
+// releaseTaken invalidates the absorbed shard. It must be called before removing versions that its views may need.
 func (s *Shard) releaseTaken() {
 	if taken := s.taken.Swap(nil); taken != nil {
 		taken.released.Store(true)
 	}
 }
 
-// Thaw lets a frozen shard change again. No log has it, so it is for a state that has become the only one of its shard, beside
-// the only one of its neighbour: after a recovery or a restore. It is durable when it returns.
+// Thaw durably unfreezes the shard. The change is not replicated, so Thaw may be used only when this store holds the
+// sole replica of both the shard and its neighbour, as after a recovery or restore.
 func (s *Shard) Thaw() error {
 	kept, _, err := s.store.keptOf(s.id)
 	if err != nil || kept.Into == 0 {
@@ -161,7 +165,7 @@ func (s *Shard) Thaw() error {
 	return s.store.Flush()
 }
 
-// bothPostings yields the postings in a span of a shard that is folding, from both places and in key order.
+// bothPostings yields a span of postings during folding, merging the keys under both shard IDs in order.
 func (v *View) bothPostings(s span, yield func(Posting, error) bool) {
 	there := span{renumbered(s.low, v.bounds.Took), renumbered(s.high, v.bounds.Took)}
 	if !bytes.Equal(s.low[:3], s.high[:3]) { // the last field ends where the next shard's keys begin
@@ -174,7 +178,7 @@ func (v *View) bothPostings(s span, yield func(Posting, error) bool) {
 			yield(Posting{}, err)
 			return
 		}
-		defer it.Close() // its errors are looked at below
+		defer it.Close() // errors are checked below
 		it.SeekGE(r.low)
 		both[i] = it
 	}

@@ -15,7 +15,7 @@ import (
 
 var mergeSeeds = flag.Int("merge-seeds", 1, "how many histories TestMergedShardsEqualTheWhole plays")
 
-// on gives a command to one shard of the store that is split and merged.
+// on applies a command to the given shard.
 func (r *splitRun) on(id ShardID, c record.Command) record.Result {
 	r.t.Helper()
 	encoded, err := c.AppendBinary(nil)
@@ -43,7 +43,7 @@ func (r *splitRun) sortOn(id ShardID, between func()) (commands int) {
 	return commands
 }
 
-// halve splits a shard from beginning to end.
+// halve runs every step of a split.
 func (r *splitRun) halve(id, makes ShardID) {
 	generation := r.split.store.Opened(id).Bounds().Generation
 	for _, kind := range []record.Kind{record.KindDivide, record.KindSplit} {
@@ -68,8 +68,8 @@ func (r *splitRun) merge(id, into ShardID) {
 	r.must(into, r.absorb(id, into))
 }
 
-// Through merges in both directions and splits between them, with changes and collections at every step, the shards together are
-// the one that is never split.
+// Through splits and merges in both directions, interleaved with writes and garbage collection, the shards together
+// equal a reference shard that is never split.
 func TestMergedShardsEqualTheWhole(t *testing.T) {
 	for seed := range uint64(*mergeSeeds) {
 		r := newSplitRun(t, seed)
@@ -90,7 +90,7 @@ func TestMergedShardsEqualTheWhole(t *testing.T) {
 		r.halve(1, 2)
 		r.halve(1, 3)
 		merge(3, 2)
-		r.halve(2, 4) // with what it has folded in
+		r.halve(2, 4) // includes folded keys
 		merge(2, 4)
 		if commands := merge(4, 1); commands < 2 {
 			t.Fatalf("seed %d: %d sort commands leave no change between two", seed, commands)
@@ -102,7 +102,7 @@ func TestMergedShardsEqualTheWhole(t *testing.T) {
 	}
 }
 
-// versionWrite is a command that writes a version of a record of a subject, with a posting and an event.
+// versionWrite returns a command that writes a record version with a posting and an event.
 func versionWrite(subject record.Subject, version uint64) record.Command {
 	key := record.Key{Subject: subject, Table: record.RelatedPersons}
 	return record.Command{Kind: record.KindMutation, Mutation: record.Mutation{
@@ -114,7 +114,7 @@ func versionWrite(subject record.Subject, version uint64) record.Command {
 func TestWhatAMergeRefuses(t *testing.T) {
 	r := newSplitRun(t, 1)
 	r.halve(1, 2)
-	r.halve(1, 3) // so they are 1, 3, 2
+	r.halve(1, 3) // slot order is now 1, 3, 2
 	refused := func(what string, id ShardID, c record.Command) {
 		if r.on(id, c).Conflict == nil {
 			t.Fatalf("%s is not refused", what)
@@ -152,8 +152,8 @@ func TestWhatAMergeRefuses(t *testing.T) {
 	r.must(3, versionWrite(upper(), 2))
 }
 
-// Both logs have the same indexes. Their events and notes stay apart, postings stay in order, and what the shard remembers of a
-// record from before the split does not count.
+// When both logs use the same indexes, their events and markers do not collide, postings stay ordered, and heads cached
+// before the split are ignored.
 func TestAMergeKeepsBothShardsApart(t *testing.T) {
 	r := newSplitRun(t, 1)
 	lower := record.Subject("s")
@@ -194,8 +194,8 @@ func TestAMergeKeepsBothShardsApart(t *testing.T) {
 	}
 }
 
-// Views from before a merge go on showing what they did, until the merged shard collects. They do not have the cache keep what it
-// has replaced.
+// Views from before a merge remain valid until the merged shard collects garbage, and cannot put stale versions in the
+// cache.
 func TestViewsOutlastAMerge(t *testing.T) {
 	r := newSplitRun(t, 1)
 	r.halve(1, 2)
@@ -230,7 +230,7 @@ func TestViewsOutlastAMerge(t *testing.T) {
 	}
 }
 
-// After a loss of power at any step the store has two whole shards or one, and comes to the same end.
+// A power loss at any step leaves either two complete shards or one, and replay reaches the same result.
 func TestAMergeSurvivesALossOfPower(t *testing.T) {
 	disk := NewCrashableMemFS()
 	r := newSplitRun(t, 3)
@@ -284,8 +284,8 @@ func TestAMergeSurvivesALossOfPower(t *testing.T) {
 	}
 }
 
-// A replica from before a split, or from the middle of one, takes a copy from any step of the merge that follows. One that has the
-// absorbed shard beside it takes none until that is dropped.
+// A replica from before or during a split can import a snapshot from any step of the following merge. A store that
+// still holds the absorbed shard must drop it first.
 func TestCopiesAcrossAMerge(t *testing.T) {
 	r := newSplitRun(t, 2)
 	var copies []*Snapshot

@@ -7,16 +7,16 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Metrics are a store's figures at one moment.
+// Metrics is a snapshot of a store's statistics.
 type Metrics struct {
 	State, Log DatabaseMetrics
 	// CacheHits and CacheMisses count block look-ups of both databases.
 	CacheHits, CacheMisses int64
-	// CacheBytes is what the block cache holds.
+	// CacheBytes is the current size of the block cache.
 	CacheBytes int64
 }
 
-// DatabaseMetrics are the figures of one of the two databases.
+// DatabaseMetrics holds the statistics of one pebble database.
 type DatabaseMetrics struct {
 	DiskBytes      uint64 // all files
 	MemTableBytes  uint64
@@ -28,7 +28,7 @@ type DatabaseMetrics struct {
 	BytesWritten   uint64 // to disk, by log, flushes and compactions
 }
 
-// Metrics returns the store's figures.
+// Metrics returns the store's current statistics.
 func (s *Store) Metrics() Metrics {
 	state, logs := s.state.Metrics(), s.logs.Metrics()
 	return Metrics{
@@ -53,7 +53,7 @@ func newDatabaseMetrics(m *pebble.Metrics) DatabaseMetrics {
 	}
 }
 
-// String prints the figures as a small table.
+// String formats the statistics as a table.
 func (m Metrics) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-6s %9s %9s %5s %5s %9s %8s %8s\n",

@@ -13,8 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// model says in the plainest way what a shard holds: every version of every record
-// in a list. The store must agree with it at every index that can be read.
+// model is a reference implementation of a shard that keeps every version in a list. The store must agree with it at
+// every readable index.
 type model struct {
 	records  map[record.Key][]modelVersion // oldest first
 	appended []record.Key
@@ -30,7 +30,7 @@ type modelVersion struct {
 	index uint64
 	time  int64
 	keep  bool   // the version that this one replaced stays
-	goes  uint64 // index of the write that replaced this one for good
+	goes  uint64 // index of the write that made it garbage
 	write record.Write
 }
 
@@ -49,7 +49,7 @@ func newModel() *model {
 	return &model{records: map[record.Key][]modelVersion{}, outcomes: map[record.Key]modelOutcome{}}
 }
 
-// copied is the model as it is now, whatever is applied to it later.
+// copied returns an independent copy of the model.
 func (m *model) copied() *model {
 	c := *m
 	c.records, c.outcomes, c.events = maps.Clone(m.records), maps.Clone(m.outcomes), slices.Clone(m.events)
@@ -122,7 +122,7 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 			at = m.newest(w.Key).time
 		}
 		m.records[w.Key] = append(m.records[w.Key], modelVersion{index: m.applied, time: at, keep: w.KeepHistory, write: w})
-		same := w.Reindexes == 0 && w.Version != 0 && before.Version != 0 // another build's index is never the same
+		same := w.Reindexes == 0 && w.Version != 0 && before.Version != 0 // a reindex always counts as a change
 		switch {
 		case same && len(w.Document) > 0 && bytes.Equal(w.Document, before.Document):
 		case w.Version != 0 && len(w.Document) > 0:
@@ -194,15 +194,13 @@ func (m *model) at(k record.Key, index uint64) (modelVersion, bool) {
 	return modelVersion{}, false
 }
 
-// world generates entries, mostly with the versions that decisions taken now would
-// have read.
+// world generates entries, most of which have up-to-date preconditions.
 type world struct {
 	*rapid.T
 	model *model
 }
 
-// The subjects are awkward on purpose: one begins the other, and one has the bytes
-// that keys escape.
+// The subjects are deliberately awkward: one is a prefix of another, and one needs escaping.
 func (w world) key() record.Key {
 	return record.Key{
 		Subject: rapid.SampledFrom([]record.Subject{"90", "900", "9\x00"}).Draw(w.T, "subject"),
@@ -211,8 +209,7 @@ func (w world) key() record.Key {
 	}
 }
 
-// toWrite is a key that may be written to: also that of a record that was appended lately, as
-// a message is that its reader acknowledges.
+// toWrite returns a writable key, sometimes that of a recent append, as when a message is acknowledged.
 func (w world) toWrite() record.Key {
 	n := len(w.model.appended)
 	if n == 0 || rapid.IntRange(0, 2).Draw(w.T, "appended") > 0 {
@@ -275,7 +272,7 @@ func (w world) write(k record.Key, version uint64) record.Write {
 		out.Reindexes = w.model.newest(k).index
 	}
 	if searched := rapid.IntRange(0, 4).Draw(w.T, "searched"); searched > 0 {
-		if searched > 1 { // and else it has postings alone
+		if searched > 1 { // otherwise postings only
 			out.Document = []byte(fmt.Sprint("document ", version))
 		}
 		for range rapid.IntRange(0, 3).Draw(w.T, "postings") {
@@ -324,8 +321,8 @@ func describe(e Entry) string {
 	return b.String()
 }
 
-// TestModel drives a store and the model with the same entries, pulls the plug now
-// and then, and compares everything that can be read, also through views that are older.
+// TestModel applies the same entries to a store and the model, with occasional power losses, and compares all readable
+// data, including through older views.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := world{T: t, model: newModel()}
@@ -370,7 +367,7 @@ func TestModel(t *testing.T) {
 			}
 		}
 		release()
-		for i := range log { // alone, where the first had portions, and with nothing in memory
+		for i := range log { // unbatched and uncached, unlike the first replica
 			twin.shard.heads.forget()
 			twin.apply(t, log[i:i+1], want[i:i+1])
 		}
@@ -380,7 +377,7 @@ func TestModel(t *testing.T) {
 	})
 }
 
-// heldView is a view that stays open, with the model of what it saw.
+// heldView is a long-lived view and the model of its contents.
 type heldView struct {
 	world world
 	view  *View
@@ -410,7 +407,7 @@ func (w world) compareAt(s *Shard, at uint64) {
 	if err != nil {
 		w.Fatal(err)
 	}
-	defer v.Close() // a store waits for it, also when the test has failed
+	defer v.Close() // Store.Close waits for it, even after a failure
 	w.compareView(v)
 }
 
@@ -419,7 +416,7 @@ func (w world) compareView(v *View) {
 	postings := map[string]bool{}
 	for p := range v.Postings(1, nil, nil) {
 		p.Value = bytes.Clone(p.Value)
-		for again := range v.PostingsFrom(1, p, nil) { // a walk goes on with what it is given
+		for again := range v.PostingsFrom(1, p, nil) { // resumption is inclusive
 			if !bytes.Equal(again.Value, p.Value) || again.Key != p.Key {
 				w.Fatalf("at %d: from %q the first is %q", v.At(), p.Value, again.Value)
 			}
@@ -466,7 +463,7 @@ func (w world) compareView(v *View) {
 	w.compareEvents(v)
 }
 
-// compareCarries asks for each posting that the record may have.
+// compareCarries checks every posting that the record could have.
 func (w world) compareCarries(v *View, k record.Key, want modelVersion) {
 	for _, value := range []string{"x", "x\x00", "xy", "y"} {
 		p := record.Posting{Field: 1, Value: []byte(value)}
@@ -555,7 +552,7 @@ func (w world) compareEvents(v *View) {
 }
 
 func (w world) compareQueue(s *Shard) {
-	// What a wipe queues again comes in key order, which the model does not know.
+	// A wipe requeues documents in key order, which the model does not track.
 	line := func(q Queued) string {
 		return fmt.Sprintf("%d %q %q %v", q.Index, string(q.Key.Subject)+q.Key.Rest, q.Document, q.Wipe)
 	}

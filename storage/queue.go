@@ -11,24 +11,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// What an element of the queue asks of the search index. The numbers are on disk.
+// Kinds of index queue entry. The numbers are stored on disk.
 const (
 	queuedDocument = 1
 	queuedDeletion = 2
 	queuedWipe     = 3
 )
 
-// Queued is one thing that the search index has to be told.
+// Queued is a pending update to the search index.
 type Queued struct {
 	Index   uint64 // log index
-	Ordinal int    // place within the entry
+	Ordinal int    // position within the entry
 	Key     record.Key
-	// Document is the search record of Key from here on; nil when it has none any more, and in tables that are
-	// recalled. It is the caller's to keep.
+	// Document is a copy of Key's new search document. It is nil if the document was removed, and for tables that feed
+	// the recall index.
 	Document []byte
-	// First: in a table that is recalled, the record was not there before.
+	// First reports that the record is new. It is set only for tables that feed the recall index.
 	First bool
-	// Wipe empties the index for the whole shard; Key is zero then.
+	// Wipe removes the whole shard from the index. If it is set, Key is zero.
 	Wipe bool
 }
 
@@ -56,8 +56,8 @@ func cutQueued(key, value []byte) (q Queued, err error) {
 	return q, r.err()
 }
 
-// Queue yields what the entries above from and up to to have for the search index,
-// in log order. The queue is this replica's own: no checksum covers it.
+// Queue yields the search index updates for log indexes in (from, to], in log order. The queue is local to this replica
+// and is not covered by checksums.
 func (s *Shard) Queue(from, to uint64) iter.Seq2[Queued, error] {
 	return func(yield func(Queued, error) bool) {
 		for kv, err := range scan(s.db, indexSpan(spaceQueue, s.id, from, to)) {
@@ -72,19 +72,19 @@ func (s *Shard) Queue(from, to uint64) iter.Seq2[Queued, error] {
 	}
 }
 
-// DropQueue forgets the queue up to an index, which the search index has on disk. It
-// may be called while entries are applied.
+// DropQueue removes the queue entries at or below upTo, which must be durable in the search index. It may be called
+// concurrently with Apply.
 func (s *Shard) DropQueue(upTo uint64) error {
 	if s.dropped.Load() {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
-	upTo = min(upTo, s.AppliedIndex()) // what is not queued yet is not dropped
+	upTo = min(upTo, s.AppliedIndex()) // do not skip entries that are yet to be queued
 	from := s.queued.Load()
 	if upTo <= from && from != 0 {
 		return nil
 	}
-	// Only what was not dropped before: ranges that all begin at zero would overlap, and
-	// pebble keeps every fragment of every one until the next flush.
+	// Start after the previous deletion. Ranges starting at zero would all overlap, and pebble keeps every fragment of
+	// each until the next flush.
 	r := indexSpan(spaceQueue, s.id, from, upTo)
 	if from == 0 {
 		r.low = spaceSpan(spaceQueue, s.id).low
@@ -101,9 +101,9 @@ func (s *Shard) DropQueue(upTo uint64) error {
 	return nil
 }
 
-// deleteSpan deletes what can be read of a span: a few keys each by itself. Who reads first after
-// a range was deleted has pebble sort all ranges since the last flush, of all shards. A quiet node
-// flushes once a day, drops its queue after each write, and trims its events each minute.
+// deleteSpan deletes the keys in r that are visible through from, using point deletions if there are only a few. After
+// a range deletion, the next read makes pebble sort every range tombstone since the last flush. These would accumulate
+// on a quiet node, which flushes daily but drops its queue after every write and trims events every minute.
 func deleteSpan(from pebble.Reader, batch *pebble.Batch, r span) error {
 	const few = 64
 	var keys [][]byte
@@ -111,7 +111,7 @@ func deleteSpan(from pebble.Reader, batch *pebble.Batch, r span) error {
 		if err != nil {
 			return err
 		}
-		if len(keys) == few { // from the first key, since ranges that overlap are kept in fragments
+		if len(keys) == few { // start at the first key, to avoid overlapping earlier tombstones
 			return batch.DeleteRange(keys[0], r.high, nil)
 		}
 		keys = append(keys, bytes.Clone(kv.key))

@@ -8,22 +8,25 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A shard's index queue continues a search index: the two together have all of the shard. A note of the node says which index
-// that is. A state without the note has to be indexed anew, so a copy from another node is, which brings no notes.
+// A shard's index queue holds the changes since some base search index, so that together they cover the whole shard. A
+// node-local value names that index. A shard without the value must be reindexed; this includes one installed from a
+// snapshot, which carries no local values.
 //
-// A split and a merge hand the note on in their own batch, with what the queue still has of the slots that change hands. The
-// documents in the index stay as they are.
+// A split or merge passes the value on in its own batch, along with the queue entries for the slots that move. The
+// indexed documents are unaffected.
 
-// continuesNote holds the generation that it is valid for, and the name of the index.
+// continuesNote names the local value that holds a shard generation and the base index for that generation.
 const continuesNote = "index.continues"
 
-// maxCarried bounds the elements that a split or a merge hands on. With more the note is not, and the slots are indexed anew.
+// maxCarried limits the queue entries that a split or merge passes on. Above it, the slots are reindexed instead.
 const maxCarried = 50_000
 
-// QueueContinues returns the name of the search index that has all of the shard but what its queue has; "" for none.
+// QueueContinues returns the name of the search index that, together with the queue, covers the whole shard. It returns
+// "" if there is none.
 func (s *Shard) QueueContinues() (string, error) { return continued(s.db, s.id, s.Bounds().Generation) }
 
-// SetQueueContinues notes that name, unless the shard has another generation by now.
+// SetQueueContinues sets the name returned by QueueContinues. It has effect only while the shard has the given
+// generation.
 func (s *Shard) SetQueueContinues(name string, generation uint32) error {
 	return s.SetLocal(continuesNote, continuesValue(name, generation))
 }
@@ -52,7 +55,7 @@ func continued(from pebble.Reader, id ShardID, generation uint32) (string, error
 	return string(name), nil
 }
 
-// giveQueue is the part of a split. The old shard's reader passes over what it has given away.
+// giveQueue copies the new shard's queue entries during a split. The old shard's consumer skips the originals.
 func (a *applier) giveQueue(born *Bounds) error {
 	name, err := continued(a.reader, a.shard.id, born.Generation-1)
 	if name == "" {
@@ -69,7 +72,8 @@ func (a *applier) giveQueue(born *Bounds) error {
 	return errors.Join(err, a.batch.Set(continuesKey(a.shard.id), note, nil))
 }
 
-// takeQueue is the part of a merge. A wipe that waits in either queue would empty both halves, so then nothing is handed on.
+// takeQueue copies the absorbed shard's queue during a merge. It does nothing if either queue holds a wipe, which would
+// clear both halves.
 func (a *applier) takeQueue(generation uint32, other *Shard) error {
 	name, err := continued(a.reader, a.shard.id, generation)
 	if name == "" {
@@ -82,7 +86,7 @@ func (a *applier) takeQueue(generation uint32, other *Shard) error {
 		if err != nil || kv.value[0] == queuedWipe {
 			return err
 		}
-		break // a wipe removes all before it
+		break // a wipe is always the first entry
 	}
 	carried, wipes, err := a.carried(other.id, other.Bounds())
 	if err != nil || wipes || len(carried) > maxCarried {
@@ -96,7 +100,8 @@ func (a *applier) takeQueue(generation uint32, other *Shard) error {
 	return a.batch.Set(continuesKey(a.shard.id), continuesValue(name, a.next.Generation), nil)
 }
 
-// carried returns the elements of a shard's queue that are about some slots, and one more than maxCarried at most.
+// carried returns up to maxCarried+1 of a shard's queue entries for the given slots, and reports whether they include a
+// wipe.
 func (a *applier) carried(from ShardID, slots *Bounds) (values [][]byte, wipes bool, err error) {
 	for kv, err := range scan(a.reader, spaceSpan(spaceQueue, from)) {
 		if err != nil {

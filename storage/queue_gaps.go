@@ -12,33 +12,33 @@ import (
 	"vertebra/storage/record"
 )
 
-// gaps remembers where nothing is left in a queue (record.Table.IsQueue), so that a walk does not pass by all that
-// was taken out: deletions stay until they are collected, which waits for nodes that are away, and then until the
-// database has compacted them.
+// gaps caches the empty ranges of queue tables (see record.Table.IsQueue), so that scans can skip deleted records.
+// Tombstones can persist for a long time: garbage collection waits for unreachable nodes, and compaction comes later
+// still.
 //
-// What is gone from a queue does not come back, and what is new stands behind all log indexes of before. So what one
-// view found empty, up to its own log index, is empty in every later view. Nothing of it is on disk: after a start the
-// first walk of each queue passes by everything once.
+// A deleted queue record never returns, and new records sort after all earlier log indexes. A range that one view finds
+// empty, up to its own index, is therefore empty in every later view. The cache is not persisted, so the first scan of
+// each queue after startup reads every tombstone.
 type gaps struct {
 	mu sync.Mutex
-	of map[string][]gap // by the queue's part of the key; a list is replaced, never changed
+	of map[string][]gap // by queue key prefix; slices are copy-on-write
 }
 
-// gap is a part of a queue that is empty in views at or above a log index: low <= key < high.
+// gap is a key range [low, high) that is empty in all views at or above the log index since.
 type gap struct {
 	low, high []byte
 	since     uint64
-	cost      int // of walking through it
+	cost      int // iterator steps saved by skipping it
 }
 
 const (
-	// gapCost is how many keys a walk must have passed for nothing for the place to be remembered.
+	// gapCost is the minimum number of wasted iterator steps for which a gap is cached.
 	gapCost = 64
-	// maxGaps bounds those of a queue, maxGapQueues the queues: some megabytes.
+	// maxGaps limits the gaps per queue and maxGapQueues the number of queues, for a total of a few megabytes.
 	maxGaps, maxGapQueues = 16, 10_000
 )
 
-// at returns the gaps of a queue that a view at a log index can use, in their order.
+// at returns the queue's gaps that are valid at index, in key order.
 func (g *gaps) at(queue []byte, index uint64) []gap {
 	g.mu.Lock()
 	known := g.of[string(queue)]
@@ -49,7 +49,7 @@ func (g *gaps) at(queue []byte, index uint64) []gap {
 	return known
 }
 
-// add remembers a gap, as one with those that it touches.
+// add caches a gap, merging it with any that it touches.
 func (g *gaps) add(queue []byte, found gap) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,7 +82,7 @@ func (g *gaps) add(queue []byte, found gap) {
 		g.of = map[string][]gap{}
 	}
 	if _, has := g.of[string(queue)]; !has && len(g.of) == maxGapQueues {
-		for other := range g.of { // any
+		for other := range g.of { // evict an arbitrary queue
 			delete(g.of, other)
 			break
 		}
@@ -90,7 +90,7 @@ func (g *gaps) add(queue []byte, found gap) {
 	g.of[string(queue)] = known
 }
 
-// behind returns where a gap ends that a key is in; nil when it is in none.
+// behind returns the end of the gap that contains key, or nil.
 func behind(known []gap, key []byte) []byte {
 	for i := range known {
 		if bytes.Compare(key, known[i].low) < 0 {
@@ -103,18 +103,19 @@ func behind(known []gap, key []byte) []byte {
 	return nil
 }
 
-// queueWalk goes through a queue in one view.
+// queueWalk scans a queue in one view.
 type queueWalk struct {
 	view  *View
 	queue []byte
 	known []gap
 	it    *pebble.Iterator
-	// empty is where the walk knows of nothing from, up to where it stands, and passed the iterator's steps until then.
+	// empty is the start of the current run without live records, and passed is the iterator's step count at that
+	// point.
 	empty  []byte
 	passed int
 }
 
-// queued yields the records of a queue whose keys are at or behind low.
+// queued yields a queue's records with keys >= low.
 func (v *View) queued(queue []byte, low []byte) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		s := within(queue)
@@ -133,7 +134,7 @@ func (v *View) queued(queue []byte, low []byte) iter.Seq2[record.Record, error] 
 	}
 }
 
-// run reports whether the caller would take more.
+// run performs the scan. It returns false if yield must not be called again.
 func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 	ok := w.enter(w.empty)
 	for ok {
@@ -154,7 +155,7 @@ func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 		of := key[:len(key)-versionLen]
 		next := recordSuccessor(nil, of)
 		if r.Version != 0 {
-			w.learn(of) // and not its version: the deletion to come stands before that
+			w.learn(of) // exclude the version, since a future deletion sorts before it
 			if !yield(r, nil) {
 				return false
 			}
@@ -172,7 +173,7 @@ func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 	return true
 }
 
-// enter goes to a key, or behind the gap that it is in.
+// enter seeks to key, or to the end of the gap that contains it.
 func (w *queueWalk) enter(key []byte) bool {
 	if end := behind(w.known, key); end != nil {
 		key = end
@@ -180,14 +181,14 @@ func (w *queueWalk) enter(key []byte) bool {
 	return w.it.SeekGE(key)
 }
 
-// steps is how many keys the iterator has passed, deletions that it does not show included.
+// steps returns the number of keys that the iterator has stepped over, including tombstones.
 func (w *queueWalk) steps() int {
 	stats := w.it.Stats()
 	return stats.ForwardStepCount[pebble.InternalIterCall]
 }
 
-// learn remembers what was passed since the last record, when that was much. It ends where records may be that
-// are newer than the view.
+// learn caches the range since the last live record if it was expensive to scan. The range is clipped where records
+// newer than the view could appear.
 func (w *queueWalk) learn(end []byte) {
 	steps := w.steps()
 	cost := steps - w.passed

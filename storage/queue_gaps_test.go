@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// postbox is a replica with a queue of which a test knows what waits.
+// postbox is a replica with a queue table whose expected contents are tracked.
 type postbox struct {
 	*replica
 	index   uint64
@@ -35,7 +35,7 @@ func (p *postbox) apply(t testing.TB, commands ...record.Command) {
 	}
 }
 
-// add puts so many into the queue.
+// add appends count records to the queue.
 func (p *postbox) add(t testing.TB, count int) {
 	t.Helper()
 	m := record.Mutation{Subject: p.subject}
@@ -47,7 +47,7 @@ func (p *postbox) add(t testing.TB, count int) {
 	p.apply(t, record.Command{Kind: record.KindMutation, Mutation: m})
 }
 
-// take removes those from one place to another.
+// take deletes the queued records between two positions.
 func (p *postbox) take(t testing.TB, from, to int) {
 	t.Helper()
 	m := record.Mutation{Subject: p.subject}
@@ -58,7 +58,7 @@ func (p *postbox) take(t testing.TB, from, to int) {
 	p.apply(t, record.Command{Kind: record.KindMutation, Mutation: m})
 }
 
-// collect collects everything, and returns in how many steps.
+// collect collects all garbage and returns the number of commands needed.
 func (p *postbox) collect(t testing.TB) (steps int) {
 	t.Helper()
 	for more := true; more; steps++ {
@@ -70,7 +70,7 @@ func (p *postbox) collect(t testing.TB) (steps int) {
 	return steps
 }
 
-// keysIn is what a view has in the queue from a place on. passed is how many keys the database went by for that.
+// keysIn scans the queue starting at from, and returns its keys and the number of iterator steps taken.
 func (p *postbox) keysIn(t testing.TB, at uint64, from string) (keys []record.Key, passed int) {
 	t.Helper()
 	v, err := p.shard.View(at)
@@ -93,8 +93,7 @@ func (p *postbox) keysIn(t testing.TB, at uint64, from string) (keys []record.Ke
 	return keys, passed
 }
 
-// TestQueueForgetsWhatWasTaken: a walk does not pass by what an earlier one found gone, collected or not, also behind
-// one that waits.
+// A scan skips ranges that an earlier scan found empty, whether or not they were collected, even after a live record.
 func TestQueueForgetsWhatWasTaken(t *testing.T) {
 	for _, collected := range []bool{false, true} {
 		for _, left := range []int{0, 1} {
@@ -123,8 +122,7 @@ func TestQueueForgetsWhatWasTaken(t *testing.T) {
 	}
 }
 
-// TestQueueIsReadAsItIs: whatever was taken out, read and collected before, each view has what the queue had at its
-// log index.
+// After any sequence of deletions, scans and collections, each view sees the queue as of its log index.
 func TestQueueIsReadAsItIs(t *testing.T) {
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 5))
@@ -158,7 +156,7 @@ func TestQueueIsReadAsItIs(t *testing.T) {
 	}
 }
 
-// TestCollectionGoesOnWhereItEnded: a step does not pass by what the steps before it have collected.
+// A collect command does not rescan the tombstones left by earlier ones.
 func TestCollectionGoesOnWhereItEnded(t *testing.T) {
 	p := openPostbox(t)
 	defer p.close(t)
@@ -186,7 +184,7 @@ func TestCollectionGoesOnWhereItEnded(t *testing.T) {
 	p.check(t)
 }
 
-// BenchmarkCollect is what collecting one of many deletions costs.
+// BenchmarkCollect measures the cost per deletion of collecting a large backlog.
 func BenchmarkCollect(b *testing.B) {
 	for _, count := range []int{10_000, 100_000, 400_000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestDropQueue: dropping ahead of what is applied does not lose sight of what comes,
-// and dropping again goes on from there.
+// Dropping past the applied index does not lose future entries, and a later drop still removes them.
 func TestDropQueue(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -35,7 +34,7 @@ func TestDropQueue(t *testing.T) {
 			t.Fatalf("asked for 23 to 26, got %d", q.Index)
 		}
 	}
-	_, err = r.shard.ApplyBatch(changes(31, 330)) // more than are deleted one by one
+	_, err = r.shard.ApplyBatch(changes(31, 330)) // enough for a range deletion
 	must(t, err)
 	must(t, r.shard.DropQueue(300))
 	if first := left(); first <= 300 {
@@ -43,8 +42,7 @@ func TestDropQueue(t *testing.T) {
 	}
 }
 
-// TestDropQueueAgainAndAgain: a node that is written to now and then drops its queue after each write, thousands
-// of times between two flushes.
+// A lightly loaded node drops its queue after each write, thousands of times between flushes.
 func TestDropQueueAgainAndAgain(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)

@@ -6,24 +6,21 @@ import (
 	"sync/atomic"
 )
 
-// readCache keeps the newest versions of records that are read again and again, as the
-// database has them. To find one there is a walk down a memtable that no core's cache holds,
-// or through a filter, an index and a block in each level: a quarter of what a read by NHS
-// number cost, and a record that was read is read again, by the next screen and the next
-// system.
+// readCache caches the newest versions of frequently read records in stored form. A record that is read tends to be
+// read again soon, and finding it in the memtable or the LSM levels is about a quarter of the cost of a read by NHS
+// number.
 //
-// A version that is kept is the newest of its record that was ever applied: whoever applies
-// a newer one puts it in its place before anybody can ask for that. So a view may have it if
-// it stands at the version's index or above. That there is none is kept likewise, from the index of
-// the view that found none: one before it may see what was deleted and collected since. Who looks,
-// and finds nothing here, reads the database and offers what it found; that is taken only when
-// the view stood where nothing has been written to the key's stripe since.
+// A cached version is always the newest one applied, because apply replaces it before publishing a newer one. Any view
+// at or above the version's index may therefore use it. Absence is cached too, but is valid only from the index of the
+// view that observed it, since an older view may see a record that has since been deleted and collected. After a miss,
+// the reader offers its result to the cache, which accepts it only if the key's stripe has had no writes after the
+// view's index.
 //
-// Once there is no more room, a record has to be read twice in a while to be kept: in a walk over
-// all people none is worth its copy.
+// Once the cache is full, a record is admitted only on its second recent read, so that a full scan does not evict the
+// working set.
 type readCache struct {
 	seed  maphash.Seed
-	most  int // bytes of one stripe, about
+	most  int // approximate capacity of a stripe, in bytes
 	epoch atomic.Uint64
 	// stripes are chosen by the low bits of a key's hash.
 	stripes [readStripes]readStripe
@@ -31,42 +28,41 @@ type readCache struct {
 
 const (
 	readStripes = 256
-	// readOverhead is about what a version takes in a map beside its bytes.
+	// readOverhead is the approximate size of a cache entry, excluding its key and value.
 	readOverhead = 96
-	// readSeen is how many keys of a stripe are remembered that were read once.
+	// readSeen is the number of once-read keys that each stripe tracks for admission.
 	readSeen = 1024
 )
 
-// readStripe has two generations, as headCache has.
+// readStripe is one partition of the cache. Like headCache, it has two generations.
 type readStripe struct {
 	mu         sync.Mutex
 	young, old map[uint64]keptVersion
-	bytes      int // of the younger, about
+	bytes      int // approximate size of young
 	seen       [readSeen]uint32
 }
 
-// keptVersion is one version of a record. Nobody writes to value, which is nil where
-// there is no version at the index.
+// keptVersion is a cached record version. Its value is immutable, and is nil if the record is absent at index.
 type keptVersion struct {
 	key   string // without the version
 	index uint64
 	value []byte
 }
 
-// newVersion is a version that an entry wrote, by the hash of its key. Where the version
-// before is kept and this one fits, it is to be kept in its place; else it has no key.
+// newVersion is a cache update produced by apply. It replaces the cached entry with the same hash, or evicts it if key
+// is empty.
 type newVersion struct {
 	hash uint64
 	keptVersion
 }
 
-// stripeWrites are, for each stripe, an index behind which no entry has written to one of its
-// keys in a shard. The stripe's lock guards its number.
+// stripeWrites holds, for each stripe, an upper bound on the index of a shard's last write to it. Each element is
+// guarded by its stripe's lock.
 type stripeWrites [readStripes]uint64
 
 func (c *readCache) hash(key []byte) uint64 { return maphash.Bytes(c.seed, key) }
 
-// get returns the version of a key that a view sees, if it is here.
+// get returns the version of key visible in v, if it is cached.
 func (c *readCache) get(hash uint64, key []byte, v *View) (value []byte, index uint64, ok bool) {
 	s := &c.stripes[hash%readStripes]
 	s.mu.Lock()
@@ -81,8 +77,8 @@ func (c *readCache) get(hash uint64, key []byte, v *View) (value []byte, index u
 	return kept.value, kept.index, true
 }
 
-// offer has a version kept that a view found in the database, if it is the newest and there is room
-// or it was asked for before.
+// offer caches a version that v read from the database, provided that it is the newest and that the stripe has space or
+// has seen the key before.
 func (c *readCache) offer(hash uint64, key []byte, v *View, value []byte, index uint64) {
 	if !c.fits(key, value) {
 		return
@@ -103,14 +99,14 @@ func (c *readCache) offer(hash uint64, key []byte, v *View, value []byte, index 
 	s.keep(hash, keptVersion{string(key), index, cloned(value)}, c.most)
 }
 
-// fits reports whether a version is small enough to be kept: one must not take the place of many.
+// fits reports whether a version is small enough to cache without displacing many others.
 func (c *readCache) fits(key, value []byte) bool {
 	return len(key)+len(value)+readOverhead <= c.most/8
 }
 
 func (v keptVersion) size() int { return len(v.key) + len(v.value) + readOverhead }
 
-// keep takes a version in the place of the one before, within about so many bytes in all.
+// keep inserts or replaces a version, keeping the stripe's size near the given limit.
 func (s *readStripe) keep(hash uint64, v keptVersion, most int) {
 	s.drop(hash)
 	if s.bytes+v.size() > most/2 {
@@ -131,7 +127,7 @@ func (s *readStripe) drop(hash uint64) {
 	delete(s.old, hash)
 }
 
-// version returns what wrote is to be told of a version that is written to the database.
+// version prepares the update to pass to [wrote] for a version being written to the database.
 func (c *readCache) version(key []byte, index uint64, value []byte) newVersion {
 	w := newVersion{hash: c.hash(key)}
 	if !c.fits(key, value) {
@@ -150,8 +146,8 @@ func (c *readCache) version(key []byte, index uint64, value []byte) newVersion {
 	return w
 }
 
-// wrote takes what the entries of a batch wrote to a shard, the last of them at an index. It
-// is called when the database has it and before anybody can ask for it.
+// wrote updates the cache with the writes of a batch that ends at index. It must be called after the batch is committed
+// and before index is published.
 func (c *readCache) wrote(shard *Shard, versions []newVersion, index uint64) {
 	for _, w := range versions {
 		s := &c.stripes[w.hash%readStripes]
@@ -166,8 +162,8 @@ func (c *readCache) wrote(shard *Shard, versions []newVersion, index uint64) {
 	}
 }
 
-// began notes that a shard has records of which nobody knows when they were written, at an
-// index at the latest.
+// began records that any of the shard's keys may have been written as late as index, so that older views cannot fill
+// the cache.
 func (c *readCache) began(shard *Shard, index uint64) {
 	for i := range c.stripes {
 		c.stripes[i].mu.Lock()
@@ -176,8 +172,8 @@ func (c *readCache) began(shard *Shard, index uint64) {
 	}
 }
 
-// forget drops everything: a shard's records are others now. Views that are open neither
-// get nor give any more.
+// forget empties the cache after a shard's records have been replaced. Views that are already open bypass it from then
+// on.
 func (c *readCache) forget() {
 	c.epoch.Add(1)
 	for i := range c.stripes {

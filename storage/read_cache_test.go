@@ -7,14 +7,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// evict drops all records, as others do that are read more.
+// evict simulates the eviction of every record.
 func (c *readCache) evict() {
 	for i := range c.stripes {
 		c.stripes[i].young, c.stripes[i].old, c.stripes[i].bytes = nil, nil, 0
 	}
 }
 
-// TestReadCacheIsBounded: also where it keeps that there are no records, and they are written then.
+// The size limit also holds when cached absences are replaced by writes.
 func TestReadCacheIsBounded(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -47,8 +47,7 @@ func TestReadCacheIsBounded(t *testing.T) {
 	}
 }
 
-// TestReadCacheTellsNoOlderViewOfAnAbsence: a record is deleted and collected, and a view that was
-// opened before goes on seeing it.
+// An older view still sees a record after it has been deleted, collected and cached as absent.
 func TestReadCacheTellsNoOlderViewOfAnAbsence(t *testing.T) {
 	k := record.Key{Subject: "90", Table: record.Demographics}
 	r := openReplica(t, NewCrashableMemFS())
@@ -78,8 +77,7 @@ func TestReadCacheTellsNoOlderViewOfAnAbsence(t *testing.T) {
 	expect(before, true)
 }
 
-// TestPointView: what the cache has is read without the database, also when the state has moved on;
-// another record may then have to be asked for again.
+// A PointView serves cached records even after its index becomes unreadable. Uncached reads may then fail.
 func TestPointView(t *testing.T) {
 	for name, c := range map[string]struct {
 		happens     func(*replica) error
@@ -98,7 +96,7 @@ func TestPointView(t *testing.T) {
 			kept, other := putOf("90", 1).Mutation.Writes[0].Key, putOf("91", 1).Mutation.Writes[0].Key
 			first, err := r.shard.View(2)
 			must(t, err)
-			_, _, err = first.Get(kept) // from now on the cache has it
+			_, _, err = first.Get(kept) // fills the cache
 			must(t, err)
 			first.Close()
 

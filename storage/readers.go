@@ -6,19 +6,18 @@ import (
 	"sync/atomic"
 )
 
-// readers counts the views that are open, so that Close can wait for them: pebble panics
-// when it is read after it was closed. A read costs two atomic additions; a lock that is
-// shared cannot be taken twice by who reads two views while somebody waits to close.
+// readers counts open views so that Close can wait for them, because pebble panics on a read after close. A
+// sync.RWMutex would deadlock if a goroutine opened a second view while Close was waiting.
 type readers struct {
-	open atomic.Int64 // below zero once close was called
+	open atomic.Int64 // negative once close has been called
 	last sync.Once
-	none chan struct{} // closed when the last has left after that
+	none chan struct{} // closed when the last reader leaves after close
 }
 
-// closedReaders is what a closed count stands at when nobody reads.
+// closedReaders is the value of the count when it is closed and there are no readers.
 const closedReaders = math.MinInt64 / 2
 
-// enter reports whether reading is still allowed; then leave must follow.
+// enter registers a reader and reports whether the store is still open. If so, the caller must call leave.
 func (r *readers) enter() bool {
 	if r.open.Add(1) > 0 {
 		return true
@@ -33,7 +32,7 @@ func (r *readers) leave() {
 	}
 }
 
-// close lets nobody in any more and returns when all have left. It is called once.
+// close rejects new readers and waits for the existing ones. It must be called only once.
 func (r *readers) close() {
 	r.open.Add(closedReaders + 1)
 	r.leave()

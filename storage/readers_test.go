@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Whoever reads while the store is closed gets all of what was being read, or ErrClosed.
+// A read that races with Close either completes or returns ErrClosed.
 func TestCloseWaitsForViews(t *testing.T) {
 	store, err := Open("d", Options{FS: vfs.NewMem()})
 	if err != nil {

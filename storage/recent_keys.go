@@ -2,40 +2,41 @@ package storage
 
 import "github.com/cockroachdb/pebble/v2"
 
-// The size of one generation of recentKeys in words: a shard's part of what all have together, within bounds. The largest holds
-// as many keys as a memtable.
+// The size of a recentKeys generation, in words, is the shard's share of recentWords, clamped to these bounds. The
+// largest holds as many keys as a memtable.
 const (
 	recentWords      = 4 << 20 / 8
 	recentWordsLeast = 32 << 10 / 8
 	recentWordsMost  = 1 << 20 / 8
-	// recentKeysInWord gives a key 16 bits: one absent key in a hundred is taken for present.
+	// recentKeysInWord allots 16 bits per key, for a false positive rate of about 1%.
 	recentKeysInWord = 4
-	// recentAskEvery is how many batches pass between two looks at what is durable, while the filter waits for a flush.
+	// recentAskEvery is the number of batches between checks of the durable index while the filter waits for a flush.
 	recentAskEvery = 64
 )
 
-// recentKeys is a Bloom filter of the records that a shard has written and that may still be in a memtable. Tables on disk
-// have filters of their own, memtables have none, and a walk down a memtable misses the core's cache at every step. So a record
-// that is neither here nor in the tables does not exist, and apply finds that out without the walk.
+// recentKeys is a Bloom filter of a shard's records that may still be in a memtable. Unlike sstables, memtables have no
+// filter, and searching one incurs a CPU cache miss at each step. A record in neither this filter nor the sstables does
+// not exist, so apply can skip that search.
 //
-// Invariant: the two generations have every record written above the log index from, the younger those above youngFrom. The
-// filter is used only once from is durable, and drops a generation only once that is durable. It is therefore complete at
-// once after a start or an import, which leave nothing in a memtable. A shard that got records from another, by a split or a
-// merge, goes without it until the next flush. A generation that cannot be dropped yet fills up and filters less.
+// Invariant: the two generations together contain every record written above log index from, and the young one contains
+// those above youngFrom. The filter is used only once from is durable, and a generation is dropped only once it is
+// durable. The filter is therefore usable immediately after startup or an import, when the memtables are empty, but
+// after gaining records in a split or merge it is unusable until the next flush. A generation that cannot be dropped
+// yet fills up and gives more false positives.
 //
-// A filter of all records would have to be read from disk at every start, and grow with them.
+// A filter of all records would grow with the shard and would have to be loaded at every startup.
 //
-// It belongs to the goroutine that applies.
+// Only the applying goroutine may use it.
 type recentKeys struct {
 	young, old      []uint64
-	count           int // of keys in the younger
+	count           int // keys in young
 	from, youngFrom uint64
-	at              uint64 // the applied index that it is of
+	at              uint64 // applied index at which the filter is valid
 	complete        bool
-	pause           int // batches until the next look at what is durable
+	pause           int // batches until the durable index is checked again
 }
 
-// recentBits are four bits of one word, so that a key costs one cache miss.
+// recentBits selects four bits within one word, so that a lookup costs one CPU cache miss.
 func recentBits(hash uint64) uint64 {
 	return 1<<(hash&63) | 1<<(hash>>6&63) | 1<<(hash>>12&63) | 1<<(hash>>18&63)
 }
@@ -47,16 +48,17 @@ func (r *recentKeys) add(hash uint64) {
 	r.count++
 }
 
-// lacks reports that no memtable has a version of a record.
+// lacks reports whether the record is certainly absent from all memtables.
 func (r *recentKeys) lacks(hash uint64) bool {
 	bits := recentBits(hash)
 	return r.complete && *recentWord(r.young, hash)&bits != bits && (r.old == nil || *recentWord(r.old, hash)&bits != bits)
 }
 
-// prepareRecent comes before each batch, and before its iterators are made: they have to see the flush that it relies on.
+// prepareRecent rotates or enables the filter as flushes allow. It must run before a batch's iterators are created, so
+// that they see the flush on which the filter relies.
 func (s *Shard) prepareRecent() {
 	r, applied := &s.recent, s.AppliedIndex()
-	if r.young == nil || r.at != applied { // an import has come between
+	if r.young == nil || r.at != applied { // first batch, or first after an import
 		*r = recentKeys{young: s.store.recentGeneration(), from: applied, youngFrom: applied, at: applied}
 	}
 	full := r.count >= len(r.young)*recentKeysInWord
@@ -85,8 +87,8 @@ func (s *Store) recentGeneration() []uint64 {
 	return make([]uint64, min(max(recentWords/shards, recentWordsLeast), recentWordsMost))
 }
 
-// absent reports that the record of a.key has no version; false says nothing. What the tables have may be deleted in a
-// memtable, so it is for keys that are expected to be absent: any other is looked for twice.
+// absent reports whether the record in a.key certainly has no version. False is inconclusive, because a key in the
+// sstables may be deleted in a memtable. Use it only for keys expected to be absent, since others are looked up twice.
 func (a *applier) absent() (bool, error) {
 	if a.indexed || !a.shard.recent.lacks(a.shard.store.reads.hash(a.key)) {
 		return false, nil

@@ -8,7 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// creation makes record n on condition that it is absent, as request n.
+// creation returns a command, with request ID n, that creates record n if it is absent.
 func creation(n int) record.Command {
 	k := record.Key{Subject: benchSubject(n), Table: record.Demographics}
 	return record.Command{Kind: record.KindMutation, Mutation: record.Mutation{
@@ -17,7 +17,7 @@ func creation(n int) record.Command {
 	}}
 }
 
-// createdOnce checks that a shard knows the request and the record of a creation.
+// createdOnce checks that the shard finds both the request and the record of creation n.
 func createdOnce(t *testing.T, s *Shard, n int) {
 	t.Helper()
 	anonymous := creation(n)
@@ -29,7 +29,7 @@ func createdOnce(t *testing.T, s *Shard, n int) {
 	}
 }
 
-// TestRecentKeysForgetOnlyWhatIsFlushed: generations of a few words, which are full with every few entries.
+// The generations are tiny, so that they fill every few entries.
 func TestRecentKeysForgetOnlyWhatIsFlushed(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -59,7 +59,7 @@ func TestRecentKeysForgetOnlyWhatIsFlushed(t *testing.T) {
 	}
 }
 
-// TestRecentKeysAcrossSplitsAndMerges: records that another shard wrote are still in the memtable.
+// Records inherited from another shard must be found while they are still in the memtable.
 func TestRecentKeysAcrossSplitsAndMerges(t *testing.T) {
 	r := newSplitRun(t, 1)
 	owner := func(n int) *Shard {

@@ -6,7 +6,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// failer is what testing.T and rapid.T have in common.
+// failer is the common subset of testing.T and rapid.T.
 type failer interface {
 	Helper()
 	Fatal(...any)
@@ -51,7 +51,7 @@ func (r *replica) flush(t failer) {
 	}
 }
 
-// crash pulls the plug and opens what is left. What was durable must be there.
+// crash simulates a power loss, reopens the store and checks that durable data survived.
 func (r *replica) crash(t failer, seed uint64) *replica {
 	t.Helper()
 	durable, applied := r.shard.DurableIndex(), r.shard.AppliedIndex()

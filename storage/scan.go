@@ -8,15 +8,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// pair is a key and its value, both the iterator's: they change with its next step.
+// pair is a key and value that are valid only until the iterator moves.
 type pair struct{ key, value []byte }
 
 func (s span) options() *pebble.IterOptions {
 	return &pebble.IterOptions{LowerBound: s.low, UpperBound: s.high}
 }
 
-// pointReads asks the filters of the lowest level too, which pebble does not do by
-// itself: nearly all records are there, and a load asks for records that are not.
+// pointReads returns options that enable the Bloom filters of the lowest level, which pebble skips by default. Nearly
+// all records are in that level, and a bulk load mostly looks up absent keys.
 func pointReads() *pebble.IterOptions { return &pebble.IterOptions{UseL6Filters: true} }
 
 // scan yields everything in a span.
@@ -36,7 +36,7 @@ func walk(it *pebble.Iterator, yield func(pair, error) bool) {
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if !yield(pair{key: it.Key(), value: value}, err) || err != nil {
-			it.Close() // of which the caller learns nothing new: it has had enough
+			it.Close() // the caller has stopped, so errors are irrelevant
 			return
 		}
 	}
@@ -46,8 +46,8 @@ func walk(it *pebble.Iterator, yield func(pair, error) bool) {
 	}
 }
 
-// seekDocument reads the search record that the version of k with this index has, and the
-// index at which it was written; 0 when there is none. It aliases the iterator.
+// seekDocument returns the search document of k as of index, and the index at which it was written, or 0 if there is
+// none. The result aliases the iterator.
 func seekDocument(it *pebble.Iterator, k record.Key, index uint64) (d documentValue, at uint64, err error) {
 	if !it.SeekPrefixGE(appendVersion(appendRecord(nil, documentKey(k)), index)) {
 		return d, 0, it.Error()

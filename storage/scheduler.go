@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	// grantEvery is how often the scheduler looks for a compaction that waits although none runs.
+	// grantEvery is the interval at which the scheduler checks for a waiting compaction.
 	grantEvery = 5 * time.Second
-	// Compactions wait for smallFlushes and up to moreFlushes more, which are drawn so that the replicas of a shard do not
-	// compact at the same moment. They wait no longer than flushPatience for the next one.
+	// Compaction waits for smallFlushes small flushes plus a random number up to moreFlushes, so that a shard's
+	// replicas do not all compact at once. It waits at most flushPatience for each.
 	smallFlushes, moreFlushes = 4, 4
 	flushPatience             = 20 * time.Second
 )
 
-// scheduler is pebble's scheduler of compactions, with two differences. It serves one database.
+// scheduler schedules the compactions of one database. It differs from pebble's default in two ways:
 //
-//   - It does without ten wake-ups a second. A compaction that waits is started by a flush, or by the end of the one before it.
-//   - Compactions wait for more after a small flush. Pebble counts flushes whatever their size, and rewrites the next level for
-//     every second one. A split or a merge asks for several within a second.
+//   - It does not poll ten times a second. A waiting compaction is normally started by a flush or by the end of the
+//     previous compaction.
+//   - It delays compaction after a small flush. Pebble rewrites the next level after every second flush, regardless of
+//     size, and a split or merge causes several flushes within a second.
 type scheduler struct {
 	*pebble.ConcurrencyLimitScheduler
 	memTable   uint64
@@ -29,12 +30,13 @@ type scheduler struct {
 	looking    sync.WaitGroup
 
 	mu sync.Mutex
-	// flushes have written bytes since the last compaction of level 0 began. That waits for wanted, up to until.
+	// flushes and bytes are counted since the last L0 compaction began. The next one waits for wanted flushes, or for
+	// the deadline in until.
 	flushes, bytes, wanted uint64
 	until                  time.Time
 }
 
-// schedule gives a database its scheduler. The sizes in its options have to be set.
+// schedule installs a scheduler in p, whose MemTableSize must already be set.
 func schedule(p *pebble.Options) {
 	s := &scheduler{
 		ConcurrencyLimitScheduler: pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest(),
@@ -67,7 +69,7 @@ func (s *scheduler) flushed(bytes uint64) {
 	}
 }
 
-// compacts notes that what was flushed is being compacted.
+// compacts resets the counters when an L0 compaction begins.
 func (s *scheduler) compacts() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +95,7 @@ func (s *scheduler) Register(goroutines int, db pebble.DBForCompaction) {
 				return
 			}
 			if granted, grant := s.TrySchedule(); granted {
-				grant.Done() // starts what waits
+				grant.Done() // starts any waiting compaction
 			}
 		}
 	})
@@ -106,7 +108,7 @@ func (s *scheduler) Unregister() {
 	s.ConcurrencyLimitScheduler.Unregister()
 }
 
-// scheduled is a database as pebble's scheduler is shown it.
+// scheduled wraps a database so that it allows no compactions while the scheduler is waiting.
 type scheduled struct {
 	pebble.DBForCompaction
 	by *scheduler
@@ -120,8 +122,8 @@ func (d scheduled) GetAllowedWithoutPermission() int {
 	return d.DBForCompaction.GetAllowedWithoutPermission()
 }
 
-// Behind reports whether so many flushes wait to be compacted that whoever can put off another one should. Each makes reads
-// dearer, and at twice as many the database holds back all writes.
+// Behind reports whether the L0 compaction backlog is large enough that optional flushes should be postponed. Each
+// flush slows reads further, and at twice this backlog pebble stalls all writes.
 func (s *Store) Behind() bool {
 	return s.state.Metrics().Levels[0].Sublevels >= stateL0Deepest/2
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// flusher is a state whose flushes all overlap.
+// flusher is a store whose flushes all overlap.
 type flusher struct {
 	*Store
 	t *testing.T
@@ -28,7 +28,7 @@ func newFlusher(t *testing.T, compacts bool) flusher {
 	return flusher{&Store{state: db}, t}
 }
 
-// flush flushes so many KiB, and returns how deep level 0 is when all has come to rest.
+// flush writes and flushes size KiB, and returns the depth of L0 once background work has settled.
 func (f flusher) flush(size int) int {
 	for i := range size {
 		if err := f.state.Set(fmt.Appendf(nil, "l%03d", i), bytes.Repeat([]byte{1}, 1<<10), pebble.NoSync); err != nil {

@@ -11,13 +11,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestScripts plays the transcripts in testdata: what an operator or a service does
-// to a shard, and what it sees. `go test -rewrite` writes them again.
+// TestScripts runs the data-driven scripts in testdata/scripts. Use -rewrite to update their expected output. The
+// commands are:
 //
-//	apply                one command per line, all of one entry
-//	get, history, document  subject[/table/rest], at=V
+//	apply                    one command per line, all in one entry
+//	get, history, document   subject[/table/rest], at=V
 //	scan, postings, queue, events
-//	flush, crash, drop, wipe are as they sound
+//	flush, crash, drop, wipe
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		s := &script{replica: openReplica(t, NewCrashableMemFS())}
@@ -65,7 +65,7 @@ func said(err error) string {
 	return "ok"
 }
 
-// look answers a command that reads.
+// look runs a read command.
 func look(v *View, d *datadriven.TestData) string {
 	var b strings.Builder
 	key := record.Key{Table: record.Demographics}
@@ -138,7 +138,7 @@ func (s *script) queue() string {
 	return b.String()
 }
 
-// applyLines applies one entry and tells what became of each command.
+// applyLines applies one entry and formats the result of each command.
 func (s *script) applyLines(d *datadriven.TestData) string {
 	var commands []record.Command
 	for line := range strings.Lines(d.Input) {

@@ -11,9 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// Scrub reads all tables of both databases and holds each block against its checksum. The
-// first that is wrong is the error, a DamageError; ErrClosed when the store is closed. pace is
-// called before bytes are read, and may be nil; everything else goes on meanwhile.
+// Scrub verifies the checksum of every sstable block in both databases, without blocking other operations. It returns a
+// [DamageError] for the first mismatch, or [ErrClosed] if the store is closed. If pace is not nil, it is called before
+// each file is read.
 func (s *Store) Scrub(ctx context.Context, pace func(ctx context.Context, bytes int) error) error {
 	if err := s.scrubFolder(ctx, StateFolder, s.state, pace); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (s *Store) scrubFolder(ctx context.Context, folder string, db *pebble.DB, p
 		file := s.fs.PathJoin(s.dir, folder, name)
 		err := s.scrubTable(ctx, folder, file, pace)
 		if err == nil || errors.Is(err, os.ErrNotExist) {
-			continue // it went while we looked
+			continue // intact, or removed by a compaction
 		}
 		if d := damageOf(folder, err); d != nil {
 			return &DamageError{folder, file, d.Reason}
@@ -43,8 +43,8 @@ func (s *Store) scrubFolder(ctx context.Context, folder string, db *pebble.DB, p
 	return nil
 }
 
-// tableFiles names the files of the tables that a database has. Its folder may have more: those that
-// a flush or a compaction has not written to their ends were taken for damaged, and the node ended.
+// tableFiles returns the names of a database's live sstables. Listing the directory would also find files still being
+// written, which would look corrupt.
 func (s *Store) tableFiles(db *pebble.DB) (names []string, err error) {
 	if !s.readers.enter() {
 		return nil, ErrClosed
@@ -60,7 +60,7 @@ func (s *Store) tableFiles(db *pebble.DB) (names []string, err error) {
 		}
 	}
 	slices.Sort(names)
-	return slices.Compact(names), nil // several tables may be parts of one file
+	return slices.Compact(names), nil // virtual tables may share a file
 }
 
 func (s *Store) scrubTable(ctx context.Context, folder, path string, pace func(context.Context, int) error) error {

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestScrubLeavesUnfinishedTables: one that is still being written is not damaged. What is,
-// TestScrubFindsADamagedTable changes in a closed store: a compaction would end the process over it.
+// Scrub ignores an sstable that is still being written. TestScrubFindsADamagedTable covers real corruption, which it
+// injects into a closed store so that no compaction encounters it.
 func TestScrubLeavesUnfinishedTables(t *testing.T) {
 	fs := NewCrashableMemFS()
 	r := openReplica(t, fs)

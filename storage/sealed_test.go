@@ -11,12 +11,10 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// sealedMark is on the disks whose stores are encrypted, so that whoever opens one again
-// after a loss of power need not know.
+// sealedMark is a file that marks a test disk as encrypted, so that it is reopened the same way after a crash.
 const sealedMark = "sealed"
 
-// newDisk is a file system that can lose power. Stores on every other one are encrypted,
-// so that a model or a crash is tried both ways.
+// newDisk returns a crashable file system. Odd seeds get an encrypted one, so that tests cover both modes.
 func newDisk(seed uint64) *CrashableFS {
 	fs := NewCrashableMemFS()
 	if seed%2 == 1 {
@@ -29,10 +27,10 @@ func newDisk(seed uint64) *CrashableFS {
 	return fs
 }
 
-// on is what a store on a disk is opened on.
+// on returns the file system with which to open a store on disk, adding encryption if the disk is marked.
 func on(disk *CrashableFS) FS { return onto(disk, disk) }
 
-// onto is the same where something stands between: below is the disk with it.
+// onto is like on, for a disk that is accessed through the wrapper below.
 func onto(disk *CrashableFS, below FS) FS {
 	if _, err := disk.Stat(sealedMark); err != nil {
 		return below
@@ -40,7 +38,7 @@ func onto(disk *CrashableFS, below FS) FS {
 	return encrypted(below)
 }
 
-// encrypted is encryption above a file system.
+// encrypted wraps a file system with encryption.
 func encrypted(below FS) FS {
 	keys, err := sealed.OpenKeyring(context.Background(), testKeys{})
 	if err != nil {
@@ -56,7 +54,7 @@ const testKey = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 // Read implements sealed.Source.
 func (testKeys) Read(context.Context) ([]byte, error) { return []byte("1 " + testKey), nil }
 
-// laterKeys have one version more each time they are read.
+// laterKeys is a key source that adds a version on each read.
 type laterKeys struct{ text string }
 
 // Read implements sealed.Source.
@@ -65,8 +63,7 @@ func (k *laterKeys) Read(context.Context) ([]byte, error) {
 	return []byte(k.text), nil
 }
 
-// TestLogOutlivesNewKeys: the file that a log is written to takes the place of an older, longer
-// one, as pebble has it, and is encrypted anew under its writer.
+// The log survives re-encryption while pebble is writing to a recycled, longer WAL file.
 func TestLogOutlivesNewKeys(t *testing.T) {
 	disk := NewCrashableMemFS()
 	keys, err := sealed.OpenKeyring(t.Context(), &laterKeys{})

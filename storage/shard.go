@@ -10,11 +10,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// ShardID is a shard's number. 0 is the control group's.
+// ShardID identifies a shard. The control group is shard 0.
 type ShardID uint16
 
-// Shard is one replica's state. One goroutine applies; everything else may be
-// called by any number at the same time.
+// Shard is the state of one replica. Only one goroutine may apply entries; the other methods are safe for concurrent
+// use.
 type Shard struct {
 	store  *Store
 	db     *pebble.DB
@@ -23,21 +23,21 @@ type Shard struct {
 
 	applied, term, floor, durable atomic.Uint64
 	time                          atomic.Int64
-	queued                        atomic.Uint64 // where the queue begins, as far as known since the store was opened
-	collected, expired            atomic.Uint64 // up to where collections left no notes and no expiries, as far as known since the store was opened
+	queued                        atomic.Uint64 // index up to which the queue was dropped since Open
+	collected, expired            atomic.Uint64 // indexes up to which garbage and expiry markers were removed since Open
 	dropped                       atomic.Bool   // DropShard was called
-	absorbed, released            atomic.Bool   // by its neighbour; see Taken
+	absorbed, released            atomic.Bool   // see [Taken]
 	taken                         atomic.Pointer[Shard]
-	failed                        error        // of Apply, which goes no further
-	heads                         headCache    // Apply's
-	recent                        recentKeys   // Apply's
-	writes                        stripeWrites // of the store's readCache
+	failed                        error        // permanent error from Apply
+	heads                         headCache    // used only by Apply
+	recent                        recentKeys   // used only by Apply
+	writes                        stripeWrites // used by the store's readCache
 }
 
-// shardOfState cuts the key under which a shard's own value is.
+// shardOfState returns the shard ID in a per-shard key.
 func shardOfState(key []byte) ShardID { return ShardID(uint16(key[1])<<8 | uint16(key[2])) }
 
-// Stored opens all shards that the store has state of.
+// Stored opens and returns every shard that has state in the store.
 func (s *Store) Stored() (shards []*Shard, err error) {
 	for kv, err := range scan(s.state, within([]byte{spaceState})) {
 		if err != nil {
@@ -56,7 +56,7 @@ func (s *Store) Stored() (shards []*Shard, err error) {
 	return shards, nil
 }
 
-// bookkeeping reads the shard's own value, as the options let it see the store.
+// bookkeeping reads the shard's metadata using the given iterator options.
 func (s *Shard) bookkeeping(o *pebble.IterOptions) (k bookkeeping, found bool, err error) {
 	it, err := s.db.NewIter(o)
 	if err != nil {
@@ -74,9 +74,9 @@ func (s *Shard) bookkeeping(o *pebble.IterOptions) (k bookkeeping, found bool, e
 	return k, true, err
 }
 
-// publish shows readers what has been applied.
+// publish makes the applied state visible to readers.
 func (s *Shard) publish(k bookkeeping) {
-	if was := s.bounds.Load(); was == nil || *was != k.Bounds { // first: a view at the index has them
+	if was := s.bounds.Load(); was == nil || *was != k.Bounds { // before the index, so that a view at it sees them
 		bounds := k.Bounds
 		s.bounds.Store(&bounds)
 	}
@@ -86,35 +86,32 @@ func (s *Shard) publish(k bookkeeping) {
 	s.applied.Store(k.index)
 }
 
-// ID is the shard's number.
+// ID returns the shard's ID.
 func (s *Shard) ID() ShardID { return s.id }
 
-// Slots is the range of slots that the shard holds, both included.
+// Slots returns the shard's inclusive slot range.
 func (s *Shard) Slots() (low, high record.Slot) {
 	b := s.Bounds()
 	return b.Low, b.High
 }
 
-// Bounds are the shard's at the applied index, or a moment ahead of it. They must not be written to.
+// Bounds returns the shard's bounds at, or slightly ahead of, the applied index. The caller must not modify them.
 func (s *Shard) Bounds() *Bounds { return s.bounds.Load() }
 
-// AppliedIndex is the log index of the last entry applied; 0 before the first.
+// AppliedIndex returns the index of the last applied entry, or 0 if there is none.
 func (s *Shard) AppliedIndex() uint64 { return s.applied.Load() }
 
-// AppliedTerm is the term of the last entry applied.
+// AppliedTerm returns the term of the last applied entry.
 func (s *Shard) AppliedTerm() uint64 { return s.term.Load() }
 
-// Time is the shard's time in microseconds since 1970: the latest time of a
-// mutation applied. It never goes back, but for a wipe.
+// Time returns the latest time of any applied mutation, in Unix microseconds. Only a wipe makes it decrease.
 func (s *Shard) Time() int64 { return s.time.Load() }
 
-// Floor is the collection floor: views below it are refused.
+// Floor returns the garbage collection floor, the lowest index at which a view can be opened.
 func (s *Shard) Floor() uint64 { return s.floor.Load() }
 
-// DurableIndex is an applied index that would be found again after a loss of power
-// now. It lags behind AppliedIndex until the database flushes by itself or is told
-// to. It asks the database what is on disk: counting flushes was tried and is right
-// only as long as nobody else flushes.
+// DurableIndex returns an applied index that would survive a power loss. It lags AppliedIndex until the database
+// flushes. It reads the flushed data rather than counting flushes, which other shards can also trigger.
 func (s *Shard) DurableIndex() uint64 {
 	k, found, err := s.bookkeeping(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
 	if err == nil && found {
@@ -125,7 +122,7 @@ func (s *Shard) DurableIndex() uint64 {
 	return s.durable.Load()
 }
 
-// Flush returns when what was applied at the call is durable.
+// Flush makes all entries applied before the call durable.
 func (s *Shard) Flush() error {
 	if s.DurableIndex() >= s.AppliedIndex() {
 		return nil
@@ -133,8 +130,8 @@ func (s *Shard) Flush() error {
 	return s.store.Flush()
 }
 
-// SetLocal keeps a note of this node's own on the shard: no other replica has it, no
-// checksum covers it, a wipe leaves it. It is durable with the next flush.
+// SetLocal stores a node-local value for the shard. Local values are not replicated or checksummed, and survive a wipe.
+// The value becomes durable at the next flush.
 func (s *Shard) SetLocal(name string, value []byte) error {
 	if s.dropped.Load() {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
@@ -146,7 +143,7 @@ func (s *Shard) SetLocal(name string, value []byte) error {
 	return nil
 }
 
-// Local returns a note; nil when there is none.
+// Local returns a value stored by SetLocal, or nil.
 func (s *Shard) Local(name string) ([]byte, error) {
 	value, closer, err := s.db.Get(append(appendSpace(nil, spaceLocal, s.id), name...))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -159,9 +156,8 @@ func (s *Shard) Local(name string) ([]byte, error) {
 	return append(make([]byte, 0, len(value)), value...), nil
 }
 
-// Accepts returns ErrMisplaced unless every key of the mutation is of the shard's
-// slots and of a table that is not storage's own. Apply stops for good at a mutation
-// that is not accepted, so whoever proposes asks first.
+// Accepts returns [ErrMisplaced] if any key in m is outside the shard's slots or in a table reserved for this package.
+// Such a mutation can stop Apply permanently, so call Accepts before proposing.
 func (s *Shard) Accepts(m *record.Mutation) error { return s.Bounds().accepts(m) }
 
 func (b *Bounds) accepts(m *record.Mutation) error {

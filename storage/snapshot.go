@@ -13,23 +13,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// partBytes is where a part of a snapshot ends, in bytes of keys and values. What
-// is sent is compressed, about a quarter of it.
+// partBytes is the target limit on the keys and values in a snapshot part. Compression reduces a part to about a
+// quarter of that.
 const partBytes = 32 << 20
 
-// Snapshot is one shard as it was at one applied index, for another node to pull in
-// parts. It blocks nobody: apply, collection and wipes go on, and files that they
-// leave behind are kept on disk until Close. It is safe for concurrent use.
+// Snapshot is a shard's state at one applied index, divided into parts for another node to fetch. It does not block
+// apply, garbage collection or wipes, but keeps obsolete files on disk until it is closed. It is safe for concurrent
+// use.
 //
-// Every part can be made again for as long as the snapshot is open, always with the
-// same contents, so that a transfer goes on where its connection broke. A part is made
-// in memory when it is asked for. A spool of all parts on disk was rejected: a node
-// that is short of disk is one that replicas are moved away from.
+// Each part is built in memory on request and always has the same contents, so an interrupted transfer can resume.
+// Parts are not spooled to disk, because replicas are often moved off a node precisely when it is short of space.
 type Snapshot struct {
-	// Pace, when it is set before the first call, is told of every so many bytes read
-	// before the next are, and waits as long as the caller wants them to take. An error
-	// that it returns ends the call. One call reads all of the shard (Manifest, once), or
-	// one part of it.
+	// Pace, if set before first use, is called periodically with the number of bytes read, and may block to limit the
+	// rate. An error from it aborts the current Manifest or Part call.
 	Pace func(bytes int) error
 
 	store    *Store
@@ -39,14 +35,13 @@ type Snapshot struct {
 
 	mu      sync.Mutex
 	planned bool
-	bytes   uint64 // where a part ends; a test has smaller ones
+	bytes   uint64 // part size limit; smaller in tests
 }
 
-// Snapshot takes a snapshot at the applied index. It must be closed.
+// Snapshot takes a snapshot at the applied index. The caller must close it.
 //
-// Pebble's eventually-file-only snapshot is what it stands on: a plain one holds back
-// what all flushes and compactions of the store may drop until it is closed, an
-// iterator pins memtables.
+// It uses pebble's EventuallyFileOnlySnapshot. An ordinary snapshot would stop flushes and compactions from dropping
+// data throughout the store, and an iterator would pin memtables.
 func (s *Shard) Snapshot() (*Snapshot, error) {
 	if s.dropped.Load() {
 		return nil, fmt.Errorf("%w: shard %d", ErrDropped, s.id)
@@ -62,7 +57,7 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, errors.Join(err, out.db.Close())
 	}
-	if kept.Generation != bounds.Generation || kept.Next != bounds.Next || kept.Folding() != bounds.Folding() { // the spans are others by now
+	if kept.Generation != bounds.Generation || kept.Next != bounds.Next || kept.Folding() != bounds.Folding() { // the spans are stale
 		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split or merged", ErrNotApplied, s.id), out.db.Close())
 	}
 	out.manifest = Manifest{
@@ -72,7 +67,7 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	return out, nil
 }
 
-// bookkeeping is read through the snapshot: what the shard publishes may be one batch ahead.
+// bookkeeping reads the shard's metadata from the snapshot, since the published values may be a batch ahead.
 func (s *Snapshot) bookkeeping(id ShardID) (bookkeeping, error) {
 	value, closer, err := s.db.Get(appendSpace(nil, spaceState, id))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -85,20 +80,20 @@ func (s *Snapshot) bookkeeping(id ShardID) (bookkeeping, error) {
 	return kept, errors.Join(err, closer.Close())
 }
 
-// Close lets go of what the snapshot kept. No call may be under way.
+// Close releases the snapshot. No other call may be in progress.
 func (s *Snapshot) Close() error { return s.db.Close() }
 
-// Index is the applied index that the snapshot is of, Term that entry's.
+// Index returns the snapshot's applied index.
 func (s *Snapshot) Index() uint64 { return s.manifest.Index }
 
-// Slots are those that the shard had at that index, both included.
+// Slots returns the snapshot's inclusive slot range.
 func (s *Snapshot) Slots() (low, high record.Slot) { return s.manifest.Low, s.manifest.High }
 
-// Term is the term of the last entry applied.
+// Term returns the term of the snapshot's last entry.
 func (s *Snapshot) Term() uint64 { return s.manifest.Term }
 
-// Manifest says what the parts are. The first call reads the whole shard to find out
-// where parts end and what their checksums are.
+// Manifest describes the snapshot's parts. The first call reads the whole shard to compute their boundaries and
+// checksums.
 func (s *Snapshot) Manifest() (Manifest, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +101,7 @@ func (s *Snapshot) Manifest() (Manifest, error) {
 		return s.manifest, nil
 	}
 	s.manifest.Parts = nil
-	// Parts leave nothing out between them: each replaces all that the receiver has from its low to its high key.
+	// Parts must be contiguous, because each one replaces the receiver's keys only within its own range.
 	for _, all := range s.spans {
 		at, low := newPartSum(), all.low
 		err := s.walk(all, func(kv pair) error {
@@ -127,14 +122,14 @@ func (s *Snapshot) Manifest() (Manifest, error) {
 	return s.manifest, nil
 }
 
-// endsPart picks one record in a thousand by its key. Parts that end there are the same in snapshots at other log
-// indexes, but for those in which something was written: an importer keeps what it has of them. Counted by bytes
-// alone, one new record would move the ends of all parts behind it.
+// endsPart selects about one key in a thousand as a possible part boundary. With content-defined boundaries, unmodified
+// parts are identical across snapshots and an importer can reuse them. With purely size-based boundaries, one new
+// record would shift every later part.
 func endsPart(key []byte) bool {
 	return xxhash.Sum64(key[:recordSplit(key)])%1024 == 0
 }
 
-// walk gives everything in a span to a function, at the caller's pace.
+// walk calls each for every key in r, throttled by Pace.
 func (s *Snapshot) walk(r span, each func(pair) error) error {
 	const stride = 256 << 10
 	read := 0
@@ -156,8 +151,7 @@ func (s *Snapshot) walk(r span, each func(pair) error) error {
 	return nil
 }
 
-// Part returns one part, for Importer.Add: a sorted table in pebble's format and a
-// checksum of its bytes. It is the caller's to keep.
+// Part builds the given part for [Importer.Add]. It is an sstable followed by a checksum, and is owned by the caller.
 func (s *Snapshot) Part(number int) ([]byte, error) {
 	m, err := s.Manifest()
 	if err != nil {
@@ -183,8 +177,7 @@ func (s *Snapshot) Part(number int) ([]byte, error) {
 	return seal(table), nil
 }
 
-// sharedSpans are the ranges of keys that all replicas of a shard have in common, in
-// key order. A node's own are those of ownSpans.
+// sharedSpans returns a shard's replicated key ranges, in key order. See also ownSpans.
 func sharedSpans(id ShardID, b *Bounds) []span {
 	spans := []span{slotSpan(b.Low, b.High)}
 	for _, space := range []byte{spaceEvent, spaceGarbage, spacePosting, spaceState, spaceExpiry} {
@@ -195,7 +188,7 @@ func sharedSpans(id ShardID, b *Bounds) []span {
 	return spans
 }
 
-// ownSpans are the node's notes on a shard and its index queue.
+// ownSpans returns a shard's node-local key ranges: its local values and its index queue.
 func ownSpans(id ShardID) []span {
 	return []span{spaceSpan(spaceLocal, id), spaceSpan(spaceQueue, id)}
 }

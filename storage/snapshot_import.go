@@ -15,9 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Importer takes the parts of a snapshot, in any order, and makes them the state of a
-// shard all at once. What it was given is on disk when the call returns, so that a
-// transfer goes on after a crash where it was. It is safe for concurrent use.
+// Importer receives the parts of a snapshot in any order and installs them atomically. Each part is durable when Add
+// returns, so a transfer can resume after a crash. It is safe for concurrent use.
 type Importer struct {
 	store    *Store
 	manifest Manifest
@@ -27,11 +26,11 @@ type Importer struct {
 	have []bool
 }
 
-// Import begins an import, or goes on with one of the same manifest. Of one of another
-// manifest it keeps the parts that both have alike. Nothing of the shard changes until Commit.
+// Import starts or resumes an import of m. If an earlier import used a different manifest, the parts common to both are
+// kept. The shard is unchanged until Commit.
 //
-// ErrOutOfOrder when the shard has applied more than the snapshot, ErrShardRange when
-// it has other slots, but for what later splits and merges changed, or one of its slots is another open shard's.
+// Import returns [ErrOutOfOrder] if the shard is ahead of the snapshot. It returns [ErrShardRange] if the snapshot's
+// slots could not result from splitting or merging the shard, or overlap another open shard.
 func (s *Store) Import(m Manifest) (*Importer, error) {
 	if err := errors.Join(m.check(), s.admits(&m)); err != nil {
 		return nil, err
@@ -43,7 +42,7 @@ func (s *Store) Import(m Manifest) (*Importer, error) {
 	return i, nil
 }
 
-// admits holds a manifest against what the store has.
+// admits checks that m is compatible with the store's current shards.
 func (s *Store) admits(m *Manifest) error {
 	kept, found, err := s.keptOf(m.Shard)
 	if err != nil {
@@ -68,7 +67,7 @@ func (s *Store) admits(m *Manifest) error {
 	return s.unclaimed(m.Shard, m.Low, m.High)
 }
 
-// open finds the parts of an earlier try, and removes what is no part of this one.
+// open finds the reusable parts of an earlier attempt and removes the rest.
 func (i *Importer) open() error {
 	fs := i.store.fs
 	want := i.manifest.AppendBinary(nil)
@@ -95,13 +94,13 @@ func (i *Importer) open() error {
 	if err := i.adopt(alike); err != nil {
 		return err
 	}
-	// The folder's own entry, and its parent's, must outlive a crash as the parts do.
+	// The directory and its parent must be as durable as the parts.
 	err = errors.Join(syncDir(fs, i.store.dir), syncDir(fs, fs.PathDir(i.dir)))
 	return errors.Join(err, WriteFile(fs, i.manifestPath(), want))
 }
 
-// adopt gives parts of the former import their numbers in this one, and removes everything else. Without a manifest
-// the folder is nothing after a crash, so the former one goes first, and this one comes when all is in its place.
+// adopt renumbers the reusable parts of the previous import and removes the others. A directory without a manifest is
+// discarded after a crash, so the old manifest is removed first and the caller writes the new one last.
 func (i *Importer) adopt(alike map[int]int) error {
 	fs := i.store.fs
 	if len(alike) == 0 {
@@ -112,7 +111,7 @@ func (i *Importer) adopt(alike map[int]int) error {
 	}
 	for part, was := range alike {
 		err := fs.Rename(i.partPath(was), i.partPath(part)+".kept")
-		if err != nil && !errors.Is(err, os.ErrNotExist) { // it had not come yet
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // a missing part was never received
 			return err
 		}
 		i.have[part] = err == nil
@@ -144,7 +143,7 @@ func (i *Importer) partPath(n int) string {
 	return i.store.fs.PathJoin(i.dir, fmt.Sprintf("part-%06d.sst", n))
 }
 
-// Missing lists the parts that are still wanted.
+// Missing returns the numbers of the parts not yet received.
 func (i *Importer) Missing() (parts []int) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -156,9 +155,8 @@ func (i *Importer) Missing() (parts []int) {
 	return parts
 }
 
-// Add takes one part. ErrPart when it is not what the manifest names under that
-// number; it is then to be pulled again. A part that is there already is not written
-// again.
+// Add verifies and stores a part. It returns [ErrPart] if the part does not match the manifest, in which case the
+// caller should fetch it again. Adding a part twice has no effect.
 func (i *Importer) Add(number int, part []byte) error {
 	if number < 0 || number >= len(i.manifest.Parts) {
 		return fmt.Errorf("%w: %d of %d", ErrPart, number, len(i.manifest.Parts))
@@ -182,18 +180,16 @@ func (i *Importer) Add(number int, part []byte) error {
 	return nil
 }
 
-// Abort forgets the import and what it has on disk.
+// Abort abandons the import and removes its files.
 func (i *Importer) Abort() error { return i.store.fs.RemoveAll(i.dir) }
 
-// Commit makes the parts the state of the shard, in one step and durably, and returns
-// the shard. The index queue is empty afterwards, and the node's notes are exactly the
-// ones given: what they said of the old state is gone in the same step, and the
-// caller can leave word there that its search index is to be rebuilt.
+// Commit atomically and durably replaces the shard's state with the snapshot, and returns the shard. In the same step
+// it empties the index queue and replaces all local values with notes, which lets the caller record that the search
+// index needs rebuilding.
 //
-// It counts as applying: nothing else may be applied meanwhile. A shard that is open
-// goes on at the manifest's index. Views of it made before go on seeing the old state;
-// whoever made them closes them. After a crash the shard is found as it was or as it
-// became, and Import goes on with the parts that are there.
+// Commit must not run concurrently with Apply. An open shard continues from the manifest's index, and its existing
+// views keep the old state until they are closed. A crash leaves either the old state or the new, and Import can resume
+// with the stored parts.
 func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -225,7 +221,7 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 	i.store.reads.began(shard, i.manifest.Index)
 	i.store.reads.forget()
 	shard.publish(i.manifest.bookkeeping())
-	i.store.fs.RemoveAll(i.dir) // what this leaves the next Open removes
+	i.store.fs.RemoveAll(i.dir) // on failure, the next Open cleans up
 	return shard, nil
 }
 
@@ -233,8 +229,9 @@ func (m *Manifest) bookkeeping() bookkeeping {
 	return bookkeeping{Bounds: m.Bounds, index: m.Index, term: m.Term, time: m.Time, floor: m.Floor}
 }
 
-// tables are links to the parts, since ingestion removes what it was given before it
-// is durable, and the tables that replace what is the node's own, or remove what the shard has given up.
+// tables returns the files to ingest: the parts, plus sstables that replace the node-local keys and delete ranges that
+// the shard no longer owns. The parts are passed as hard links, because ingestion removes its inputs before it is
+// durable.
 func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 	fs := i.store.fs
 	for n := range i.have {
@@ -258,7 +255,7 @@ func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 				w.set(append(appendSpace(nil, spaceLocal, i.manifest.Shard), name...), notes[name])
 			}
 		}
-		table, err := w.close() // with the error of any set
+		table, err := w.close() // also reports errors from set
 		if err != nil {
 			return nil, err
 		}
@@ -271,8 +268,8 @@ func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 	return paths, nil
 }
 
-// ingest returns when the new state is in place and on disk. Without a log of the
-// database's own, an ingestion over what is in a memtable waits to be flushed like it.
+// ingest installs the tables durably. The flush is needed because the database has no WAL, and an ingestion that
+// overlaps a memtable is queued behind it.
 func (i *Importer) ingest(tables []string) error {
 	s := i.store
 	s.mu.Lock()
@@ -281,33 +278,32 @@ func (i *Importer) ingest(tables []string) error {
 	if open == nil {
 		return errors.Join(s.state.Ingest(context.Background(), tables), s.state.Flush())
 	}
-	// As apply does: a view that sees the new state must see its floor too.
+	// As in apply, a view that sees the new state must also see its floor.
 	floor := open.Floor()
 	open.releaseTaken()
 	open.floor.Store(max(floor, i.manifest.Floor))
 	if i.manifest.Generation != open.Bounds().Generation {
-		open.floor.Store(i.manifest.Index) // and none may look for the upper half, until the new bounds are published
+		open.floor.Store(i.manifest.Index) // block reads of the upper half until the new bounds are published
 	}
 	if err := s.state.Ingest(context.Background(), tables); err != nil {
 		open.floor.Store(floor)
 		return err
 	}
-	open.failed = s.state.Flush() // what was ingested and is not on disk is nothing to go on from
+	open.failed = s.state.Flush() // never apply on top of an ingestion that is not durable
 	return open.failed
 }
 
-// importDir is the folder of one shard's import.
+// importDir returns the staging directory for a shard's import.
 func (s *Store) importDir(id ShardID) string {
 	return s.fs.PathJoin(s.dir, "import", fmt.Sprintf("shard-%d", id))
 }
 
-// sweepImports removes what is left of imports that were made the state, or that no
-// manifest says anything of.
+// sweepImports removes import directories that are obsolete or have no valid manifest.
 func (s *Store) sweepImports() error {
 	root := s.fs.PathJoin(s.dir, "import")
 	names, err := s.fs.List(root)
 	if err != nil {
-		return nil // there never was one
+		return nil // no import was ever started
 	}
 	for _, name := range names {
 		dir := s.fs.PathJoin(root, name)
@@ -334,7 +330,7 @@ func (s *Store) importWaits(dir string) bool {
 	return err == nil && (!found || kept.index < m.Index)
 }
 
-// ReadFile returns what is in a file.
+// ReadFile returns the contents of the named file.
 func ReadFile(fs vfs.FS, path string) ([]byte, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -344,7 +340,7 @@ func ReadFile(fs vfs.FS, path string) ([]byte, error) {
 	return b, errors.Join(err, f.Close())
 }
 
-// WriteFile writes a file whole and durably: it is there as it was, or as it became.
+// WriteFile atomically and durably replaces the named file.
 func WriteFile(fs FS, path string, content []byte) error {
 	if err := writeFile(fs, path+".tmp", content); err != nil {
 		return err
@@ -355,7 +351,7 @@ func WriteFile(fs FS, path string, content []byte) error {
 	return syncDir(fs, fs.PathDir(path))
 }
 
-// MakeFolder makes a folder that only its owner may enter, with those above it that are missing, and makes that durable.
+// MakeFolder durably creates a directory and any missing parents, accessible only to the owner.
 func MakeFolder(fs FS, path string) error {
 	var changed []string
 	for at := path; at != fs.PathDir(at); at = fs.PathDir(at) {
@@ -370,7 +366,7 @@ func MakeFolder(fs FS, path string) error {
 	return SyncFolders(fs, changed...)
 }
 
-// SyncFolders makes durable which files are in some folders.
+// SyncFolders syncs the given directories, making their entries durable.
 func SyncFolders(fs FS, folders ...string) error {
 	for _, folder := range folders {
 		if err := syncDir(fs, folder); err != nil {

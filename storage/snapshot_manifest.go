@@ -11,21 +11,20 @@ import (
 // manifestFormat is the first byte of an encoded manifest.
 const manifestFormat = 1
 
-// Manifest says what a snapshot is of and what its parts are. It names people in the
-// bounds of its parts: it is never logged.
+// Manifest describes a snapshot and its parts. Part boundaries can identify patients, so a manifest must never be
+// logged.
 type Manifest struct {
 	Shard ShardID
 	Bounds
-	// Index and Term are those of the last entry applied; Time and Floor the shard's.
+	// Index and Term identify the last applied entry. Time and Floor are the shard's values at that entry.
 	Index, Term uint64
 	Time        int64
 	Floor       uint64
 	Parts       []PartInfo
 }
 
-// PartInfo is what a part must hold to be the one that the manifest means. The
-// checksum is over keys and values, not over the file: two builds may compress the
-// same contents differently, and the file's blocks have checksums of their own.
+// PartInfo describes the expected contents of a snapshot part. The checksum covers keys and values rather than the
+// file, because releases may compress the same contents differently. The file's blocks have their own checksums.
 type PartInfo struct {
 	Keys  uint64
 	Bytes uint64 // of keys and values
@@ -41,8 +40,8 @@ func (p *PartInfo) equal(q *PartInfo) bool {
 		bytes.Equal(p.low, q.low) && bytes.Equal(p.high, q.high)
 }
 
-// partsIn finds the parts that another manifest has alike, and returns their numbers there. Equal contents between equal
-// bounds are right in both: nothing in them is newer than either snapshot.
+// partsIn maps the numbers of m's parts to those of identical parts in other. A part with the same bounds and contents
+// is valid for both snapshots.
 func (m *Manifest) partsIn(other *Manifest) map[int]int {
 	at := make(map[string]int, len(other.Parts))
 	for n := range other.Parts {
@@ -57,7 +56,7 @@ func (m *Manifest) partsIn(other *Manifest) map[int]int {
 	return alike
 }
 
-// Bytes is the size of everything in the snapshot before compression.
+// Bytes returns the snapshot's uncompressed size.
 func (m *Manifest) Bytes() (n uint64) {
 	for i := range m.Parts {
 		n += m.Parts[i].Bytes
@@ -86,8 +85,8 @@ func (m *Manifest) AppendBinary(b []byte) []byte {
 	return m.appendSplits(b)
 }
 
-// DecodeManifest reads what AppendBinary wrote. ErrCorrupt for anything else, and for
-// a manifest whose parts do not cover the shard without gap and overlap.
+// DecodeManifest is the inverse of [Manifest.AppendBinary]. It returns [ErrCorrupt] if b is malformed or the parts do
+// not exactly cover the shard.
 func DecodeManifest(b []byte) (Manifest, error) {
 	r := valueReader{record.Cutter{Rest: b}}
 	if r.Byte() != manifestFormat {
@@ -110,8 +109,8 @@ func DecodeManifest(b []byte) (Manifest, error) {
 	return m, m.check()
 }
 
-// check holds that the parts make up the shared ranges of the shard, in order. A part
-// left out would leave what the receiver had there before.
+// check verifies that the parts exactly cover the shard's replicated ranges, in order. A gap would leave stale data on
+// the receiver.
 func (m *Manifest) check() error {
 	if m.Low > m.High || m.High > record.ControlSlot || m.Index == 0 || m.Floor > m.Index {
 		return fmt.Errorf("%w: manifest", ErrCorrupt)
@@ -131,7 +130,7 @@ func (m *Manifest) check() error {
 	return nil
 }
 
-// partSum adds up what a part holds.
+// partSum accumulates a part's key count, size and checksum.
 type partSum struct {
 	checksum
 	keys, bytes uint64

@@ -11,34 +11,32 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// lowestLevel is where a table goes that nothing lies under: it is compressed and
-// filtered as tables there are.
+// lowestLevel is the LSM level whose compression and filter settings are used for parts, which usually land there.
 const lowestLevel = 6
 
-// tableWriter makes a sorted table in memory that replaces everything in its span:
-// it begins with a deletion of the span, which does not touch the table's own keys.
-// So tables ingested together take the place of what was there in one step, and
-// iterators made before go on seeing that. An excise does neither: it takes one range
-// where a shard has eight, and takes it from open snapshots too.
+// tableWriter builds an in-memory sstable that replaces everything in its span. The table includes a range deletion,
+// which does not affect its own keys. Ingesting such tables together is atomic and leaves existing iterators on the old
+// state. IngestAndExcise is unsuitable: it accepts one range where a shard has eight, and it removes data from open
+// snapshots.
 type tableWriter struct {
 	memory tableMemory
 	w      *sstable.Writer
 	err    error
 }
 
-// tableMemory is an objstorage.Writable that keeps what is written.
+// tableMemory is an in-memory objstorage.Writable.
 type tableMemory struct{ bytes.Buffer }
 
-// Write keeps a piece of the table.
+// Write implements objstorage.Writable.
 func (m *tableMemory) Write(p []byte) error {
 	_, err := m.Buffer.Write(p)
 	return err
 }
 
-// Finish has nothing to make durable.
+// Finish implements objstorage.Writable.
 func (m *tableMemory) Finish() error { return nil }
 
-// Abort forgets what was written.
+// Abort implements objstorage.Writable.
 func (m *tableMemory) Abort() { m.Reset() }
 
 func newTableWriter(s *Store, replaces span) *tableWriter {
@@ -64,13 +62,12 @@ func (t *tableWriter) close() ([]byte, error) {
 	return t.memory.Bytes(), nil
 }
 
-// seal appends a checksum of a table's bytes, so that what was damaged on its way is
-// refused before anything tries to read it.
+// seal appends a checksum to a table, so that corruption in transit is detected before the table is parsed.
 func seal(table []byte) []byte {
 	return binary.BigEndian.AppendUint64(table, xxhash.Sum64(table))
 }
 
-// unseal returns the table of what seal made.
+// unseal verifies and strips the checksum added by [seal].
 func unseal(part []byte) ([]byte, error) {
 	at := len(part) - 8
 	if at < 0 || binary.BigEndian.Uint64(part[at:]) != xxhash.Sum64(part[:at]) {
@@ -79,9 +76,8 @@ func unseal(part []byte) ([]byte, error) {
 	return part[:at], nil
 }
 
-// checkTable holds a part that was received against the manifest: its blocks against
-// their checksums, its contents against theirs, what it deletes against its bounds,
-// and the log indexes in it against the one that the snapshot is of.
+// checkTable validates a received part against the manifest: its block checksums, its contents, the extent of its range
+// deletion, and its log indexes.
 func checkTable(s *Store, table []byte, m *Manifest, part *PartInfo) (err error) {
 	r, err := sstable.NewMemReader(table, s.tables.MakeReaderOptions())
 	if err != nil {
@@ -115,7 +111,7 @@ func checkTable(s *Store, table []byte, m *Manifest, part *PartInfo) (err error)
 	return nil
 }
 
-// checkDeletion: the one deletion of a part covers the part and no more.
+// checkDeletion verifies that the table has one range deletion, which covers exactly the part.
 func checkDeletion(r *sstable.Reader, part *PartInfo) error {
 	it, err := r.NewRawRangeDelIter(context.Background(), sstable.NoFragmentTransforms, sstable.NoReadEnv)
 	if err != nil || it == nil {
@@ -132,8 +128,8 @@ func checkDeletion(r *sstable.Reader, part *PartInfo) error {
 	return nil
 }
 
-// checkPair: nothing in a part lies outside of its bounds, which are the shard's, or is newer
-// than the applied index, and the bookkeeping says what the manifest says.
+// checkPair verifies that kv is within the part and no newer than the snapshot, and that the shard's metadata matches
+// the manifest.
 func (m *Manifest) checkPair(part *PartInfo, kv pair) error {
 	if bytes.Compare(kv.key, part.low) < 0 || bytes.Compare(kv.key, part.high) >= 0 {
 		return fmt.Errorf("%w: outside of the part", errKey)
@@ -158,7 +154,7 @@ func (m *Manifest) checkPair(part *PartInfo, kv pair) error {
 	return err
 }
 
-// keptOf is the bookkeeping of a shard, open or not.
+// keptOf reads a shard's stored metadata, whether or not the shard is open.
 func (s *Store) keptOf(id ShardID) (k bookkeeping, found bool, err error) {
 	return (&Shard{db: s.state, id: id}).bookkeeping(nil)
 }

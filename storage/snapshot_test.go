@@ -54,7 +54,7 @@ func pull(t failer, from *Snapshot, i *Importer, n int) {
 	}
 }
 
-// snapshotOf has many small parts.
+// snapshotOf returns a snapshot with many small parts.
 func snapshotOf(t failer, s *Shard) *Snapshot {
 	t.Helper()
 	snapshot, err := s.Snapshot()
@@ -65,7 +65,7 @@ func snapshotOf(t failer, s *Shard) *Snapshot {
 	return snapshot
 }
 
-// sameContents compares everything that replicas have in common, byte by byte.
+// sameContents compares replicated state byte for byte.
 func sameContents(t failer, got, want map[string]string) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
@@ -87,9 +87,8 @@ func sharedContents(t failer, r *replica) map[string]string {
 	return all
 }
 
-// TestSnapshotModel: what a snapshot carries is the state: wherever the receiver was
-// before, it then is what the sender was, at every index that can be read, and goes
-// on as the sender does.
+// After an import over any earlier state, the receiver equals the sender at every readable index, and stays equal as
+// more entries are applied.
 func TestSnapshotModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := world{T: t, model: newModel()}
@@ -125,7 +124,7 @@ func TestSnapshotModel(t *testing.T) {
 			t.Fatal(err)
 		}
 		sameContents(t, sharedContents(t, to), at)
-		w.model.queue = nil // the receiver's search index is made from state
+		w.model.queue = nil // the receiver rebuilds its search index from state
 		w.compare(to.shard)
 		to.check(t)
 		w.compare(to.shard)
@@ -141,7 +140,7 @@ func TestSnapshotModel(t *testing.T) {
 	})
 }
 
-// TestPartWithForeignKeysRefused: a manifest names what its parts hold, and both may be wrong.
+// A part with keys outside its bounds is rejected even if the manifest agrees with it.
 func TestPartWithForeignKeysRefused(t *testing.T) {
 	from, _, m := filled(t)
 	to := openReplica(t, NewCrashableMemFS())

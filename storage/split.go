@@ -12,30 +12,32 @@ import (
 	"vertebra/storage/record"
 )
 
-// A split gives the upper half of a shard's slots to a new shard. Records stay where they are, since their keys name no shard.
-// Postings and the notes for collection do name one, so the new shard gets copies of its own beforehand:
+// A split moves the upper half of a shard's slots to a new shard. Record keys contain no shard ID and need not move.
+// Postings, garbage markers and expiry markers do contain one, so they are copied in advance:
 //
-//  1. KindDivide: from here on these keys of the upper half are written and deleted under both numbers
-//  2. KindSort, repeated: those that were there before are copied
-//  3. KindSplit: one batch narrows the shard and writes the new one's bookkeeping, at the same log index
-//  4. KindSort, repeated: the shard removes those that it gave away. Views and collection leave them out until then
+//   1. KindDivide. From now on, such keys for the upper half are written and deleted under both IDs.
+//   2. KindSort, repeated. Existing keys are copied.
+//   3. KindSplit. One batch narrows the shard and writes the new shard's metadata, at the same log index.
+//   4. KindSort, repeated. The old shard deletes its keys for the upper half. Until then, views and garbage collection
+//     skip them.
 //
-// Until step 3 nothing reads the copies, and the shard answers as if there were none. Events stay with the shard that wrote them.
+// The copies are not read before step 3. Events stay with the shard that wrote them.
 
-// sortSteps bounds the work of one sort command, in keys looked at.
+// sortSteps limits the keys examined by one KindSort command.
 const sortSteps = 2048
 
-// bornNote is the node's note on a shard that a split made here: the servers that the split names.
+// bornNote names the local value that holds the initial servers of a shard created by a split on this node.
 const bornNote = "born"
 
-// dividedSpaces are those of which a new shard gets its part, in key order.
+// dividedSpaces returns the key spaces that a split partitions, in key order.
 func dividedSpaces() []byte { return []byte{spaceGarbage, spacePosting, spaceExpiry} }
 
-// FirstServers returns what the split that made the shard on this node says of its servers. It is nil for a shard that was
-// founded with the cluster, and for a state that came from another node.
+// FirstServers returns the encoded initial membership of a shard created by a split on this node. It returns nil for a
+// shard created with the cluster or installed from a snapshot.
 func (s *Shard) FirstServers() ([]byte, error) { return s.Local(bornNote) }
 
-// divide begins a split. A command that is repeated, or that comes while the last split is not over, is refused.
+// divide begins a split. It rejects a duplicate command, and any that arrives before the previous split or merge has
+// finished.
 func (a *applier) divide(split *record.Split, result *record.Result) {
 	b := &a.next.Bounds
 	if split.Generation != b.Generation || b.Next != 0 || b.Sorting() || b.Low == b.High || split.New == 0 || ShardID(split.New) == a.shard.id {
@@ -45,7 +47,8 @@ func (a *applier) divide(split *record.Split, result *record.Result) {
 	b.Next, b.divided, b.sorted = ShardID(split.New), a.next.index, string(appendSpace(nil, spaceGarbage, a.shard.id))
 }
 
-// sort goes on through the shard's keys: before a split it copies those of the upper half, after one it removes them.
+// sort performs one step of key migration: it copies the upper half's keys before a split, deletes them after it, or
+// folds keys in after a merge.
 func (a *applier) sort() error {
 	b := &a.next.Bounds
 	if !b.Sorting() {
@@ -56,7 +59,7 @@ func (a *applier) sort() error {
 	}
 	upTo := b.Since
 	if b.Next != 0 {
-		upTo = b.divided // later notes were written under both numbers
+		upTo = b.divided // later markers were written under both IDs
 	}
 	id := a.shard.id
 	spans := []span{indexSpan(spaceGarbage, id, 0, upTo), spaceSpan(spacePosting, id), indexSpan(spaceExpiry, id, 0, upTo)}
@@ -73,7 +76,7 @@ func (a *applier) sort() error {
 	})
 }
 
-// sortOn gives the next keys of some spans to a function, from where the last sort command ended.
+// sortOn calls each for up to sortSteps keys in spans, resuming where the previous command stopped.
 func (a *applier) sortOn(spans []span, each func(pair) error) error {
 	b, left := &a.next.Bounds, sortSteps
 	for _, s := range spans {
@@ -99,7 +102,7 @@ func (a *applier) sortOn(spans []span, each func(pair) error) error {
 	return nil
 }
 
-// subjectOf returns the subject that a posting or a note for collection is about.
+// subjectOf returns the subject of a posting, garbage marker or expiry marker.
 func subjectOf(kv pair) (record.Subject, error) {
 	switch kv.key[0] {
 	case spacePosting:
@@ -113,21 +116,21 @@ func subjectOf(kv pair) (record.Subject, error) {
 	return e.subject, err
 }
 
-// renumbered is a key of one shard's own spaces as another shard has it.
+// renumbered returns a copy of a per-shard key with a different shard ID.
 func renumbered(key []byte, shard ShardID) []byte {
 	key = bytes.Clone(key)
 	binary.BigEndian.PutUint16(key[1:], uint16(shard))
 	return key
 }
 
-// set writes a posting or a note about a subject, for the shard that is to get the subject too.
+// set writes a posting or marker, duplicating it for the new shard if a pending split will move the subject.
 func (a *applier) set(subject record.Subject, key, value []byte) error {
 	if a.next.gives(subject) {
 		if err := a.batch.Set(renumbered(key, a.next.Next), value, nil); err != nil {
 			return err
 		}
 	}
-	if key[0] == spacePosting && a.next.unfolded(subject) { // it would be folded in over this one
+	if key[0] == spacePosting && a.next.unfolded(subject) { // folding would overwrite the new value
 		if err := a.batch.Delete(renumbered(key, a.next.Took), nil); err != nil {
 			return err
 		}
@@ -135,7 +138,7 @@ func (a *applier) set(subject record.Subject, key, value []byte) error {
 	return a.batch.Set(key, value, nil)
 }
 
-// delete removes what set wrote. Nothing is deleted while the shard is folding.
+// delete is the inverse of set. It is never called while the shard is folding.
 func (a *applier) delete(subject record.Subject, key []byte) error {
 	if a.next.gives(subject) {
 		if err := a.batch.Delete(renumbered(key, a.next.Next), nil); err != nil {
@@ -145,8 +148,8 @@ func (a *applier) delete(subject record.Subject, key []byte) error {
 	return a.batch.Delete(key, nil)
 }
 
-// split gives the upper half away. It is refused unless all keys are copied, no event stands above the command's Floor, and the
-// conditions of its mutation hold; that mutation is the last that may have keys of both halves.
+// split creates the new shard from the upper half. It is rejected if keys remain to be copied, there is an event above
+// c.Floor, or its mutation conflicts. That mutation is the last that may span both halves.
 func (a *applier) split(c *record.Command, result *record.Result) error {
 	b := &a.next.Bounds
 	late, err := a.hasEventAbove(c.Floor)
@@ -175,7 +178,7 @@ func (a *applier) split(c *record.Command, result *record.Result) error {
 	)
 }
 
-// hasEventAbove reports whether the shard has an event above a log index; true with an error.
+// hasEventAbove reports whether the shard has an event above floor. It also returns true on error.
 func (a *applier) hasEventAbove(floor uint64) (bool, error) {
 	for _, err := range scan(a.reader, indexSpan(spaceEvent, a.shard.id, floor, a.next.index)) {
 		return true, err
@@ -183,8 +186,8 @@ func (a *applier) hasEventAbove(floor uint64) (bool, error) {
 	return false, nil
 }
 
-// commitSplit commits the batch of a split and opens the new shard. The store's lock is held meanwhile, so that a caller that
-// opens a shard finds both halves or neither.
+// commitSplit commits a split and opens the new shard. It holds the store's lock, so that other goroutines see both
+// halves or neither.
 func (a *applier) commitSplit() error {
 	store := a.shard.store
 	store.mu.Lock()
@@ -195,7 +198,7 @@ func (a *applier) commitSplit() error {
 	if err := a.batch.Commit(pebble.NoSync); err != nil {
 		return err
 	}
-	// The cache first: views from before the split must not offer it what the new shard may soon replace.
+	// Update the cache first, so that older views cannot cache versions that the new shard may replace.
 	store.reads.began(a.shard, a.next.index)
 	store.reads.wrote(a.shard, a.written, a.next.index)
 	a.written = nil
@@ -205,7 +208,7 @@ func (a *applier) commitSplit() error {
 	return nil
 }
 
-// givenUp are the keys that a replica has under its bounds and that are none of the same shard's under later ones.
+// givenUp returns the key ranges that the shard owns under b but not under later.
 func (b *Bounds) givenUp(later *Bounds) (spans []span) {
 	if later.High < b.High {
 		spans = append(spans, slotSpan(max(later.High+1, b.Low), b.High))
@@ -218,7 +221,7 @@ func (b *Bounds) givenUp(later *Bounds) (spans []span) {
 	return spans
 }
 
-// otherSpans are the keys that a shard has under another one's number, before a split or after a merge.
+// otherSpans returns the key ranges that the shard stores under another shard's ID, before a split or after a merge.
 func (b *Bounds) otherSpans() (spans []span) {
 	if b.Next != 0 {
 		for _, space := range dividedSpaces() {
@@ -232,14 +235,14 @@ func (b *Bounds) otherSpans() (spans []span) {
 	return spans
 }
 
-// openBorn opens the shards that splits have made, as the splits themselves did: no other may be opened over their slots.
-// It opens frozen ones too, which their neighbours look for.
+// openBorn reopens shards that resulted from a split or merge, so that no other shard can claim their slots. It also
+// opens frozen shards, which their neighbours need in order to absorb them.
 func (s *Store) openBorn() error {
 	for kv, err := range scan(s.state, within([]byte{spaceState})) {
 		if err != nil {
 			return err
 		}
-		// What cannot be read is reported to the caller that opens the shard, or checks the store.
+		// Malformed metadata is reported when the shard is opened or the store is checked.
 		if kept, err := cutBookkeeping(kv.value); err == nil && (kept.Generation > 0 || kept.Into != 0) {
 			s.add(shardOfState(kv.key), kept)
 		}
@@ -247,9 +250,9 @@ func (s *Store) openBorn() error {
 	return nil
 }
 
-// DiskBytes estimates what the shard's records take on disk.
+// DiskBytes estimates the disk space used by the shard's records.
 func (s *Shard) DiskBytes() uint64 {
 	records := slotSpan(s.Slots())
-	n, _ := s.db.EstimateDiskUsage(records.low, records.high) // an error is of a disk that others report
+	n, _ := s.db.EstimateDiskUsage(records.low, records.high) // disk errors are reported elsewhere
 	return n
 }

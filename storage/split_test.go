@@ -15,8 +15,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// splitRun gives the same commands to a store whose shard is split and to one whose shard never is. Both halves go on with the
-// log indexes of the whole, so all keys must be equal but for the shard's number.
+// splitRun applies the same commands to a store that splits its shard and to a reference store that does not. Both
+// halves use the reference's log indexes, so their keys must be equal apart from the shard ID.
 type splitRun struct {
 	t            *testing.T
 	random       *rand.Rand
@@ -35,7 +35,7 @@ func newSplitRun(t *testing.T, seed uint64) *splitRun {
 	return r
 }
 
-// apply gives a command to the whole, and to those of the halves that it concerns.
+// apply applies a command to the reference and to the halves that it affects.
 func (r *splitRun) apply(c record.Command) (result record.Result) {
 	r.t.Helper()
 	r.index++
@@ -63,7 +63,7 @@ func (r *splitRun) apply(c record.Command) (result record.Result) {
 	return result
 }
 
-// work makes some changes, with deletions, outcomes and collections among them.
+// work applies random changes, including deletions, outcomes and garbage collection.
 func (r *splitRun) work(changes int) {
 	for range changes {
 		if r.random.IntN(40) == 0 {
@@ -86,7 +86,7 @@ func (r *splitRun) work(changes int) {
 	}
 }
 
-// sort sorts to the end, with changes in between, and returns how many commands that took.
+// sort completes key migration, calling between after each command, and returns the number of commands.
 func (r *splitRun) sort(between func()) (commands int) {
 	for ; r.split.shard.Bounds().Sorting(); commands++ {
 		r.apply(record.Command{Kind: record.KindSort})
@@ -95,10 +95,10 @@ func (r *splitRun) sort(between func()) (commands int) {
 	return commands
 }
 
-// agree collects all there is, and compares the stores key by key.
+// agree collects all garbage and compares the stores key by key.
 func (r *splitRun) agree() {
 	r.t.Helper()
-	for i := range 20 { // both halves come to the same time, at which all outcomes but the last have expired
+	for i := range 20 { // advance both halves to the same time, which expires the outcomes
 		subject := record.Subject(fmt.Sprint("clock", i))
 		r.apply(record.Command{Kind: record.KindMutation, Mutation: record.Mutation{
 			Subject: subject, Time: 1000 * outcomeLife, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: record.Inboxes}}},
@@ -133,7 +133,7 @@ func (r *splitRun) check(s *Store) {
 	}
 }
 
-// postings lists what the shards of a store show of a field.
+// postings lists one field's postings across a store's shards.
 func (r *splitRun) postings(of *replica) (all []string) {
 	shards, err := of.store.Stored()
 	for _, s := range shards {
@@ -160,7 +160,7 @@ func splitCommand(kind record.Kind, generation uint32, id uint16) record.Command
 	return record.Command{Kind: kind, Floor: math.MaxUint64, Split: record.Split{Generation: generation, New: id, Servers: []byte("servers")}}
 }
 
-// Through two splits, with changes and collections at every step, the halves together are the shard that is never split.
+// Through two splits, interleaved with writes and garbage collection, the parts together equal the unsplit reference.
 func TestHalvesEqualTheWhole(t *testing.T) {
 	for seed := range testenv.Size[uint64](1, 3) {
 		r := newSplitRun(t, seed)
@@ -191,7 +191,7 @@ func TestHalvesEqualTheWhole(t *testing.T) {
 	}
 }
 
-// upper is a subject of the upper half.
+// upper returns a subject in the upper half of the slots.
 func upper() record.Subject {
 	for i := 0; ; i++ {
 		if s := record.Subject(fmt.Sprint("s", i)); s.Slot() >= record.Slots/2 {
@@ -242,7 +242,7 @@ func TestWhatASplitRefuses(t *testing.T) {
 	}
 }
 
-// A view from before a split goes on showing the upper half, and does not have the cache keep what the new shard has replaced.
+// A view from before a split still sees the upper half, and cannot cache versions that the new shard has replaced.
 func TestAViewOutlastsASplit(t *testing.T) {
 	r := newSplitRun(t, 1)
 	key := record.Key{Subject: upper(), Table: record.RelatedPersons}
@@ -271,7 +271,7 @@ func TestAViewOutlastsASplit(t *testing.T) {
 	}
 }
 
-// A replica at any step of a split takes a copy from any later step, and then has that shard's keys and no others.
+// A replica at any step of a split can import a snapshot from any later step, and then has exactly the sender's keys.
 func TestCopiesAcrossASplit(t *testing.T) {
 	r := newSplitRun(t, 2)
 	var steps []int
@@ -291,7 +291,7 @@ func TestCopiesAcrossASplit(t *testing.T) {
 		r.apply(splitCommand(record.KindSplit, generation, uint16(2+generation)))
 		r.sort(step)
 	}
-	for from := range 2 { // before the division and in it; behind a split the node has the new shard too
+	for from := range 2 { // before and during preparation; later the node has the new shard too
 		for to := from + 1; to < len(steps); to++ {
 			behind := openReplica(t, NewCrashableMemFS())
 			if _, err := behind.shard.ApplyBatch(r.log[:steps[from]]); err != nil {

@@ -17,46 +17,41 @@ import (
 	"vertebra/storage/record"
 )
 
-// layout is what the store's meta key holds. A build refuses any other.
+// layout is the version of the key layout, stored under the meta key. Open rejects any other version.
 const layout = "1"
 
-// DefaultCacheBytes are the caches of a store whose Options name no size.
+// DefaultCacheBytes is the default for Options.CacheBytes.
 const DefaultCacheBytes = 128 << 20
 
-// The memtables of the two databases. Pebble takes them out of the block cache: with
-// 128 MiB for both, two memtables of state left no room for a single block, and every
-// read read a file. So the usual number of them, one that fills and one that is
-// flushed, is added to what is asked for.
+// Memtable sizes. Pebble charges memtables to the block cache, and two state memtables would fill the default cache
+// entirely. Open therefore enlarges the cache by two memtables per database, one active and one flushing.
 //
-// Pebble makes memtables larger from one to the next and uses the last size again and again.
-// Until then each is new memory, page by page: with 32 MiB for logs a node paid for that in its
-// first million writes, 8 % of their cost.
+// Pebble grows each new memtable until it reaches full size, and only then recycles memory. The log's memtables are
+// small, to limit the page faults that this causes after startup.
 const (
 	stateMemTableBytes = 64 << 20
 	logMemTableBytes   = 8 << 20
 )
 
-// logL0Tables is how deep small tables of logs lie before they are merged, two for each table of a
-// flush. What is merged is written again with all that is left for slow followers, on every node at
-// the same moment; most entries of as many tables are deleted before that.
+// logL0Tables is the log database's L0 compaction threshold; each flush counts twice. A compaction rewrites all entries
+// retained for slow followers, on every node at once. With a high threshold, most entries are deleted before they are
+// compacted.
 const logL0Tables = 64
 
-// stateL0Deepest is how deep flushed tables of the state lie before writes are held back.
+// stateL0Deepest is the number of L0 sublevels at which writes to the state database stall.
 const stateL0Deepest = 24
 
-// stateBlockBytes is how much of the state is compressed, read and cached in one piece: half a
-// dozen people. In pebble's 4 KiB there are one or two, who share hardly anything that could be
-// left out, and compactions are busy with handing blocks on.
+// stateBlockBytes is the sstable block size, about six patients. Pebble's default of 4 KiB holds only one or two, which
+// compresses poorly and adds per-block overhead to compactions.
 const stateBlockBytes = 16 << 10
 
-// denseDeletions is how many deletions in a block have its table compacted early: as many for each
-// byte as pebble has with its own blocks.
+// denseDeletions is the number of tombstones per block that triggers an early compaction. It is pebble's default,
+// scaled to stateBlockBytes.
 const denseDeletions = 100 * stateBlockBytes / (4 << 10)
 
-// Options say how to open a store. The zero value is a store on the disk of the
-// machine with the default cache and no logging.
+// Options configures a [Store]. The zero value uses the local disk and the default cache size, and does not log.
 type Options struct {
-	// FS is where the store lives; nil is the machine's file system.
+	// FS is the file system to use. If nil, the operating system's is used.
 	FS FS
 	// CacheBytes is the memory for reads: an eighth for records, and the rest for blocks of both databases. 0 means
 	// DefaultCacheBytes. Two memtables of each database are added to it, and blocks may use what they leave free.
@@ -65,53 +60,53 @@ type Options struct {
 	MemTableBytes int64
 	// If set, Pacing receives the time that the state's flushes and compactions take.
 	Pacing *Pacing
-	// Logger gets what the databases have to say; nil is silence.
+	// Logger, if set, receives pebble's log messages.
 	Logger *slog.Logger
-	// Events are told about what an operator should know of.
+	// Events holds callbacks for conditions that need an operator's attention.
 	Events Events
-	// ReadOnly opens what is there and changes nothing.
+	// ReadOnly opens an existing store without modifying it.
 	ReadOnly bool
-	// DiskUsage says how full the disk of a folder is; nil asks FS.
+	// DiskUsage, if set, replaces FS as the source of disk usage.
 	DiskUsage func(dir string) (DiskUsage, error)
-	// AwaitRoom is called when a write found the disk full, and returns when there may be
-	// room. The write is then tried again, once; others wait meanwhile. Nil: a full disk is
-	// an error, and fatal to a log. It is called from any goroutine and must not write to the
-	// store; it may call DiskUsage. What a sync says is never tried again: a
-	// second one would be answered well without what the first has lost.
+	// AwaitRoom, if set, is called when a write fails because the disk is full, and should return when space may be
+	// available. The write is then retried once, and other writes block until then. If it is nil, a full disk is an
+	// error, which is fatal for a log.
+	//
+	// It may be called from any goroutine and must not write to the store, but may call DiskUsage. A failed sync is
+	// never retried, because a second sync could succeed even though data was lost.
 	AwaitRoom func()
-	// UnsafeSkipLogSync acknowledges appends to a log before they are on disk. Only a
-	// crash test sets it, to show that it would find a log that does so.
+	// UnsafeSkipLogSync acknowledges log writes before they are durable. It exists only to show that the crash tests
+	// detect this bug.
 	UnsafeSkipLogSync bool
 }
 
 func (o Options) memTableBytes() int64 { return cmp.Or(o.MemTableBytes, stateMemTableBytes) }
 
-// Events is a struct of optional functions. They are called by the database's
-// own goroutines: they must return soon and must not call the store.
+// Events holds optional callbacks. They run on pebble's goroutines, so they must return quickly and must not call the
+// store.
 type Events struct {
-	// BackgroundError: a flush or compaction failed; it will be tried again. ErrNoSpace
-	// when the disk is full.
+	// BackgroundError is called when a flush or compaction fails. The operation will be retried. The error wraps
+	// ErrNoSpace if the disk is full.
 	BackgroundError func(error)
-	// Damaged: a file is not what was written. What was to be read of it was not; the store
-	// is to be closed soon.
+	// Damaged is called when a read fails because a file is corrupt. The store should be closed soon afterwards.
 	Damaged func(*DamageError)
-	// Fatal: the database cannot go on, because a write to its log failed or what is on
-	// disk contradicts itself. ErrNoSpace when that was for a full disk. The process panics when Fatal returns: nothing that was
-	// written after can be acknowledged.
+	// Fatal is called when a database cannot continue, because a WAL write failed or its files are inconsistent. The
+	// error wraps ErrNoSpace if the disk is full. The process panics when Fatal returns, so that no later write is
+	// acknowledged.
 	Fatal func(error)
 }
 
-// Store is what one node has on disk: the state of its shards in one database,
-// the logs of their groups in another. It is safe for concurrent use.
+// Store holds a node's data in two pebble databases, one for the state of its shards and one for their raft logs. It is
+// safe for concurrent use.
 type Store struct {
 	fs          FS
 	dir         string
 	diskUsage   func(dir string) (DiskUsage, error)
-	tables      *pebble.Options // how tables of the state are written outside of it
-	logTables   *pebble.Options // how those of the logs are read
+	tables      *pebble.Options // for reading and writing state sstables directly
+	logTables   *pebble.Options // for reading log sstables directly
 	state, logs *pebble.DB
 	logSync     *pebble.WriteOptions
-	lock        *pebble.Lock // nil for one that is only read and was never made
+	lock        *pebble.Lock // nil if read-only and the store does not exist
 	lockFiles   []lockFile
 	readOnly    bool
 	views       sync.Pool
@@ -120,8 +115,8 @@ type Store struct {
 	gaps        gaps
 	stalls      *stalls
 
-	// merging is held to absorb a shard, and shared by all that may write a frozen one: its apply, an import, a drop.
-	// It is taken before mu.
+	// merging is write-locked while a shard is absorbed, and read-locked by operations that may write a frozen shard:
+	// apply, import and drop. It is acquired before mu.
 	merging sync.RWMutex
 
 	mu      sync.Mutex
@@ -129,8 +124,7 @@ type Store struct {
 	byGroup map[uint32]*Log
 }
 
-// Open opens the store in dir, making it when there is none. One process at a
-// time can have a store open: to others it is ErrInUse.
+// Open opens the store in dir, creating it if necessary. It returns [ErrInUse] if another process has the store open.
 func Open(dir string, o Options) (_ *Store, err error) {
 	if o.FS == nil {
 		o.FS = MachineFS()
@@ -159,7 +153,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	cache := pebble.NewCache(o.CacheBytes - o.CacheBytes/8 + 2*(o.memTableBytes()+logMemTableBytes))
-	defer cache.Unref() // the databases hold it from here on
+	defer cache.Unref() // the databases take their own references
 	ofState, ofLogs, stalls := stateOptions(o, cache), logOptions(o, cache), &stalls{logger: o.Logger}
 	stalls.watch(StateFolder, ofState.EventListener)
 	stalls.watch(LogFolder, ofLogs.EventListener)
@@ -196,8 +190,8 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	return s, nil
 }
 
-// stateOptions: no write-ahead log, since the raft log is that. Two databases cost
-// 40 % fewer bytes written than one: state is not forced to disk by syncs of logs.
+// stateOptions returns the options for the state database. It has no WAL, because the raft log serves that purpose.
+// Keeping it separate means that log syncs do not force state to disk, which saves about 40% of the bytes written.
 func stateOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	p := commonOptions(o, cache)
 	p.Comparer = newComparer()
@@ -214,16 +208,15 @@ func stateOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	return p
 }
 
-// valuesInPlace has the values of older versions stay beside their keys. Pebble would put
-// them into blocks of their own, each of 4 KB held in a buffer of 32 KB until its table is
-// finished: a flush of 64 MiB of history took half a gigabyte, and writes that overwrite
-// the same people fell to a third while it was compacted.
+// valuesInPlace disables pebble's value blocks, so that older versions are stored with their keys. Each 4 KB value
+// block occupies a 32 KB buffer until its table is finished, so flushing 64 MiB of history would need half a gigabyte
+// and sharply reduce write throughput.
 func valuesInPlace([]byte) (pebble.SpanPolicy, []byte, error) {
 	return pebble.SpanPolicy{DisableValueSeparationBySuffix: true}, nil, nil
 }
 
-// logOptions: entries are written once, read soon or never, and deleted by range:
-// compressing them well, or filters over them, is work for nobody.
+// logOptions returns the options for the log database. Entries are written once, read soon or never, and deleted by
+// range, so strong compression and Bloom filters would be wasted.
 func logOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	p := commonOptions(o, cache)
 	p.MemTableSize = logMemTableBytes
@@ -250,7 +243,7 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	return p
 }
 
-// recover checks the layout and finishes what a crash left half done.
+// recover checks the layout version and completes operations that a crash interrupted.
 func (s *Store) recover() error {
 	key := []byte{spaceMeta}
 	have, closer, err := s.state.Get(key)
@@ -262,7 +255,7 @@ func (s *Store) recover() error {
 		err = closer.Close()
 	case !errors.Is(err, pebble.ErrNotFound):
 	case s.readOnly:
-		err = nil // nothing was ever flushed: the log alone says what there is
+		err = nil // never flushed, so all data is in the log
 	default:
 		err = s.state.Set(key, []byte(layout), pebble.NoSync)
 	}
@@ -292,11 +285,11 @@ func (s *Store) recover() error {
 	return s.sweepImports()
 }
 
-// Close waits for open views, makes everything durable and closes the store. Nothing else of
-// it may be in use. A view that is asked for later is refused with ErrClosed.
+// Close waits for open views, flushes, and closes the store. No other operation may be in progress. Later attempts to
+// open a view fail with [ErrClosed].
 func (s *Store) Close() error {
 	s.readers.close()
-	flushed := s.InPlace() // or the flush would be tried for ever
+	flushed := s.InPlace() // a flush into a missing directory would retry forever
 	if flushed == nil && !s.readOnly {
 		flushed = s.Flush()
 	}
@@ -307,7 +300,7 @@ func (s *Store) Close() error {
 	return errors.Join(err, unlock(s.lock))
 }
 
-// Flush returns when everything that was applied before the call is durable.
+// Flush makes all entries applied before the call durable.
 func (s *Store) Flush() error {
 	if err := s.state.Flush(); err != nil {
 		return fmt.Errorf("storage: flush: %w", err)
@@ -315,7 +308,7 @@ func (s *Store) Flush() error {
 	return nil
 }
 
-// RollLogs has both databases begin other files for what they write next.
+// RollLogs flushes both databases, so that later writes go to new files.
 func (s *Store) RollLogs() error {
 	if err := errors.Join(s.state.Flush(), s.logs.Flush()); err != nil {
 		return fmt.Errorf("storage: flush: %w", err)
@@ -323,9 +316,8 @@ func (s *Store) RollLogs() error {
 	return nil
 }
 
-// Shard returns the shard with the slots low to high, both included, making it
-// when it is new. ErrShardRange when it was made with other slots, or when one of
-// them is another open shard's. The same shard is returned every time.
+// Shard opens or creates the shard with the slots from low to high inclusive. Repeated calls return the same value. It
+// returns [ErrShardRange] if the shard exists with different slots or overlaps another open shard.
 func (s *Store) Shard(id ShardID, low, high record.Slot) (*Shard, error) {
 	shard, err := s.Replica(id, Bounds{Low: low, High: high})
 	if err == nil && (shard.Bounds().Low != low || shard.Bounds().High != high) {
@@ -334,8 +326,8 @@ func (s *Store) Shard(id ShardID, low, high record.Slot) (*Shard, error) {
 	return shard, err
 }
 
-// Replica is Shard for one that splits and merges may have changed: the state on disk may be before or behind those that the caller
-// knows of, and keeps its own bounds. A shard that is new has the slots and the generation that are given.
+// Replica is like Shard but allows for splits and merges. The stored bounds may be older or newer than known, and take
+// precedence. A new shard gets its slots and generation from known.
 func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -364,25 +356,25 @@ func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 	return s.add(id, kept), nil
 }
 
-// Has reports whether a shard is open. One that a split makes is, and stays so until it is dropped.
+// Has reports whether a shard is open. A shard created by a split is open until it is dropped.
 func (s *Store) Has(id ShardID) bool { return s.Opened(id) != nil }
 
-// Opened returns a shard that is open; nil for any other.
+// Opened returns the shard if it is open, and nil otherwise.
 func (s *Store) Opened(id ShardID) *Shard {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.shards[id]
 }
 
-// OpenedIDs lists the shards that are open, in no order.
+// OpenedIDs returns the IDs of the open shards in unspecified order.
 func (s *Store) OpenedIDs() []ShardID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.shards))
 }
 
-// Unclaimed returns ErrShardRange when an open shard other than the given one has any of the slots. A shard gets wider only by slots of
-// another open one, so nil holds until a shard is opened or imported.
+// Unclaimed returns [ErrShardRange] if an open shard other than id owns any of the slots. A shard grows only by
+// absorbing another open shard, so a nil result remains valid until a shard is opened or imported.
 func (s *Store) Unclaimed(id ShardID, low, high record.Slot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -398,7 +390,7 @@ func (s *Store) unclaimed(id ShardID, low, high record.Slot) error {
 	return nil
 }
 
-// add opens a shard. The caller has s.mu.
+// add registers an open shard. The caller must hold s.mu.
 func (s *Store) add(id ShardID, kept bookkeeping) *Shard {
 	shard := &Shard{store: s, db: s.state, id: id}
 	s.reads.began(shard, kept.index)

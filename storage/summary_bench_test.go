@@ -11,9 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// benchSummary is a document of about size bytes as summaries are made: many small
-// resources, each with ids and references of its own, out of few words. Such a one of
-// 33 KB compresses to a sixth by itself, as the public examples do.
+// benchSummary returns a realistic summary of about size bytes: many small resources with unique IDs and a small
+// vocabulary. At 33 KB it compresses to a sixth, as the public examples do.
 func benchSummary(r *rand.Rand, size int) []byte {
 	id := func() string {
 		return fmt.Sprintf("%08X-%04X-%04X-%04X-%012X", r.Uint32(), r.Uint32()>>16, r.Uint32()>>16, r.Uint32()>>16, r.Uint64()>>16)
@@ -44,11 +43,9 @@ func separating(size int) func(*pebble.Options) {
 	}
 }
 
-// BenchmarkSummaries: what a summary of 33 KB beside nine people of 2.5 KB costs, in
-// tables as they are and with large values in files of their own. One in five summaries
-// is replaced afterwards and one in five people changed, and what they replaced deleted, as
-// collection does. People are what compactions are for: summaries in the same tables are
-// copied along with them.
+// BenchmarkSummaries compares storage with and without value separation, using one 33 KB summary per nine 2.5 KB
+// patients. A fifth of each are then replaced and the old versions deleted. Patient updates drive the compactions,
+// which also rewrite any summaries in the same sstables.
 func BenchmarkSummaries(b *testing.B) {
 	const summaries, size = 2000, 33 << 10
 	for _, bench := range []struct {
@@ -101,7 +98,7 @@ func openSummaries(b *testing.B, set func(*pebble.Options)) *pebble.DB {
 	defer cache.Unref()
 	o := Options{FS: NewMemFS()}
 	p := stateOptions(o, cache)
-	p.MemTableSize = 4 << 20 // small, so that as many compactions come as of a hundred times the people
+	p.MemTableSize = 4 << 20 // small, to cause the compactions of 100 times the data
 	set(p)
 	db, err := pebble.Open("state", p)
 	if err != nil {
@@ -162,7 +159,7 @@ func awaitCompactions(b *testing.B, db *pebble.DB) {
 	}
 }
 
-// written is what flushes and compactions wrote, tables and separated values.
+// written returns the bytes written by flushes and compactions, including blob files.
 func written(m *pebble.Metrics) (bytes uint64) {
 	for _, l := range m.Levels {
 		bytes += l.TableBytesFlushed + l.TableBytesCompacted + l.BlobBytesFlushed + l.BlobBytesCompacted

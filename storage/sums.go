@@ -11,19 +11,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A database holds each block of its tables against a checksum. Of its other files, the
-// list of tables and the log, it reads as far as checksums are right and takes the rest
-// for a write that a loss of power cut off. So a changed byte there would be taken for
-// something that never was: an entry that was acknowledged, a vote that was cast. A store
-// that is closed in order therefore leaves the checksums of those files, and holds them
-// against that when it is opened again. What changed after an end without order is told
-// by what follows it (verifyManifest, and the database's own look at its log), where
-// anything follows.
+// sumsFile holds checksums of the files other than sstables, written on a clean shutdown and verified by Open.
+//
+// Pebble reads its manifest and WAL up to the first bad checksum and treats the rest as a torn write, so a corrupt byte
+// could silently discard an acknowledged entry or a vote. After a crash there is no sumsFile, and detection relies on
+// verifyManifest and on pebble's own check for valid WAL records after a bad one.
 const sumsFile = "sums"
 
 const maxSumsBytes = 1 << 20
 
-// writeSums notes the checksums of a closed store's files.
+// writeSums writes the checksums of a closed store's files.
 func writeSums(fs FS, dir string) error {
 	var text strings.Builder
 	for _, folder := range []string{StateFolder, LogFolder} {
@@ -42,8 +39,7 @@ func writeSums(fs FS, dir string) error {
 	return nil
 }
 
-// eachSummed visits the files of a database that have no checksums of their own, or
-// whose own leave the question open.
+// eachSummed visits the files of a database that sumsFile covers.
 func eachSummed(fs FS, folder string, visit func(path string) error) error {
 	names, err := fs.List(folder)
 	if err != nil {
@@ -70,9 +66,8 @@ func sumOf(fs FS, path string) (sum uint64, size int64, err error) {
 	return h.Sum64(), size, errors.Join(err, f.Close())
 }
 
-// verifySums holds the files of a store against what an orderly end left. known is false
-// when there was none. Where state and log are damaged it tells of the log: who puts only state
-// aside opens the log without its sums.
+// verifySums verifies the checksums written by a clean shutdown; known is false if there are none. If both databases
+// are corrupt it reports the log, because a caller that discarded only the state would go on to trust the log.
 func verifySums(fs FS, dir string) (known bool, err error) {
 	content, err := ReadFile(fs, fs.PathJoin(dir, sumsFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -83,7 +78,7 @@ func verifySums(fs FS, dir string) (known bool, err error) {
 	}
 	const lineBytes = 17
 	if len(content) < lineBytes || len(content) > maxSumsBytes {
-		return false, nil // it says nothing, and what follows it tells
+		return false, nil // unusable; fall back to the checks after a crash
 	}
 	text, last := content[:len(content)-lineBytes], content[len(content)-lineBytes:]
 	if !bytes.Equal(last, fmt.Appendf(nil, "%016x\n", xxhash.Sum64(text))) {
@@ -100,9 +95,9 @@ func verifySums(fs FS, dir string) (known bool, err error) {
 	return true, err
 }
 
-// verifyAlone looks for files that were not there when the store was closed, and that a database would go by:
-// it takes the newest list of tables that it finds. A backup that was copied over a folder came back as what
-// the folder had had, and nobody was told.
+// verifyAlone rejects marker and WAL files that did not exist when the store was closed. Pebble uses the newest
+// manifest that it finds, so a backup copied over an existing directory would otherwise silently open with that
+// directory's previous data.
 func verifyAlone(fs FS, dir string, text []byte) error {
 	for _, folder := range []string{StateFolder, LogFolder} {
 		err := eachSummed(fs, fs.PathJoin(dir, folder), func(path string) error {
@@ -139,8 +134,8 @@ func verifySum(fs FS, dir, line string) error {
 	return nil
 }
 
-// verifyClosed holds a store that is about to be opened against what its end left: the
-// whole of an orderly one, and what can be told of any other.
+// verifyClosed checks a store before it is opened: against its checksums after a clean shutdown, and otherwise by
+// inspecting the manifests.
 func verifyClosed(fs FS, dir string, readOnly bool) error {
 	known, err := verifySums(fs, dir)
 	if err != nil {

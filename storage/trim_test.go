@@ -7,8 +7,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestTrimAgainAndAgain: a quiet node has a day's trims in one memtable, and whoever reads first after
-// one has the database sort them all.
+// A quiet node accumulates a day of trims in one memtable. They must not be range deletions, which the next read would
+// have to sort.
 func TestTrimAgainAndAgain(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
@@ -33,7 +33,7 @@ func TestTrimAgainAndAgain(t *testing.T) {
 		}
 	}
 	runtime.ReadMemStats(&after)
-	if took := after.TotalAlloc - before.TotalAlloc; took > 1<<20 { // it was 2.8 MB, and what the database does meanwhile counts, too
+	if took := after.TotalAlloc - before.TotalAlloc; took > 1<<20 { // range deletions take 2.8 MB; allow for background allocations
 		t.Fatalf("the first read after it took %d KB", took>>10)
 	}
 }

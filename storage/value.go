@@ -7,18 +7,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// Flags of a version of a record. Nobody reads flagKeepHistory: it is written because replicas
-// are compared byte by byte, and earlier builds write it.
+// Flags of a record version. flagKeepHistory is never read, but must still be written because older releases write it
+// and replicas are compared byte for byte.
 const (
-	flagDeleted      = 1 << iota // the record is absent from here on
-	flagKeepHistory              // the version that this one replaced stays
-	flagDocument                 // a search record stands beside this version
-	flagNoDocument               // a version before had a search record, this one has none
-	flagPostingsOnly             // the search record is not for the search index: it has postings alone
-	flagSameDocument             // the search record is that of the version before, and stands there
+	flagDeleted      = 1 << iota // the version is a deletion
+	flagKeepHistory              // the replaced version is retained
+	flagDocument                 // the version has a search document
+	flagNoDocument               // an earlier version had a document, but this one does not
+	flagPostingsOnly             // the document has only postings and is not in the search index
+	flagSameDocument             // the document is inherited from the previous version
 )
 
-// versionHeader is what stands in front of a record's attributes and body.
+// versionHeader precedes a record's attributes and body in a stored value.
 type versionHeader struct {
 	flags   byte
 	version uint64 // 0 when deleted
@@ -42,12 +42,11 @@ func cutVersionValue(b []byte) (h versionHeader, attributes, body []byte, err er
 	return h, attributes, r.Rest, r.err()
 }
 
-// documentValue is what is kept of a search record: with the version that it
-// describes, and the postings of that version, so that collection can tell which
-// postings no kept version carries. The postings' own keys carry no version: most
-// of a record's postings outlive its versions, and are then not written again.
+// documentValue is a stored search document. It lists the version's postings, so that garbage collection can find those
+// that no retained version uses. Posting keys are unversioned, because most postings outlive a version and so need not
+// be rewritten.
 type documentValue struct {
-	version  uint64 // 0: from here on there is no search record
+	version  uint64 // 0 for a tombstone
 	document []byte
 	postings []record.Posting
 }
@@ -62,7 +61,7 @@ func appendDocumentValue(b []byte, d documentValue) []byte {
 	return b
 }
 
-// cutDocumentValue reads all of b; cutDocument reads no postings.
+// cutDocumentValue decodes a document and its postings. cutDocument skips the postings.
 func cutDocumentValue(b []byte) (documentValue, error) {
 	d, r := cutDocument(b)
 	for !r.Bad && len(r.Rest) > 0 {
@@ -75,9 +74,8 @@ func cutDocumentValue(b []byte) (documentValue, error) {
 	return d, r.err()
 }
 
-// appendCover appends what a posting that covers has as its value, while the search record is
-// that of the newest version: since when that is, and the search record. Other postings, and
-// those that covered a version before, have none. Nor is there one for no search record.
+// appendCover appends the value of a covering posting: the index since which the document has been current, and the
+// document. The value is empty if there is no document, as it is for plain postings and those of replaced versions.
 func (d documentValue) appendCover(b []byte, since uint64) []byte {
 	if len(d.document) == 0 {
 		return b
@@ -85,7 +83,7 @@ func (d documentValue) appendCover(b []byte, since uint64) []byte {
 	return append(binary.AppendUvarint(b, since), d.document...)
 }
 
-// cutCover returns the search record that a posting covers if the index sees it; nil otherwise.
+// cutCover returns the document in a covering posting if it is visible at the given index, and nil otherwise.
 func cutCover(b []byte, at uint64) []byte {
 	since, size := binary.Uvarint(b)
 	if size <= 0 || since > at {
@@ -100,8 +98,7 @@ func cutDocument(b []byte) (documentValue, valueReader) {
 	return d, r
 }
 
-// garbage names a version that an entry replaced, and whether what replaced it
-// was a deletion.
+// garbage is a garbage marker. It identifies a replaced version and records whether a deletion replaced it.
 type garbage struct {
 	key      record.Key
 	replaced uint64 // log index of the version replaced
@@ -124,7 +121,7 @@ func cutGarbage(b []byte) (garbage, error) {
 	return g, r.err()
 }
 
-// expiry names an outcome by what its key is made of.
+// expiry is an expiry marker. It identifies an outcome and the time at which it was written.
 type expiry struct {
 	time    int64
 	subject record.Subject
@@ -160,7 +157,7 @@ func cutEventValue(b []byte) (time int64, e record.Event, err error) {
 	return time, e, r.err()
 }
 
-// bookkeeping is what a shard keeps of itself, in one value.
+// bookkeeping is a shard's metadata, stored as one value.
 type bookkeeping struct {
 	Bounds
 	index uint64 // applied index
@@ -194,7 +191,7 @@ func appendKeyValue(b []byte, k record.Key) []byte {
 	return record.AppendBytes(b, k.Rest)
 }
 
-// valueReader cuts the parts of a value.
+// valueReader decodes the fields of a stored value.
 type valueReader struct{ record.Cutter }
 
 func (r *valueReader) err() error {
@@ -208,7 +205,7 @@ func (r *valueReader) key() record.Key {
 	return record.Key{Table: record.Table(r.Byte()), Subject: record.Subject(r.Bytes()), Rest: string(r.Bytes())}
 }
 
-// cloned copies b; nothing is nil, so that what was written empty reads back equal.
+// cloned returns a copy of b, or nil if b is empty, so that empty values round-trip.
 func cloned(b []byte) []byte {
 	if len(b) == 0 {
 		return nil

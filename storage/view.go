@@ -11,29 +11,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// View is a shard as it was after the entry with one log index. It holds back what
-// the database could otherwise free, so it is for the time of a request. One goroutine
-// uses it; sequences that it returns are used before Close and may be nested.
+// View is a read-only view of a shard at one log index. It pins database resources, so it should last no longer than a
+// request. It is not safe for concurrent use. Its iterators may be nested, and must not be used after Close.
 type View struct {
 	shard  *Shard
-	bounds *Bounds // the shard's before the iterator was made
+	bounds *Bounds // read before the iterator was created
 	at     uint64
-	epoch  uint64           // of the cache when the iterator was made
-	it     *pebble.Iterator // nil until it is needed, see PointView
-	spare  *pebble.Iterator // over postings; nil until the first walk, and while one has it
+	epoch  uint64           // read cache epoch when the view was opened
+	it     *pebble.Iterator // created lazily; see PointView
+	spare  *pebble.Iterator // reusable postings iterator; nil while in use
 	key    []byte           // scratch
-	// outgrown: a merge came between bounds and the iterator. The records are there, but postings may have moved.
+	// outgrown is set if a merge occurred between reading bounds and creating the iterator. Records are still readable,
+	// but postings may have moved.
 	outgrown bool
 }
 
-// View returns the shard as it was at a log index. ErrNotApplied when this replica
-// has not applied that entry yet, ErrCollected when it is below the floor, ErrDropped when
-// the shard has left the node, ErrClosed when the store is closed. The view must be closed.
+// View opens a view of the shard at a log index. The caller must close it. View returns [ErrNotApplied] if the index
+// has not been applied, [ErrCollected] if it is below the floor, [ErrDropped] if the shard has been removed, and
+// [ErrClosed] if the store is closed.
 //
-// It stands on one pebble iterator, of which all others of the view are clones. So
-// it sees one state of the database even when versions are collected or the shard is
-// wiped meanwhile, without a pebble snapshot, which would hold back compactions of
-// the whole store.
+// A view reads through one pebble iterator and its clones, so it is unaffected by concurrent garbage collection or a
+// wipe. A pebble snapshot would give the same isolation but would hold back compaction throughout the store.
 func (s *Shard) View(at uint64) (*View, error) {
 	v, err := s.PointView(at)
 	if err != nil {
@@ -50,10 +48,8 @@ func (s *Shard) View(at uint64) (*View, error) {
 	return v, nil
 }
 
-// PointView is View for who most likely reads a record that the cache has: the iterator, half of
-// what a view costs, is only made for the first read that needs it. What View would find out, that
-// the shard has left the node or its log index was collected, that read may return, if it happened
-// since.
+// PointView is like View but is optimised for reads that hit the record cache. It defers creating the iterator, which
+// is half the cost of a view, until a read needs it. That read may therefore return [ErrDropped] or [ErrCollected].
 func (s *Shard) PointView(at uint64) (*View, error) {
 	if applied := s.applied.Load(); at > applied {
 		return nil, fmt.Errorf("%w: %d, applied %d", ErrNotApplied, at, applied)
@@ -71,7 +67,7 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 	if v.bounds.Next == 0 {
 		return v, nil
 	}
-	// A split is near, and must not end the view between two reads.
+	// A split is pending. Open the iterator now, so that the split cannot invalidate the view between reads.
 	err := v.open()
 	if err == nil {
 		return v, nil
@@ -82,7 +78,7 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 	return nil, err
 }
 
-// shows returns why the shard has nothing to show at a log index.
+// shows returns an error if the shard cannot be read at the given index.
 func (s *Shard) shows(at uint64) error {
 	if s.dropped.Load() || s.released.Load() {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
@@ -93,10 +89,11 @@ func (s *Shard) shows(at uint64) error {
 	return nil
 }
 
-// errReshaped: the shard was split or merged before the view made its iterator, and what the view would show may be gone.
+// errReshaped indicates that the shard was split or merged before the view created its iterator, so data may have
+// moved.
 var errReshaped = fmt.Errorf("%w: it was split or merged", ErrDropped)
 
-// open makes the view's iterator.
+// open creates the view's iterator if necessary.
 func (v *View) open() error {
 	if v.it != nil {
 		return nil
@@ -105,7 +102,7 @@ func (v *View) open() error {
 	if err != nil {
 		return fmt.Errorf("storage: view: %w", err)
 	}
-	// After the iterator: apply raises the floor before it commits what collects.
+	// Check after creating the iterator, because apply raises the floor before it commits a collection.
 	now := v.shard.Bounds()
 	if err = v.shard.shows(v.at); err == nil && now.High < v.bounds.High {
 		err = errReshaped
@@ -119,14 +116,13 @@ func (v *View) open() error {
 	return nil
 }
 
-// Close gives the view back. Closing it again does nothing as long as nobody else
-// was given it.
+// Close returns the view to a pool. A second call is harmless only if the view has not been reused.
 func (v *View) Close() {
 	if v.shard == nil {
 		return
 	}
 	if v.it != nil {
-		v.it.Close() // an error of an iterator was returned by the read that met it
+		v.it.Close() // reads have already reported any error
 		v.it = nil
 	}
 	if v.spare != nil {
@@ -139,16 +135,14 @@ func (v *View) Close() {
 	store.readers.leave()
 }
 
-// At is the log index that the view is of.
+// At returns the view's log index.
 func (v *View) At() uint64 { return v.at }
 
-// Bounds say which slots the view shows: those that the shard had when the view was made, whatever it had at the view's index.
-// They must not be written to.
+// Bounds returns the shard's bounds when the view was opened, which may differ from those at the view's index. The
+// caller must not modify them.
 func (v *View) Bounds() *Bounds { return v.bounds }
 
-// Get returns a record, and whether it is there. Body and Attributes are the caller's
-// to keep: they are copied, since the bytes of the database change with the next
-// read and go with Close.
+// Get returns a record and reports whether it exists. Body and Attributes are copies owned by the caller.
 func (v *View) Get(key record.Key) (record.Record, bool, error) {
 	value, index, err := v.recall(key)
 	if err != nil || value == nil {
@@ -161,7 +155,7 @@ func (v *View) Get(key record.Key) (record.Record, bool, error) {
 	return newRecord(key, index, h, attributes, body), true, nil
 }
 
-// newRecord copies attributes and body into one piece of memory.
+// newRecord copies attributes and body into a single allocation.
 func newRecord(key record.Key, index uint64, h versionHeader, attributes, body []byte) record.Record {
 	n := len(attributes)
 	b := make([]byte, n+len(body))
@@ -173,7 +167,7 @@ func newRecord(key record.Key, index uint64, h versionHeader, attributes, body [
 	}
 }
 
-// recall is seek for what is read again and again: from the cache, where it is there.
+// recall is like seek but uses the read cache.
 func (v *View) recall(key record.Key) (value []byte, index uint64, err error) {
 	if !v.bounds.Owns(key.Slot()) {
 		return nil, 0, misplaced(key)
@@ -191,8 +185,7 @@ func (v *View) recall(key record.Key) (value []byte, index uint64, err error) {
 	return value, index, err
 }
 
-// seek finds the newest version of a record that the view sees. The value is the
-// iterator's; nil when there is no version.
+// seek returns the newest visible version of a record, or nil. The value aliases the iterator.
 func (v *View) seek(key record.Key) (value []byte, index uint64, err error) {
 	if !v.bounds.Owns(key.Slot()) {
 		return nil, 0, misplaced(key)
@@ -208,8 +201,7 @@ func (v *View) seek(key record.Key) (value []byte, index uint64, err error) {
 	return value, versionOf(v.it.Key()), err
 }
 
-// Document returns the search record of a record; nil when it has none. It is the caller's
-// to keep.
+// Document returns a copy of a record's search document, or nil if it has none.
 func (v *View) Document(key record.Key) ([]byte, error) {
 	d, _, err := v.document(key)
 	if err != nil || d.version == 0 {
@@ -218,9 +210,8 @@ func (v *View) Document(key record.Key) ([]byte, error) {
 	return cloned(d.document), nil
 }
 
-// SearchRecord returns the search record of a record and its postings; nil when it has none.
-// They are the caller's to keep. They were made at the log index made, and versions since then may
-// have them too.
+// SearchRecord returns copies of a record's search document and postings, or nil if it has none. It also returns the
+// log index at which they were written, which may precede the current version.
 func (v *View) SearchRecord(key record.Key) (document []byte, postings []record.Posting, made uint64, err error) {
 	value, made, err := v.seek(documentKey(key))
 	if err != nil || value == nil {
@@ -233,8 +224,7 @@ func (v *View) SearchRecord(key record.Key) (document []byte, postings []record.
 	return d.document, d.postings, made, nil
 }
 
-// document reads a search record, of which the postings are left to read. Its version is 0
-// when there is none.
+// document returns a search document and a reader positioned at its postings. The version is 0 if there is no document.
 func (v *View) document(key record.Key) (documentValue, valueReader, error) {
 	value, _, err := v.recall(documentKey(key))
 	if err != nil || value == nil {
@@ -244,8 +234,8 @@ func (v *View) document(key record.Key) (documentValue, valueReader, error) {
 	return d, r, r.err()
 }
 
-// SameDocument returns the log index of a record's version if its search record is this one,
-// with these postings in this order, and 0 if it is another: record.Write.SameDocument.
+// SameDocument returns the value for record.Write.SameDocument: the log index of the record's current version if it has
+// this document and these postings in this order, and 0 otherwise.
 func (v *View) SameDocument(key record.Key, document []byte, postings []record.Posting) (uint64, error) {
 	d, r, err := v.document(key)
 	if err != nil || d.version == 0 || !bytes.Equal(d.document, document) {
@@ -267,8 +257,7 @@ func (v *View) SameDocument(key record.Key, document []byte, postings []record.P
 	return index, err
 }
 
-// Outcome returns the first answer to a request and the log index of the entry that
-// gave it, and whether one is remembered.
+// Outcome returns a request's stored outcome and the log index at which it was written, and reports whether it exists.
 func (v *View) Outcome(subject record.Subject, id record.RequestID) (record.Outcome, uint64, bool, error) {
 	value, index, err := v.seek(outcomeKey(subject, id))
 	if err != nil || value == nil {
@@ -278,14 +267,12 @@ func (v *View) Outcome(subject record.Subject, id record.RequestID) (record.Outc
 	return o, index, err == nil, err
 }
 
-// Scan yields the records of a subject in one table, by Rest. They are the
-// caller's to keep. Break off when you have enough: nothing else bounds it.
+// Scan yields copies of a subject's records in one table, ordered by Rest. The number of results is not limited.
 func (v *View) Scan(subject record.Subject, table record.Table) iter.Seq2[record.Record, error] {
 	return v.ScanFrom(subject, table, "")
 }
 
-// ScanFrom is Scan that begins at the first record whose Rest is at or behind from: a
-// long table is read a page at a time so.
+// ScanFrom is like Scan but starts at the first record with Rest >= from, which allows paging.
 func (v *View) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
 	if !v.bounds.Owns(subject.Slot()) {
 		return failing[record.Record](misplaced(record.Key{Subject: subject, Table: table}))
@@ -299,8 +286,7 @@ func (v *View) ScanFrom(subject record.Subject, table record.Table, from string)
 	return cutAll(v.visible(s, nil))
 }
 
-// Records yields the records of one table with slots low to high, both included, in
-// the order of their slots. They are the caller's to keep.
+// Records yields copies of a table's records in the slots from low to high inclusive, in slot order.
 func (v *View) Records(table record.Table, low, high record.Slot) iter.Seq2[record.Record, error] {
 	s := slotSpan(max(low, v.bounds.Low), min(high, v.bounds.High))
 	return cutAll(v.visible(s, func(key []byte) []byte {
@@ -311,7 +297,7 @@ func (v *View) Records(table record.Table, low, high record.Slot) iter.Seq2[reco
 	}))
 }
 
-// cutAll makes records of versions, leaving deletions out.
+// cutAll decodes versions into records, skipping deletions.
 func cutAll(versions iter.Seq2[pair, error]) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		for kv, err := range versions {
@@ -342,8 +328,7 @@ func cutVersion(kv pair) (record.Record, error) {
 	return newRecord(key, index, h, attributes, body), nil
 }
 
-// History yields the versions of a record that are kept, newest first. A deletion is
-// among them, with Version 0 and no body. They are the caller's to keep.
+// History yields copies of a record's retained versions, newest first. A deletion appears with Version 0 and no body.
 func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 	if !v.bounds.Owns(key.Slot()) {
 		return failing[record.Record](misplaced(key))
@@ -390,8 +375,8 @@ func (v *View) clone(s span) (*pebble.Iterator, error) {
 	return v.it.Clone(pebble.CloneOptions{IterOptions: s.options()})
 }
 
-// visible yields, of every record in a span, the newest version that the view sees,
-// deletions included. Where skip, unless it is nil, returns a key, the walk goes on there.
+// visible yields the newest visible version of each record in s, including deletions. If skip is set and returns a key,
+// the scan jumps to that key.
 func (v *View) visible(s span, skip func(key []byte) []byte) iter.Seq2[pair, error] {
 	return func(yield func(pair, error) bool) {
 		it, err := v.clone(s)
@@ -410,12 +395,12 @@ func (v *View) visible(s span, skip func(key []byte) []byte) iter.Seq2[pair, err
 			if versionOf(it.Key()) > v.at {
 				key = append(key[:0], it.Key()[:len(it.Key())-versionLen]...)
 				key = appendVersion(key, v.at)
-				ok = it.SeekGE(key) // on this record's version, or on another record
+				ok = it.SeekGE(key) // lands on a visible version or the next record
 				continue
 			}
 			value, err := it.ValueAndErr()
 			if !yield(pair{key: it.Key(), value: value}, err) || err != nil {
-				it.Close() // of which the caller learns nothing new
+				it.Close() // the caller has stopped, so errors are irrelevant
 				return
 			}
 			ok = it.NextPrefix()

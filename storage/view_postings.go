@@ -10,28 +10,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// Posting says that a version of a record has had a value of a field. It is a
-// candidate: what the record has in a view is for its search record to say.
+// Posting is a secondary index entry read from a view. It is only a candidate match: some version of the record had the
+// value, but the visible version may not.
 type Posting struct {
 	Value []byte
 	Key   record.Key
-	// Document is the record's search record in the view, where the posting covers it: the record
-	// has the posting then. Nil: View.Document has to tell. It is valid until the next step.
+	// Document is the visible search document if the posting covers it, in which case the match is certain. If it is
+	// nil, check the match with View.Document. It is valid until the next iteration.
 	Document []byte
 }
 
-// Postings yields the postings of a field with low <= value < high in the order of
-// their values; nil leaves an end open. Value is valid until the next step.
+// Postings yields a field's postings with low <= value < high, ordered by value. A nil bound is unlimited. Value is
+// valid until the next iteration.
 func (v *View) Postings(field uint16, low, high []byte) iter.Seq2[Posting, error] {
 	return func(yield func(Posting, error) bool) {
 		v.postings(valueSpan(v.shard.id, field, low, high), yield)
 	}
 }
 
-// PostingsFrom yields the postings of a field with value < high from one on, itself
-// included, in the order of their keys: by value, and among equal values in one order that
-// does not change, so that a walk can go on where it was broken off. A posting without a
-// key stands in front of all of its value. Value is valid until the next step.
+// PostingsFrom is like Postings but starts at the posting from, inclusive. Postings with equal values have a stable
+// order, so an interrupted scan can be resumed. If from has no Key, the scan starts at the first posting with its
+// value.
 func (v *View) PostingsFrom(field uint16, from Posting, high []byte) iter.Seq2[Posting, error] {
 	return func(yield func(Posting, error) bool) {
 		s := valueSpan(v.shard.id, field, from.Value, high)
@@ -42,9 +41,8 @@ func (v *View) PostingsFrom(field uint16, from Posting, high []byte) iter.Seq2[P
 	}
 }
 
-// postings yields the postings in a span. A search has a dozen spans, most of them empty, so
-// one iterator serves them all: to open one for each was a quarter of a fuzzy search. A walk
-// within another gets an iterator of its own.
+// postings yields the postings in a span. It reuses one iterator, because a fuzzy search scans about a dozen mostly
+// empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
 func (v *View) postings(s span, yield func(Posting, error) bool) {
 	if err := v.open(); err != nil || v.outgrown {
 		yield(Posting{}, cmp.Or(err, errReshaped))
@@ -67,7 +65,7 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 		if v.spare == nil {
 			v.spare = it
 		} else {
-			it.Close() // the walk that had it was told of its errors
+			it.Close() // any error has been yielded
 		}
 	}()
 	for ok := it.SeekGE(s.low); ok && bytes.Compare(it.Key(), s.high) < 0; ok = it.Next() {
@@ -80,7 +78,7 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 	}
 }
 
-// yieldPosting yields the posting at an iterator unless a split gave it away, and reports whether the walk goes on.
+// yieldPosting yields the iterator's posting, unless a split has moved its subject, and reports whether to continue.
 func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool) bool {
 	_, p, err := cutPosting(it.Key())
 	if err == nil && v.bounds.Sorting() && v.bounds.gave(p.Key.Subject) {
@@ -94,7 +92,7 @@ func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool
 	return yield(p, err) && err == nil
 }
 
-// Carries reports whether the record has the posting in this view, and in which version.
+// Carries reports whether the visible version of the record has posting p, and returns that version.
 func (v *View) Carries(key record.Key, p record.Posting) (version uint64, carried bool, err error) {
 	value, _, err := v.seek(documentKey(key))
 	if err != nil || value == nil {
@@ -111,16 +109,16 @@ func (v *View) Carries(key record.Key, p record.Posting) (version uint64, carrie
 	return h.version, err == nil, err
 }
 
-// Event is a fact as it was written.
+// Event is a stored event with its position in the log.
 type Event struct {
-	Index   uint64 // log index of the mutation that made it
-	Ordinal int    // place among the events of that entry; see EventOrigin
+	Index   uint64 // log index of the mutation that emitted it
+	Ordinal int    // position among the entry's events; see EventOrigin
 	Time    int64  // cluster time in microseconds since 1970
 	record.Event
 }
 
-// Events yields the events of the entries above an index, in log order. They are
-// the caller's to keep. Those of a shard that was absorbed are among them once they are folded in.
+// Events yields copies of the events above the given index, in log order. An absorbed shard's events are included once
+// they have been folded in.
 func (v *View) Events(after uint64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for kv, err := range v.scan(indexSpan(spaceEvent, v.shard.id, after, v.at)) {

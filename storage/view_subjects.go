@@ -8,8 +8,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// Subjects lists the subjects behind a cursor, up to a slot, that have a key in one of some tables, and returns where to go on. It
-// lists most at most. A subject's records need not be visible: they may be deleted, or newer than the view.
+// Subjects returns a page of subjects that have a key in any of the tables, and the cursor for the next page. It starts
+// after from, stops after slot high, and returns no more than most subjects. The result may include subjects whose
+// records are deleted or newer than the view.
 func (v *View) Subjects(tables []record.Table, from record.Cursor, high record.Slot, most int) (all []record.Subject, next record.Cursor, err error) {
 	high = min(high, v.bounds.High)
 	it, err := v.clone(slotSpan(from.Slot, high))
@@ -36,7 +37,7 @@ func (v *View) Subjects(tables []record.Table, from record.Cursor, high record.S
 				after = string(subject)
 				found = append(found, record.Subject(after))
 			}
-			if err := it.Error(); err != nil { // the next seek would forget it
+			if err := it.Error(); err != nil { // the next seek would clear it
 				return nil, from, err
 			}
 		}

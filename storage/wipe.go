@@ -7,12 +7,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// wipe removes everything of the shard but the records of the tables kept, with their
-// search records and postings. The shard's time starts again, since the sandbox sets
-// its clock back when it resets; the floor rises to the wipe, since no view below it
-// can be served.
+// wipe removes all the shard's data except the tables in keep, with their search documents and postings. It resets the
+// shard's time, because a sandbox reset moves the clock back, and raises the floor to the current index, because older
+// views can no longer be served.
 func (a *applier) wipe(keep []record.Table) error {
-	if err := a.closeIterator(); err != nil { // it would go on seeing what is dropped
+	if err := a.closeIterator(); err != nil { // it would still see the dropped keys
 		return err
 	}
 	for a.next.Folding() {
@@ -22,7 +21,7 @@ func (a *applier) wipe(keep []record.Table) error {
 	}
 	a.shard.releaseTaken()
 	keep = slices.Sorted(slices.Values(keep))
-	// Search records stay with what they describe, whoever asks for them.
+	// Search documents always share the fate of their records.
 	keep = slices.DeleteFunc(keep, func(t record.Table) bool { return t == record.Documents })
 	beside, err := a.wipeRecords(keep)
 	if err != nil {
@@ -37,12 +36,12 @@ func (a *applier) wipe(keep []record.Table) error {
 		}
 	}
 	clear(a.outcomes)
-	a.written, a.wiped = nil, true // no cache is to be given what the entry wrote before
+	a.written, a.wiped = nil, true // do not cache the entry's earlier writes
 	a.next.time, a.next.floor = 0, a.next.index
 	if err := a.putQueued(queuedWipe, record.Key{}, nil); err != nil {
 		return err
 	}
-	for _, b := range slices.Backward(beside) { // the newest last: its postings may cover
+	for _, b := range slices.Backward(beside) { // newest last, so that its covering postings win
 		if err := a.restore(b); err != nil {
 			return err
 		}
@@ -50,8 +49,8 @@ func (a *applier) wipe(keep []record.Table) error {
 	return nil
 }
 
-// wipeRecords deletes the records of the other tables in as few ranges as there are
-// gaps between those that stay, and returns what stands beside the latter.
+// wipeRecords deletes the tables not in keep, using one range deletion per gap. It returns the search documents of the
+// surviving records, which the caller must restore.
 func (a *applier) wipeRecords(keep []record.Table) (beside []besideRecord, err error) {
 	all := slotSpan(a.next.Low, a.next.High)
 	if len(keep) == 0 {
@@ -85,7 +84,7 @@ func (a *applier) wipeRecords(keep []record.Table) (beside []besideRecord, err e
 	return beside, a.batch.DeleteRange(from, all.high, nil)
 }
 
-// nextKept is where the next record of a kept table may be, behind all of table.
+// nextKept returns the first possible key of a table in keep after the given slot and table.
 func nextKept(slot record.Slot, table record.Table, keep []record.Table) []byte {
 	for _, t := range keep {
 		if t > table {
@@ -95,7 +94,7 @@ func nextKept(slot record.Slot, table record.Table, keep []record.Table) []byte 
 	return appendSlotTable(nil, slot+1, keep[0])
 }
 
-// besideRecord is the search record of a version that a wipe leaves.
+// besideRecord is the search document of a version that survives a wipe.
 type besideRecord struct {
 	key    record.Key
 	index  uint64
@@ -134,8 +133,7 @@ func (a *applier) appendBeside(out []besideRecord, stays span) ([]besideRecord, 
 	return out, docs.Error()
 }
 
-// restore writes again what stood beside a version that stays: it lay between what
-// was wiped.
+// restore rewrites a surviving version's document and postings, which lay in the deleted ranges.
 func (a *applier) restore(b besideRecord) error {
 	d, err := cutDocumentValue(b.value)
 	if err != nil {
@@ -160,7 +158,7 @@ func (a *applier) restore(b besideRecord) error {
 	return a.putQueued(queuedDocument, b.key, d.document)
 }
 
-// wipeSpaces empties the shard's own spaces, but for what belongs to records that stay.
+// wipeSpaces clears the per-shard key spaces, except for entries that belong to surviving records.
 func (a *applier) wipeSpaces(keep []record.Table) error {
 	spaces := []byte{spacePosting, spaceQueue}
 	if !slices.Contains(keep, record.Events) {

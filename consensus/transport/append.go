@@ -9,18 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// window bounds the bytes of entries that are under way. One goroutine takes, any
-// give back.
+// window limits the bytes of log entries in flight. One goroutine acquires from it, and any may release.
 type window struct {
 	limit int
 	used  atomic.Int64
-	freed chan struct{} // holds one: something was given back
+	freed chan struct{} // capacity 1; signalled on release
 }
 
 func newWindow(l Limits) *window { return &window{limit: l.WindowBytes, freed: make(chan struct{}, 1)} }
 
-// take waits until size fits; something larger than the window goes alone. It
-// returns false when one of the channels is closed first.
+// take blocks until size bytes fit in the window. An oversized request is admitted when the window is empty. It returns
+// false if either channel is closed first.
 func (w *window) take(size int, done, closed <-chan struct{}) bool {
 	for {
 		used := w.used.Load()
@@ -46,20 +45,19 @@ func (w *window) give(size int) {
 	}
 }
 
-// appending is one AppendEntries under way, and the future that raft gets of it. Raft
-// bounds an append by entries only, so one of many bytes travels as several frames,
-// each an append that would be right alone, behind the entries of the one before.
-// The answer is success when all are; else it is that of the first that is not.
+// appending is an AppendEntries call in flight. It implements raft.AppendFuture. Raft limits an append only by entry
+// count, so a large one is sent as several consecutive parts, each a valid append. The call succeeds if all parts do,
+// and otherwise has the response of the first that failed.
 type appending struct {
 	group   *Group
 	session *session
 	request *raft.AppendEntriesRequest
 	start   time.Time
-	done    chan struct{} // closed when err and the response stand
+	done    chan struct{} // closed when err and response are final
 
 	mu       sync.Mutex
-	left     int // answers to come, and one while parts are sent
-	failedAt int // the first part that was no success; -1: none
+	left     int // outstanding responses, plus one while sending
+	failedAt int // first rejected part, or -1
 	response *raft.AppendEntriesResponse
 	err      error
 }
@@ -84,8 +82,7 @@ func (a *appending) Request() *raft.AppendEntriesRequest { return a.request }
 // Response implements raft.AppendFuture.
 func (a *appending) Response() *raft.AppendEntriesResponse { return a.response }
 
-// send sends all parts, waiting for the window between them, and returns the first
-// error: then nothing more is sent.
+// send sends the parts as the window allows, stopping at the first error.
 func (a *appending) send(w *window, closed <-chan struct{}) error {
 	prevIndex, prevTerm, rest := a.request.PrevLogEntry, a.request.PrevLogTerm, a.request.Entries
 	var err error
@@ -124,8 +121,8 @@ func (a *appending) sendPart(part int, w *window, closed <-chan struct{}, prevIn
 	a.left++
 	a.mu.Unlock()
 	through := prevIndex + uint64(len(entries))
-	// Without entries it only tells what is committed, half a second late as it is. It
-	// stays in line with the entries before it.
+	// An empty append only carries the commit index and is already up to half a second late, so it can linger. It must
+	// stay in order with earlier entries.
 	p := bulk
 	if len(entries) == 0 {
 		p = patient
@@ -154,7 +151,7 @@ func (a *appending) sendPart(part int, w *window, closed <-chan struct{}, prevIn
 	return err
 }
 
-// arrived counts one answer in; part -1 stands for the sending itself.
+// arrived records the response to one part. Part -1 marks the end of sending.
 func (a *appending) arrived(part int, r raft.AppendEntriesResponse, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

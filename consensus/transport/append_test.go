@@ -11,8 +11,8 @@ import (
 	"vertebra/lab/wan"
 )
 
-// appendInParts sends ten entries that travel as five parts to a peer that answers
-// each as the function says, and returns what came of it.
+// appendInParts sends ten entries in five parts to a peer that responds using the given function, and returns the
+// result.
 func appendInParts(t *testing.T, answer func(part int, r *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error)) (resp raft.AppendEntriesResponse, matched uint64, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b")
@@ -71,7 +71,7 @@ func TestAnAppendInPartsFailsAtTheFirstThatDoes(t *testing.T) {
 	if !errors.Is(err, ErrRemote) || matched != 22 {
 		t.Errorf("matched %d, %v", matched, err)
 	}
-	// An answer of another term is no match in this one, whatever it says.
+	// A response from another term never counts as a match.
 	_, matched, err = appendInParts(t, func(int, *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 		return &raft.AppendEntriesResponse{Term: 4, Success: true}, nil
 	})
@@ -80,8 +80,7 @@ func TestAnAppendInPartsFailsAtTheFirstThatDoes(t *testing.T) {
 	}
 }
 
-// TestAPipelineEndsWithARefusal: raft reads no answer behind a refusal or a later term, and must not
-// wait for ever to send more.
+// Raft stops consuming futures after a rejection or a higher term, so the pipeline must close rather than block.
 func TestAPipelineEndsWithARefusal(t *testing.T) {
 	for _, answer := range []raft.AppendEntriesResponse{{Term: 3}, {Term: 4, Success: true}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -129,9 +128,8 @@ func TestAPipelineEndsWithARefusal(t *testing.T) {
 	}
 }
 
-// TestALoneWriteOutlivesABrokenConnection: raft does not hear of it, and would notice
-// and try again one commit timeout later each. A write that is on its way when the
-// connection breaks, or comes when it has, waits for the next connection only.
+// A write sent during or just after a connection failure waits only for the next connection, not for raft's commit
+// timeouts.
 func TestALoneWriteOutlivesABrokenConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b", "c")
@@ -157,7 +155,7 @@ func TestALoneWriteOutlivesABrokenConnection(t *testing.T) {
 				breakIt()
 			}
 			write := leader.rafts[1].Apply([]byte{byte(i)}, time.Second)
-			if i%2 == 1 { // before it comes, or its answer
+			if i%2 == 1 { // while the append or its response is in flight
 				<-time.After(time.Duration(3+5*i) * time.Millisecond)
 				breakIt()
 			}
@@ -176,7 +174,7 @@ func TestALoneWriteOutlivesABrokenConnection(t *testing.T) {
 	})
 }
 
-// conclaveWithoutC has three nodes, of which c has not opened the group that the leader leads.
+// conclaveWithoutC returns three nodes with a leader, where node c has not opened the group.
 func conclaveWithoutC(t *testing.T) (c *conclave, leader *member) {
 	t.Helper()
 	c = newConclave(t, "a", "b", "c")
@@ -189,7 +187,7 @@ func conclaveWithoutC(t *testing.T) (c *conclave, leader *member) {
 	return c, c.leader(1, "a", "b")
 }
 
-// hasAtOnce fails unless a member gets so many lines within a second.
+// hasAtOnce fails unless m applies the given number of lines within a second.
 func hasAtOnce(t *testing.T, m *member, lines int) {
 	t.Helper()
 	start := time.Now()
@@ -199,9 +197,8 @@ func hasAtOnce(t *testing.T, m *member, lines int) {
 	}
 }
 
-// TestAGroupThatOpensLateGetsTheLogAtOnce: a node that starts has its connections before its
-// groups. Raft waits longer after each append that fails, and a majority that needs the node
-// would wait as long after its group has opened.
+// A starting node connects before it opens its groups. This must not trigger raft's backoff, which would stall a
+// majority that needs the node.
 func TestAGroupThatOpensLateGetsTheLogAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, leader := conclaveWithoutC(t)
@@ -215,10 +212,10 @@ func TestAGroupThatOpensLateGetsTheLogAtOnce(t *testing.T) {
 	})
 }
 
-// hangingStable writes nothing while disk is taken.
+// hangingStable blocks writes while the disk semaphore is held.
 type hangingStable struct {
 	raft.StableStore
-	disk chan struct{} // holds one
+	disk chan struct{} // capacity 1
 }
 
 func (s hangingStable) SetUint64(key []byte, value uint64) error {
@@ -227,8 +224,8 @@ func (s hangingStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// TestWhoseDiskHungGetsTheLogAtOnce: while a disk hangs, what raft is told piles up until no more is
-// taken. That is over in a moment when the disk is whole, and a majority may need the node then.
+// A stalled disk fills raft's inbox. Replication must resume as soon as the disk recovers, because a majority may need
+// the node.
 func TestWhoseDiskHungGetsTheLogAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, leader := conclaveWithoutC(t)

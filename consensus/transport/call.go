@@ -11,23 +11,22 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// callResult is what came of a call.
+// callResult is the response to a call, or its error.
 type callResult struct {
 	body []byte
 	err  error
 }
 
-// Call asks a peer's OnCall and returns its answer. Bodies are at most
-// Limits.CallBytes; small ones go ahead of log entries. The kind is the caller's to
-// choose. The deadline travels with the call; without one it is Timing.Append. So does
-// a sampled span that the context carries: the peer's spans are then of its trace.
+// Call invokes a peer's Config.OnCall and returns its response. The meaning of kind is up to the caller. Bodies are
+// limited to Limits.CallBytes, and small ones overtake log entries. The context's deadline, or Timing.Append if it has
+// none, is propagated to the peer, as is a sampled trace span.
 func (n *Node) Call(ctx context.Context, to raft.ServerID, kind byte, body []byte) ([]byte, error) {
 	return n.CallUnless(ctx, to, kind, body, nil)
 }
 
-// CallUnless is Call that does not wait for a peer that stands still when the caller can ask another one: once the
-// peer has been silent for Timing.Hush, the call ends with ErrPeerLost as soon as elsewhere returns true. It is
-// asked every Timing.Ping, under a lock, and must return at once; nil is never.
+// CallUnless is like Call but abandons a hung peer if the caller has an alternative. Once the peer has been silent for
+// Timing.Hush, elsewhere is polled every Timing.Ping, and the call fails with [ErrPeerLost] when it returns true. The
+// function runs under a lock and must not block. It may be nil.
 func (n *Node) CallUnless(ctx context.Context, to raft.ServerID, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
 	if len(body) > n.config.Limits.CallBytes {
 		return nil, fmt.Errorf("%w: call of %d bytes", ErrTooLarge, len(body))
@@ -45,13 +44,12 @@ func (n *Node) CallUnless(ctx context.Context, to raft.ServerID, kind byte, body
 		if !errors.Is(err, ErrUnsupported) {
 			return answer, err
 		}
-		s.untraced.Store(true) // an older build, which has done nothing: it is asked as it understands
+		s.untraced.Store(true) // an older release ignored the call; retry without the span
 	}
 	return s.call(ctx, kindCall, nil, kind, body, elsewhere)
 }
 
-// call sends a frame, with the caller's span or nil before it, and waits for what the
-// peer's OnCall says.
+// call sends a call frame, prefixed by span if it is not nil, and waits for the response.
 func (s *session) call(ctx context.Context, as kind, span []byte, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
 	timeout := s.node.config.Timing.Append
 	if deadline, ok := ctx.Deadline(); ok {
@@ -85,7 +83,7 @@ func (s *session) call(ctx context.Context, as kind, span []byte, kind byte, bod
 	}
 }
 
-// A span before a call: trace, 16 bytes | span, 8 | flags, 1, as in W3C Trace Context.
+// A span is encoded as in W3C Trace Context: trace ID (16 bytes), span ID (8) and flags (1).
 const spanSize = 16 + 8 + 1
 
 func appendSpan(buf []byte, span trace.SpanContext) []byte {
@@ -150,11 +148,11 @@ func (s *session) receiveCall(f frame) error {
 	return nil
 }
 
-// serversIdle is how many goroutines of a session wait for the next call at most.
+// serversIdle is the maximum number of idle worker goroutines per session.
 const serversIdle = 64
 
-// handOver gives a call to a goroutine that waits for one, or to a new one. A new one for each
-// grew a stack for each, since what serves a call is deep.
+// handOver runs call on an idle worker, or starts a new one. Handlers have deep stacks, so reusing goroutines avoids
+// growing a stack for each call.
 func (s *session) handOver(call func()) {
 	select {
 	case s.handed <- call:

@@ -8,9 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// sender is what a connection knows of its other end, and so what raft is told about
-// who sent a message: it is not on the wire. Nor are the fields that raft has
-// deprecated; it reads them only when the header names nobody.
+// sender identifies the remote end of a connection. It fills in raft's RPCHeader, so the sender's identity is not sent
+// in each message. Raft's deprecated fields are omitted too, since raft reads them only when the header is empty.
 type sender struct{ id, address []byte }
 
 func (s sender) header(version uint64) raft.RPCHeader {
@@ -28,7 +27,7 @@ func appendUints(buf []byte, values ...uint64) []byte {
 	return buf
 }
 
-// encodeAppend appends a request with some of its entries, those behind prev.
+// encodeAppend encodes r with only the given entries, which follow prevIndex.
 func encodeAppend(buf []byte, r *raft.AppendEntriesRequest, prevIndex, prevTerm uint64, entries []*raft.Log) []byte {
 	buf = appendVersion(buf, r.RPCHeader)
 	buf = appendUints(buf, r.Term, prevIndex, prevTerm, r.LeaderCommitIndex, uint64(len(entries)))
@@ -45,16 +44,16 @@ func encodeAppend(buf []byte, r *raft.AppendEntriesRequest, prevIndex, prevTerm 
 	return buf
 }
 
-// entryOverhead is at least what an entry takes beside its data and extensions;
-// smallestEntry is what it takes at least.
+// entryOverhead is an upper bound on an entry's encoded size, excluding its data and extensions. smallestEntry is a
+// lower bound.
 const (
 	entryOverhead = 48
 	smallestEntry = 6
 )
 
-// decodeAppend returns a request that commits nothing behind its own last entry. Raft looks up how long its log is,
-// and what is committed a moment later. In between others may have committed the first entries of its term. A former leader
-// whose log goes on with entries of its own would commit those.
+// decodeAppend decodes a request and caps its commit index at its last entry. A raft leader reads its last index and
+// its commit index at different times, so the commit index may lie beyond the request. A former leader with uncommitted
+// entries at those indexes would wrongly commit them.
 func decodeAppend(data []byte, from sender) (*raft.AppendEntriesRequest, error) {
 	b := body{rest: data}
 	r := &raft.AppendEntriesRequest{RPCHeader: from.header(b.uint())}
@@ -78,7 +77,7 @@ func decodeAppend(data []byte, from sender) (*raft.AppendEntriesRequest, error) 
 	return r, b.end()
 }
 
-// Raft never looks at the zone of a time, and a zero time has no nanoseconds.
+// Raft ignores time zones. The zero time needs a flag, because UnixNano cannot represent it.
 func appendTime(buf []byte, t time.Time) []byte {
 	if t.IsZero() {
 		return append(buf, 0)
@@ -182,7 +181,7 @@ func encodeSnapshot(buf []byte, r *raft.InstallSnapshotRequest) []byte {
 	return appendBytes(buf, r.Configuration)
 }
 
-// decodeSnapshot copies what it keeps.
+// decodeSnapshot returns a request that does not alias data.
 func decodeSnapshot(data []byte, from sender) (*raft.InstallSnapshotRequest, error) {
 	b := body{rest: data}
 	r := &raft.InstallSnapshotRequest{RPCHeader: from.header(b.uint())}
@@ -208,7 +207,7 @@ func decodeSnapshotAnswer(data []byte, from sender, r *raft.InstallSnapshotRespo
 	return b.end()
 }
 
-// A refusal's body: why, 1 byte | text.
+// A rejection's body is a one-byte reason followed by text.
 const maxRefusalText = 512
 
 func encodeRefusal(buf []byte, why refusal, text string) []byte {

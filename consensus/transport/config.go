@@ -10,100 +10,96 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Config says who a node is and what serves what it hears. Its functions are called
-// from many goroutines.
+// Config holds a node's identity and its message handlers, which are called concurrently.
 type Config struct {
-	// Cluster is the name that all nodes of a cluster share; another one is refused.
+	// Cluster is the cluster's name. Peers with a different name are rejected.
 	Cluster string
-	// Self is this node. Address is where the others reach it, and what raft calls it.
+	// Self identifies this node, and Address is its advertised raft address.
 	Self    Peer
 	Address string
 
-	// Listener brings connections; nil for a node that only dials. The node closes it.
+	// Listener accepts incoming connections and is closed with the node. If nil, the node only dials.
 	Listener net.Listener
 	// Dial makes a connection to an address, without TLS.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Resolve tells where a server is now. Nil or false: the address that raft has.
+	// Resolve returns a server's current address. If it is nil or returns false, raft's address is used.
 	Resolve func(id raft.ServerID) (address string, ok bool)
-	// TLS is who this node is and whom it believes. Insecure does without, on connections
-	// that do not leave the machine. One of the two must be set.
+	// TLS configures mutual authentication. Insecure instead allows plain connections, on loopback only. One of the two
+	// must be set.
 	TLS      *TLS
 	Insecure bool
 
-	// Term returns the current term of this node's replica of a group, durable and looked
-	// up in the call; false when there is none. It must be an atomic read: whatever else
-	// comes from the peer waits for it. Nil: no terms are told.
+	// Term returns the current durable term of the local replica of a group, or false if there is no replica. It must
+	// return a fresh value without blocking, because it runs on the connection's read loop. If it is nil, all groups
+	// are reported as unknown.
 	Term func(group uint32) (term uint64, ok bool)
-	// Admits reports whether this node's replica of a group takes a request of a term, as quickly. One that it does not is refused
-	// without a word of the replica's own term. Nil: it takes all.
+	// Admits, if set, reports whether the local replica accepts a request with the given term. A rejection does not
+	// reveal the replica's own term. It must not block.
 	Admits func(group uint32, term uint64) bool
-	// WhileFollowing does something if this node's replica of a group is a follower in a term, which goes on to no later
-	// term meanwhile, and returns false if it is none, as quickly. Nil: heartbeats wait for raft.
+	// WhileFollowing calls do if the local replica is a follower in term, and prevents the term from advancing during
+	// the call. Otherwise it returns false. It must not block. If it is nil, heartbeats go through raft's main loop.
 	WhileFollowing func(group uint32, term uint64, do func()) bool
-	// Vouch is called with each request for a vote before raft gets it; see consensus.Group.Vouch. It may wait. May be nil.
+	// Vouch, if set, is called with each vote request before raft receives it, and may block. See
+	// consensus.Group.Vouch.
 	Vouch func(group uint32, request any)
-	// OnMatched is told that a peer has this node's log of a term through an index. Like
-	// OnVisible it is called on the goroutine that reads from the peer and must return at
-	// once; it comes before raft learns of it. May be nil.
+	// OnMatched, if set, is called when a peer's log is known to match this leader's through index, before raft sees
+	// the response. Like OnVisible, it runs on the read loop and must not block.
 	OnMatched func(group uint32, peer raft.ServerID, term, index uint64)
-	// OnVisible is told what a peer says is visible; see Node.Spread. It must not keep the
-	// slice. May be nil.
+	// OnVisible, if set, receives the visible indexes that a peer sent with Node.Spread. It must not retain the slice.
 	OnVisible func(from raft.ServerID, seen []Visible)
-	// OnRenewed is told that this node and another do not know each other as they are now. Without called, the other runs
-	// under a new incarnation and not as the one that was dialled; with called, it has dialled an earlier
-	// incarnation of this node. May be nil.
+	// OnRenewed, if set, is called on an incarnation mismatch. If called is false, the dialled peer has a new
+	// incarnation. If it is true, the peer dialled an earlier incarnation of this node.
 	OnRenewed func(other Peer, called bool)
-	// OnCall answers a call, on a goroutine of its own; the context ends with the caller's
-	// deadline or the connection. The body is its own. Nil: calls are refused.
+	// OnCall handles a call on a separate goroutine and may retain body. The context ends at the caller's deadline or
+	// when the connection closes. If it is nil, calls are rejected.
 	OnCall func(ctx context.Context, from Peer, kind byte, body []byte) ([]byte, error)
-	// OnStream serves a stream, which is closed when it returns; see Node.Stream. Nil:
-	// streams are refused.
+	// OnStream handles a stream opened by Node.Stream, which is closed when it returns. If it is nil, streams are
+	// rejected.
 	OnStream func(ctx context.Context, from Peer, kind byte, head []byte, conn net.Conn)
 
 	Limits Limits
 	Timing Timing
-	// Jitter returns numbers from 0 to 1; nil: random ones.
+	// Jitter returns a number between 0 and 1. The default is rand.Float64.
 	Jitter func() float64
-	Logger *slog.Logger // nil: silent
+	Logger *slog.Logger // if nil, nothing is logged
 }
 
-// Limits bound everything that could grow. A zero field takes the default.
+// Limits bounds the transport's resource use. A zero field selects the default shown in its comment.
 type Limits struct {
-	FrameBytes   int // one frame's body; a log entry must fit into one; 8 MiB
-	PartBytes    int // entries in one frame are cut at about this many bytes; 256 KiB
+	FrameBytes   int // frame body, which must fit a log entry; 8 MiB
+	PartBytes    int // target size of the entries in one frame; 256 KiB
 	QueueBytes   int // unsent to one peer; 64 MiB
 	QueueFrames  int // unsent to one peer; 8192
-	WindowBytes  int // entries of one group under way to one peer; 4 MiB
-	WindowFrames int // messages of entries of one group under way to one peer; 64
-	Inbox        int // raft messages of one group waiting here; 160
-	CallBytes    int // a call's or an answer's body; 1 MiB
-	Calls        int // calls of one kind from one peer being served; 256
+	WindowBytes  int // entries in flight per group and peer; 4 MiB
+	WindowFrames int // appends in flight per group and peer; 64
+	Inbox        int // received raft messages queued per group; 160
+	CallBytes    int // body of a call or its response; 1 MiB
+	Calls        int // concurrent incoming calls per kind and peer; 256
 	Streams      int // streams to one peer, and from one peer; 4
-	TermRounds   int // rounds of asking one peer for terms under way; 4
+	TermRounds   int // term query rounds in flight per peer; 4
 	Peers        int // peers known at once; 1024
-	Handshakes   int // handshakes of those who dial us at once; 64
+	Handshakes   int // concurrent incoming handshakes; 64
 }
 
-// Timing holds the durations. A zero field takes the default.
+// Timing holds timeouts and intervals. A zero field selects the default shown in its comment.
 type Timing struct {
-	Dial      time.Duration // connecting and shaking hands; 3 s
-	Backoff   time.Duration // after the first failed try, then doubled; 50 ms
-	BackoffTo time.Duration // at most; 500 ms
-	Reach     time.Duration // an append waits so long for a peer that is away; 30 s
-	Ping      time.Duration // between pings, and between looks for what is overdue; 250 ms
-	Silence   time.Duration // without a byte from the peer, after which it is lost; 2 s
-	Hush      time.Duration // the same, after which calls end that others can answer; see CallUnless; 750 ms
-	Answer    time.Duration // for votes, heartbeats and terms; 2 s
-	Append    time.Duration // for entries, which a peer syncs; 10 s
-	Progress  time.Duration // for any progress of a stream; 10 s
-	// BeatLinger is how long a heartbeat, and what else idle groups say, waits for company;
-	// 5 ms. Negative: not at all. It delays a heartbeat and its answer, of which raft wants
-	// ten in a heartbeat timeout: a thirtieth of that timeout is worth while with many
-	// groups and does no harm.
+	Dial      time.Duration // timeout for connecting, including the handshake; 3 s
+	Backoff   time.Duration // initial redial delay, doubled on each failure; 50 ms
+	BackoffTo time.Duration // maximum redial delay; 500 ms
+	Reach     time.Duration // how long an append waits for an unreachable peer; 30 s
+	Ping      time.Duration // interval between pings and timeout checks; 250 ms
+	Silence   time.Duration // silence after which the connection is closed; 2 s
+	Hush      time.Duration // silence after which CallUnless may abandon a call; 750 ms
+	Answer    time.Duration // timeout for votes, heartbeats and term queries; 2 s
+	Append    time.Duration // timeout for appends, including the peer's sync; 10 s
+	Progress  time.Duration // timeout for each read or write on a stream; 10 s
+	// BeatLinger is how long heartbeats and other idle traffic wait to be batched. The default is 5 ms, and a negative
+	// value disables waiting. Raft sends ten heartbeats per heartbeat timeout, so up to a thirtieth of that timeout is
+	// harmless.
 	BeatLinger time.Duration
-	// BeatTick, unless it is zero, has heartbeats leave at its multiples on the wall clock: one frame for all groups, in
-	// a moment when the nodes are awake anyway. A heartbeat waits for no tick but the first after its group's last one, so
-	// two are no further apart than a tick or than without it. It should be a little more than raft's longest pause.
+	// BeatTick, if nonzero, aligns heartbeats to its multiples on the wall clock, so that all groups share one frame
+	// and one wake-up. A heartbeat waits only for the first tick after its group's previous one, so alignment never
+	// stretches a gap beyond one tick. It should slightly exceed raft's longest heartbeat interval.
 	BeatTick time.Duration
 }
 

@@ -1,23 +1,18 @@
-// Package transport carries everything that nodes say to each other about consensus: raft's
-// messages for all groups, and small urgent messages beside them. It is a raft.Transport of
-// our own. Raft's has a connection for each group and pair of nodes, which takes ten times
-// the memory, and has none of the rest of this list.
+// Package transport implements raft.Transport for many groups over shared connections, and carries other small messages
+// between nodes. Raft's own transport needs connections for each group and pair of nodes, uses ten times the memory,
+// and lacks the following guarantees:
 //
-// The contract:
-//
-//   - One connection joins two nodes, whoever dialled it, and carries binary frames of all
-//     groups. Snapshots and other bulk data have connections of their own (Stream).
-//   - Urgent frames (heartbeats, votes, terms, the visible index, pings, small calls)
-//     overtake entries. Heartbeats of many groups share a frame, and are answered without
-//     waiting for the disk.
-//   - The sender is certain: its node is in the certificate, its incarnation in the
-//     handshake. No frame is taken from, or given to, another incarnation.
-//   - OnMatched says up to which index a peer has a leader's log. Only answers to appended
-//     entries and installed snapshots count, never heartbeats.
-//   - Everything is bounded: queues, windows, frames, handshakes, streams. Calls fail at
-//     once to a peer that cannot be reached (ErrPeerDown), and to one that does not keep up
-//     when its queue is full (ErrPeerBusy).
-//   - Calls are not retried, and a message may be lost with its connection. After an error
-//     the peer may still have acted on it.
-//   - The body of a message is never logged.
+//   - Each pair of nodes shares one connection, which either may dial. Snapshots and other bulk data use separate
+//     connections (see [Node.Stream]).
+//   - Urgent frames (heartbeats, votes, term queries, visible indexes, pings and small calls) overtake log entries.
+//     Heartbeats for many groups share a frame, and responses do not wait for the disk.
+//   - Senders are authenticated: the node by its certificate and the incarnation by the handshake. Frames are never
+//     exchanged with a different incarnation.
+//   - Config.OnMatched reports how much of the leader's log a peer has, based only on acknowledged appends and
+//     snapshots, never on heartbeats.
+//   - Queues, windows, frames, handshakes and streams are bounded. A call fails immediately if the peer is unreachable
+//     ([ErrPeerDown]) or its queue is full ([ErrPeerBusy]).
+//   - Calls are not retried, and a message may be lost with its connection. A peer may have acted on a call that
+//     returned an error.
+//   - Message bodies are never logged.
 package transport

@@ -7,40 +7,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The errors of this package. None says that the peer has not received the message,
-// but ErrPeerDown, ErrPeerBusy and ErrTooLarge when they come from this node's own side.
+// Errors returned by this package. Only a locally generated ErrPeerDown, ErrPeerBusy or ErrTooLarge guarantees that the
+// peer did not receive the message.
 var (
-	// ErrPeerDown: there is no connection to the peer and the last try was a moment ago,
-	// or the try failed.
+	// ErrPeerDown indicates that there is no connection and that the current or a recent dial failed.
 	ErrPeerDown = errors.New("transport: peer is down")
-	// ErrPeerBusy: a bounded queue, here or at the peer, is full.
+	// ErrPeerBusy indicates that a queue on this node or the peer is full.
 	ErrPeerBusy = errors.New("transport: peer is busy")
-	// ErrPeerLost: the connection ended before the answer.
+	// ErrPeerLost indicates that the connection closed before the response arrived.
 	ErrPeerLost = errors.New("transport: connection to the peer lost")
-	// ErrTimeout: the peer is connected and did not answer in time.
+	// ErrTimeout indicates that a connected peer did not respond in time.
 	ErrTimeout = errors.New("transport: no answer in time")
-	// ErrWrongPeer: somebody else answered or called than was expected. It comes as a
-	// *WrongPeerError.
+	// ErrWrongPeer indicates that the peer's identity is not the expected one. See [WrongPeerError].
 	ErrWrongPeer = errors.New("transport: wrong peer")
-	// ErrUnknownGroup: the peer has no such group, or not yet.
+	// ErrUnknownGroup indicates that the peer does not have the group open.
 	ErrUnknownGroup = errors.New("transport: group unknown to the peer")
-	// ErrGroupExists: the group was already taken on this node and not given back.
+	// ErrGroupExists indicates that the group is already registered on this node.
 	ErrGroupExists = errors.New("transport: group exists")
-	// ErrUnsupported: the peer does not know this kind of message.
+	// ErrUnsupported indicates that the peer does not support this kind of message.
 	ErrUnsupported = errors.New("transport: kind of message unknown to the peer")
-	// ErrTooLarge: a message over the limit of its kind.
+	// ErrTooLarge indicates that a message exceeds its size limit.
 	ErrTooLarge = errors.New("transport: message too large")
-	// ErrInsecure: a connection without certificates to or from another machine.
+	// ErrInsecure indicates a connection without TLS to or from another machine.
 	ErrInsecure = errors.New("transport: no plain connection beyond this machine")
-	// ErrCorrupt: bytes that no peer of ours writes. The connection is closed.
+	// ErrCorrupt indicates a malformed frame. The connection is closed.
 	ErrCorrupt = errors.New("transport: corrupt frame")
-	// ErrClosed: the node or the group's handle was closed.
+	// ErrClosed indicates that the Node or Group is closed.
 	ErrClosed = errors.New("transport: closed")
-	// ErrRemote: the peer's handler failed. It comes as a *RemoteError.
+	// ErrRemote indicates that the peer's handler failed. See [RemoteError].
 	ErrRemote = errors.New("transport: the peer failed")
 )
 
-// WrongPeerError says who was expected and who was there. It wraps ErrWrongPeer.
+// WrongPeerError holds the expected and actual identity of a peer. It wraps [ErrWrongPeer].
 type WrongPeerError struct {
 	Want, Got raft.ServerID
 	Reason    string
@@ -63,7 +61,7 @@ func (e *RemoteError) Error() string { return ErrRemote.Error() + ": " + e.Text 
 // Unwrap returns ErrRemote.
 func (e *RemoteError) Unwrap() error { return ErrRemote }
 
-// refusal is why a peer did not act on a frame. The numbers are on the wire.
+// refusal is the reason why a peer rejected a frame. The numbers are part of the protocol.
 type refusal byte
 
 const (
@@ -73,7 +71,7 @@ const (
 	refusedClosed
 	refusedUnsupported
 	refusedFailed
-	refusals // how many there are
+	refusals // number of reasons
 )
 
 func (r refusal) String() string {

@@ -7,14 +7,14 @@ import (
 	"io"
 )
 
-// A frame: length of the rest, 4 bytes | kind, 1 | group, 4 | request id, 8 | body.
-// Little endian. Numbers inside bodies are uvarints.
+// A frame is: remaining length (4 bytes) | kind (1) | group (4) | request ID (8) | body. The header is little-endian,
+// and numbers in bodies are varints.
 const (
 	lengthSize  = 4
 	frameHeader = lengthSize + 1 + 4 + 8
 )
 
-// kind says what a frame's body is. The numbers are on the wire: add, never change.
+// kind is a frame's type. The numbers are part of the protocol and must never change.
 type kind byte
 
 const (
@@ -28,25 +28,24 @@ const (
 	kindTimeoutNowAnswer
 	kindSnapshot
 	kindSnapshotAnswer
-	kindBeats       // heartbeats of many groups; each has an id of its own
-	kindBeatAnswers // answers to some of them
-	kindTerms       // which terms are these groups in
+	kindBeats       // heartbeats for many groups, each with its own ID
+	kindBeatAnswers // responses to some of those heartbeats
+	kindTerms       // query for the current terms of several groups
 	kindTermsAnswer
-	kindVisible // not answered
+	kindVisible // has no response
 	kindCall
 	kindCallAnswer
 	kindPing
 	kindPong
-	kindRefusal    // answers any request
+	kindRefusal    // rejects any request
 	kindStream     // opens a stream
 	kindGoAhead    // accepts it
-	kindWait       // a stream's answer takes long; it is still worked on
-	kindPiece      // of a large frame; id 1: the last one
-	kindTracedCall // kindCall with the caller's span before it
+	kindWait       // keep-alive while a stream's response is pending
+	kindPiece      // fragment of a large frame; ID 1 marks the last
+	kindTracedCall // kindCall prefixed with a trace span
 )
 
-// frame is a frame that was read. The body is valid until the next one is read, but
-// that of kindAppend for ever: entries are slices of it.
+// frame is a received frame. Its body is valid only until the next read, except for kindAppend, whose entries alias it.
 type frame struct {
 	kind  kind
 	group uint32
@@ -76,7 +75,7 @@ type frameReader struct {
 	header  [frameHeader]byte
 }
 
-// maxScratch is how much a reader keeps between frames.
+// maxScratch is the largest buffer that is kept for reuse.
 const maxScratch = 64 << 10
 
 func (r *frameReader) read() (frame, error) {
@@ -104,8 +103,7 @@ func (r *frameReader) read() (frame, error) {
 	return f, err
 }
 
-// body takes a frame's body apart; the first thing missing sets err, and everything
-// after it is zero.
+// body decodes a frame's body. The first error is stored in err, and later reads return zero values.
 type body struct {
 	rest []byte
 	err  error
@@ -165,7 +163,7 @@ func (b *body) bool() bool {
 	return v == 1
 }
 
-// bytes returns a length and that many bytes: a slice of the body.
+// bytes reads a length-prefixed byte string, which aliases the body.
 func (b *body) bytes() []byte {
 	n := b.uint()
 	if n > uint64(len(b.rest)) {
@@ -177,7 +175,8 @@ func (b *body) bytes() []byte {
 	return v
 }
 
-// count returns a number of things that take at least size bytes each.
+// count reads an element count, and checks that the remaining input can hold that many elements of the given minimum
+// size.
 func (b *body) count(size int) int {
 	n := b.uint()
 	if n > uint64(len(b.rest)/size) {
@@ -187,7 +186,7 @@ func (b *body) count(size int) int {
 	return int(n)
 }
 
-// end returns the first error, or that something is left.
+// end returns the first decoding error. Trailing bytes count as an error.
 func (b *body) end() error {
 	if b.err == nil && len(b.rest) > 0 {
 		b.fail("bytes left over")
@@ -206,13 +205,13 @@ func appendBool(buf []byte, v bool) []byte {
 	return append(buf, 0)
 }
 
-// pieces puts a large frame together again. Only one at a time is under way.
+// pieces reassembles a fragmented frame. Fragments of different frames are never interleaved.
 type pieces struct {
 	limit int
 	data  []byte
 }
 
-// add takes the next piece; whole is true with the last one.
+// add appends a fragment. After the last one it returns the frame and true.
 func (p *pieces) add(f frame) (large frame, whole bool, err error) {
 	if p.data == nil && len(f.body) >= lengthSize {
 		size := int64(binary.LittleEndian.Uint32(f.body)) + lengthSize

@@ -13,14 +13,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Group is one group's raft.Transport on a node, with pre-vote. Closing it, as raft
-// does with the transport that it was given, gives the group's number back and touches
-// nothing else.
+// Group is the raft.Transport for one group, with pre-vote support. Closing it, as raft does on shutdown, unregisters
+// the group and leaves the shared connections open.
 type Group struct {
 	node   *Node
 	id     uint32
 	inbox  chan raft.RPC
-	ctx    context.Context // ends with the handle
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	closed <-chan struct{}
 	ending sync.Once
@@ -33,8 +32,8 @@ var (
 	_ raft.WithClose   = (*Group)(nil)
 )
 
-// Group takes a group's number on this node: from now on what comes for it is heard,
-// until the handle is closed. It returns ErrGroupExists or ErrClosed.
+// Group registers a group on this node and returns its transport, which receives messages until it is closed. It may
+// return [ErrGroupExists] or [ErrClosed].
 func (n *Node) Group(id uint32) (*Group, error) {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()
@@ -51,9 +50,8 @@ func (n *Node) Group(id uint32) (*Group, error) {
 	return g, nil
 }
 
-// Close implements raft.WithClose. What the group waits for fails with ErrClosed: raft
-// closes its transport only when nothing waits any more, so to close a raft that is
-// sending a snapshot at once, close the handle first.
+// Close implements raft.WithClose. Pending requests fail with [ErrClosed]. Raft waits for its requests before closing
+// the transport, so call Close first to interrupt a snapshot transfer.
 func (g *Group) Close() error {
 	g.ending.Do(func() {
 		g.node.groupsMu.Lock()
@@ -81,9 +79,9 @@ func (g *Group) DecodePeer(address []byte) raft.ServerAddress { return raft.Serv
 // SetHeartbeatHandler implements raft.Transport.
 func (g *Group) SetHeartbeatHandler(handler func(raft.RPC)) { g.beats.Store(&handler) }
 
-// deliver gives raft a message; false when too many wait for it already, or the replica does not take it.
+// deliver queues a message for raft. It returns false if the inbox is full or the replica does not admit the message.
 func (g *Group) deliver(rpc raft.RPC) bool {
-	term := uint64(math.MaxUint64) // a request to stand for election has none, and is answered with none
+	term := uint64(math.MaxUint64) // TimeoutNow and its response carry no term
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		term = request.Term
@@ -105,14 +103,13 @@ func (g *Group) deliver(rpc raft.RPC) bool {
 	}
 }
 
-// beat answers a heartbeat at once, past raft's main loop, which may be waiting for
-// the disk. It returns false when that would write a term, and nil when raft has shut
-// down. The channel holds one answer and is empty before and after.
+// beat handles a heartbeat inline, bypassing raft's main loop, which may be waiting for the disk. It returns false if
+// handling it would write the term, and a nil response if raft has shut down. The channel must have capacity 1, and is
+// empty before and after the call.
 //
-// Who is no follower writes also the term that it is in. Beside the main loop, which may be
-// voting in a later one, that could take it back: this node would then help the old leader to
-// commit what the new one does not have. A follower may become a candidate while its heartbeat is answered: the term that
-// it is in is held for as long.
+// A server that is not a follower rewrites its term even if it is unchanged. Racing with a vote on the main loop, that
+// write could roll back a later term, and this node would then help the old leader commit entries that the new one
+// lacks. A follower can become a candidate during the call, so the term is pinned throughout.
 func (g *Group) beat(r *raft.AppendEntriesRequest, answer chan raft.RPCResponse) (*raft.AppendEntriesResponse, bool) {
 	handler := g.beats.Load()
 	whileFollowing := g.node.config.WhileFollowing
@@ -129,14 +126,13 @@ func (g *Group) beat(r *raft.AppendEntriesRequest, answer chan raft.RPCResponse)
 	}
 }
 
-// isHeartbeat is how raft itself tells a heartbeat from an append without entries,
-// which carries a commit index and must take its turn.
+// isHeartbeat is raft's own test for a heartbeat. An empty append differs in that it carries a commit index and must
+// stay in order.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.Term != 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// session returns the connection to a server; raft's address is where to look when
-// nobody else knows.
+// session returns the connection to a server, using raft's address as a fallback.
 func (g *Group) session(id raft.ServerID, address raft.ServerAddress) (*session, error) {
 	select {
 	case <-g.closed:
@@ -151,14 +147,12 @@ func (g *Group) session(id raft.ServerID, address raft.ServerAddress) (*session,
 	return p.connect(g.ctx)
 }
 
-// resends is how often an append is sent whose connection breaks. Both ends may dial
-// when one broke, and the first connection be replaced by the second.
+// resends limits how often an append is resent after its connection breaks. One retry is not enough, because both ends
+// may redial and the second connection may replace the first.
 const resends = 3
 
-// reach returns the connection to a server, and waits for it: one that broke is soon
-// replaced, and if an append failed at once raft would try again after a commit timeout
-// only, and after ten seconds when it failed ten times: so long a node that was restarted
-// got no entries. It returns an error when the peer is away for longer, or stop is closed.
+// reach waits up to Timing.Reach for a connection to a server, or until stop is closed. Failing immediately would
+// trigger raft's backoff, which grows to ten seconds and would leave a restarted node without entries for that long.
 func (g *Group) reach(id raft.ServerID, target raft.ServerAddress, stop <-chan struct{}) (s *session, err error) {
 	t := g.node.config.Timing
 	pause := time.NewTicker(t.Backoff / 2)
@@ -197,12 +191,11 @@ func (g *Group) AppendEntries(id raft.ServerID, target raft.ServerAddress, args 
 			return nil
 		}
 		switch {
-		case s.ctx.Err() != nil && lost < resends: // it broke under way
+		case s.ctx.Err() != nil && lost < resends: // the connection broke in flight
 			lost++
 		case (errors.Is(err, ErrUnknownGroup) || errors.Is(err, ErrPeerBusy)) && time.Now().Before(end):
-			// A node that starts can be reached before its groups are open, and one whose disk
-			// hangs takes no more after a while. They are waited for as one that is away is, and
-			// for the same reason.
+			// A starting node is reachable before its groups are open, and a node with a stalled disk fills its inbox.
+			// Retry here to avoid raft's backoff, as in [reach].
 			select {
 			case <-time.After(opening):
 				opening = min(2*opening, g.node.config.Timing.BackoffTo)
@@ -215,9 +208,9 @@ func (g *Group) AppendEntries(id raft.ServerID, target raft.ServerAddress, args 
 	}
 }
 
-// append sends one append and waits for its answer.
+// append sends one append and waits for the response.
 func (g *Group) append(s *session, args *raft.AppendEntriesRequest) (raft.AppendEntriesResponse, error) {
-	response := new(raft.AppendEntriesResponse) // not raft's: an answer may come after this returned
+	response := new(raft.AppendEntriesResponse) // not raft's struct: a late response may still write to it
 	a := newAppending(g, s, args, response)
 	if err := a.send(newWindow(g.node.config.Limits), g.closed); err != nil {
 		return raft.AppendEntriesResponse{}, err
@@ -230,7 +223,7 @@ func (g *Group) append(s *session, args *raft.AppendEntriesRequest) (raft.Append
 	}
 }
 
-// sendBeat sends one heartbeat and waits for its answer.
+// sendBeat sends one heartbeat and waits for the response.
 func (g *Group) sendBeat(s *session, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	result := make(chan error, 1)
 	id, err := s.calls.add(s.deadline(), func(f frame, err error) {
@@ -251,8 +244,8 @@ func (g *Group) sendBeat(s *session, args *raft.AppendEntriesRequest, resp *raft
 	return g.await(s, id, result)
 }
 
-// await waits for the end of a request, whose answer is written before it. A request
-// that is given up is taken back first: the answer must not be written afterwards.
+// await waits for a request to finish. If the group closes, it unregisters the request before returning, so that the
+// response cannot be written afterwards.
 func (g *Group) await(s *session, id uint64, result <-chan error) error {
 	select {
 	case err := <-result:
@@ -265,7 +258,7 @@ func (g *Group) await(s *session, id uint64, result <-chan error) error {
 	return <-result
 }
 
-// ask sends one request of raft and waits for its answer.
+// ask sends a raft request and waits for the response.
 func (g *Group) ask(id raft.ServerID, target raft.ServerAddress, k, want kind, encode func([]byte) []byte, decode func([]byte, sender) error) error {
 	s, err := g.session(id, target)
 	if err != nil {
@@ -291,8 +284,7 @@ func (g *Group) RequestVote(id raft.ServerID, target raft.ServerAddress, args *r
 		func(b []byte, from sender) error { return decodeVoteAnswer(b, from, resp) })
 }
 
-// RequestPreVote implements raft.WithPreVote. Without it raft would go without
-// pre-votes and not say so.
+// RequestPreVote implements raft.WithPreVote. Without it, raft would silently disable pre-vote.
 func (g *Group) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return g.ask(id, target, kindPreVote, kindPreVoteAnswer,
 		func(b []byte) []byte { return encodePreVote(b, args) },
@@ -301,7 +293,7 @@ func (g *Group) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args
 
 // TimeoutNow implements raft.Transport.
 func (g *Group) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	if id == g.node.self { // a server may tell itself to stand; raft's answer says nothing
+	if id == g.node.self { // a server may trigger its own election; the response is empty
 		if !g.deliver(raft.RPC{Command: args, RespChan: make(chan raft.RPCResponse, 1)}) {
 			return ErrPeerBusy
 		}
@@ -312,7 +304,7 @@ func (g *Group) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *ra
 		func(b []byte, from sender) error { return decodeTimeoutNowAnswer(b, from, resp) })
 }
 
-// InstallSnapshot implements raft.Transport: on a connection of its own.
+// InstallSnapshot implements raft.Transport. It uses a separate connection.
 func (g *Group) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	p, err := g.node.peer(id)
 	if err != nil {

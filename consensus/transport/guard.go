@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// trustEvery is how often connections are looked at again.
+// trustEvery is the interval at which peers' certificates are rechecked.
 const trustEvery = time.Second
 
-// guarded is a connection to another machine with what its peer showed, so that it can be
-// cut when that is believed no longer.
+// guarded is a connection with its peer's certificate chain, so that it can be closed when the chain is no longer
+// trusted.
 type guarded struct {
 	net.Conn
 	guards *guards
 	shown  []*x509.Certificate
-	usage  x509.ExtKeyUsage // that the peer's certificate was checked for
-	at     time.Time        // when
+	usage  x509.ExtKeyUsage // usage for which the certificate was verified
+	at     time.Time        // time of the handshake
 }
 
 // Close implements net.Conn.
@@ -28,7 +28,7 @@ func (g *guarded) Close() error {
 	return g.Conn.Close()
 }
 
-// guards are the connections of a node whose peers showed certificates.
+// guards is the set of a node's TLS connections.
 type guards struct {
 	mu  sync.Mutex
 	all map[*guarded]struct{}
@@ -36,7 +36,7 @@ type guards struct {
 
 func (g *guards) wrap(conn net.Conn) *guarded { return &guarded{Conn: conn, guards: g} }
 
-// keep notes what the peer of a connection showed.
+// keep registers a connection and its peer's certificates.
 func (g *guards) keep(c *guarded, shown []*x509.Certificate, usage x509.ExtKeyUsage, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

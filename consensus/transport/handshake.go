@@ -16,20 +16,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The versions of the protocol that this build speaks; the highest that both know is
-// spoken, so that builds can be mixed during a rolling upgrade.
+// The range of protocol versions that this release supports. Peers use the highest version in common, which allows
+// rolling upgrades.
 const (
 	lowestVersion  = 1
 	highestVersion = 1
 )
 
-// A handshake's message: "VTBR" | length of the rest, 2 bytes | the rest.
+// A handshake message is: "VTBR" | payload length (2 bytes) | payload.
 const (
 	magic        = "VTBR"
 	maxHandshake = 4 << 10
 )
 
-// class is what a connection is for.
+// class is the purpose of a connection.
 type class byte
 
 const (
@@ -37,7 +37,7 @@ const (
 	classStream              // one stream
 )
 
-// greeting is what who dials says first.
+// greeting is the dialling node's handshake message.
 type greeting struct {
 	lowest, highest byte
 	class           class
@@ -63,21 +63,21 @@ func decodeGreeting(data []byte) (greeting, error) {
 	if b.err == nil && (!g.from.valid() || g.address == "" || len(g.address) > maxName) {
 		b.fail("greeting")
 	}
-	// What a later version adds comes at the end.
+	// Ignore trailing bytes, which later versions may add.
 	return g, b.err
 }
 
-// verdict is the answer to a greeting. The numbers are on the wire.
+// verdict is the result of a handshake. The numbers are part of the protocol.
 type verdict byte
 
 const (
 	welcome      verdict = iota
-	wrongCluster         // of another cluster
-	wrongNode            // that is not who is here
-	wrongSelf            // the certificate names somebody else
+	wrongCluster         // the cluster names differ
+	wrongNode            // addressed to another node or incarnation
+	wrongSelf            // the dialler's certificate names another node
 	wrongVersion         // no version in common
 	crossed              // both dialled; the other connection is kept
-	full                 // too many
+	full                 // too many peers or streams
 )
 
 func (v verdict) String() string {
@@ -89,7 +89,7 @@ func (v verdict) String() string {
 	return names[v]
 }
 
-// response answers a greeting; from is who is really here.
+// response is the reply to a greeting. It includes the responder's actual identity.
 type response struct {
 	verdict verdict
 	version byte
@@ -142,10 +142,10 @@ type link struct {
 
 const readBuffer = 32 << 10
 
-// errCrossed: the peer dialled too and its connection is the one that is kept.
+// errCrossed indicates that both nodes dialled at once and the peer's connection was kept.
 var errCrossed = errors.New("transport: both dialled")
 
-// dial connects to a peer. It calls greet before it greets; an error of that ends it.
+// dial connects to a peer. It calls greet just before sending the greeting, and aborts if that returns an error.
 func (n *Node) dial(ctx context.Context, to raft.ServerID, address string, c class, greet func() error) (*link, error) {
 	want, err := ParseServerID(to)
 	if err != nil {
@@ -216,7 +216,7 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	return &link{conn, reader, want, r.address}, nil
 }
 
-// secure puts TLS on a connection and returns the node in the peer's certificate.
+// secure performs the TLS handshake, if configured, and returns the node named in the peer's certificate.
 func (n *Node) secure(ctx context.Context, raw net.Conn, server bool) (conn net.Conn, certified string, err error) {
 	if n.config.TLS == nil {
 		return raw, "", checkLocal(raw)
@@ -236,8 +236,8 @@ func (n *Node) secure(ctx context.Context, raw net.Conn, server bool) (conn net.
 	return secured, certified, err
 }
 
-// underneath returns the connection below TLS. Closing that is how a connection is cut
-// off: TLS would first say goodbye, and wait seconds for a peer that is gone.
+// underneath returns the connection beneath TLS. Closing it directly avoids sending close_notify, which can block for
+// seconds if the peer is gone.
 func underneath(conn net.Conn) net.Conn {
 	if secured, ok := conn.(*tls.Conn); ok {
 		return secured.NetConn()
@@ -245,7 +245,7 @@ func underneath(conn net.Conn) net.Conn {
 	return conn
 }
 
-// checkLocal refuses a plain connection to another machine.
+// checkLocal rejects a plain connection that is not on loopback.
 func checkLocal(conn net.Conn) error {
 	if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
 		return ErrInsecure
@@ -253,7 +253,7 @@ func checkLocal(conn net.Conn) error {
 	return nil
 }
 
-// receive shakes hands with who dialled us and gives the connection to whom it is for.
+// receive performs the handshake on an incoming connection and dispatches it by class.
 func (n *Node) receive(conn net.Conn) {
 	raw := conn
 	if n.config.TLS != nil {
@@ -282,11 +282,12 @@ func (n *Node) receive(conn net.Conn) {
 	}
 }
 
-// warnEvery bounds how often refusals are warned of; the others are debug lines, and
-// all are counted. A node with a wrong certificate comes back twice a second.
+// warnEvery is the minimum interval between warnings about rejected connections, since a misconfigured node retries
+// twice a second. The rest are logged at debug level, and all are counted.
 const warnEvery = 10 * time.Second
 
-// refusalLevel is warn for who is not whom it ought to be, now and then.
+// refusalLevel returns the log level for a failed handshake: warn for identity errors, subject to warnEvery, and
+// otherwise debug.
 func (n *Node) refusalLevel(err error) slog.Level {
 	var certificate *tls.CertificateVerificationError
 	var unknown x509.UnknownAuthorityError
@@ -301,7 +302,7 @@ func (n *Node) refusalLevel(err error) slog.Level {
 	return slog.LevelWarn
 }
 
-// identify reads a greeting and answers the ones that are to be refused.
+// identify reads and validates a greeting. It sends a response only to reject it.
 func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, error) {
 	conn, certified, err := n.secure(ctx, raw, true)
 	if err != nil {
@@ -349,6 +350,6 @@ func (n *Node) response(v verdict) response {
 	return response{v, highestVersion, n.config.Self, n.config.Address}
 }
 
-// deadlineFor sets a deadline some time from now, which may fail on a closed
-// connection; using it then fails too.
+// deadlineFor sets a deadline d from now. An error means that the connection is closed, which the next read or write
+// reports.
 func deadlineFor(set func(time.Time) error, d time.Duration) { _ = set(time.Now().Add(d)) }

@@ -6,8 +6,7 @@ import (
 	"sync"
 )
 
-// handshakes are the connections of those who dialled this node and have not yet said who
-// they are.
+// handshakes tracks incoming connections that are not yet authenticated.
 type handshakes struct {
 	most int
 
@@ -15,8 +14,8 @@ type handshakes struct {
 	under []net.Conn // the oldest first
 }
 
-// begin takes a connection. Where there are too many, the host that has most of them loses its
-// oldest. Refusing who comes would let one host that says nothing keep the nodes apart.
+// begin registers a connection. At the limit, it closes the oldest connection of the host that has the most. Rejecting
+// the new one instead would let a single idle host lock out every peer.
 func (h *handshakes) begin(c net.Conn) (full bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -13,15 +13,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Peer names a node: which one, and which life of its data folder. A node that lost
-// its disk has another incarnation and so is another raft server: what the lost one
-// voted for binds it no longer, and nobody takes the one for the other.
+// Peer identifies a node and the incarnation of its data directory. A node that loses its disk gets a new incarnation
+// and so becomes a different raft server, which is not bound by the old one's votes and cannot be mistaken for it.
 type Peer struct{ Node, Incarnation string }
 
-// ServerID is the peer's name in raft: node@incarnation.
+// ServerID returns the peer's raft server ID, node@incarnation.
 func (p Peer) ServerID() raft.ServerID { return raft.ServerID(p.Node + "@" + p.Incarnation) }
 
-// ParseServerID takes a raft server's name apart.
+// ParseServerID is the inverse of [Peer.ServerID].
 func ParseServerID(id raft.ServerID) (Peer, error) {
 	node, incarnation, ok := strings.Cut(string(id), "@")
 	p := Peer{node, incarnation}
@@ -35,7 +34,7 @@ func (p Peer) valid() bool {
 	return validName(p.Node) && validName(p.Incarnation)
 }
 
-// maxName bounds every name in a handshake; its length is one byte there.
+// maxName is the maximum length of a name in a handshake.
 const maxName = 255
 
 func validName(s string) bool {
@@ -44,7 +43,7 @@ func validName(s string) bool {
 	})
 }
 
-// NodeURI is the name of a node in its certificate, as a URI SAN.
+// NodeURI returns the URI SAN that identifies a node in its certificate.
 func NodeURI(node string) *url.URL {
 	return &url.URL{Scheme: "vertebra", Host: "node", Path: "/" + node}
 }
@@ -59,33 +58,29 @@ func certifiedNode(c *x509.Certificate) (string, error) {
 	return "", errors.New("transport: certificate names no node")
 }
 
-// TLS holds what a node shows and whom it believes. Both sides of a connection show a
-// certificate, TLS 1.3 only.
+// TLS configures mutual authentication between nodes. TLS 1.3 is required.
 type TLS struct {
-	// Certificate returns the node's certificate; called for each handshake, from many
-	// goroutines, so that it can be renewed. It names the node as a URI SAN (NodeURI)
-	// and is good for client and server.
+	// Certificate returns the node's certificate, which must contain its NodeURI and be valid for both client and
+	// server use. It is called concurrently, once per handshake, so the certificate can be renewed.
 	Certificate func() (*tls.Certificate, error)
-	// Trust returns whom the node believes now. It is called for each handshake, and every
-	// second for each connection, from many goroutines, so that authorities can be changed and
-	// certificates revoked while nodes run: a connection that would not be made now is cut.
+	// Trust returns the current trust settings. It is called concurrently for each handshake, and every second for each
+	// connection, so that changing a CA or revoking a certificate also closes existing connections.
 	Trust func() Trust
 }
 
-// Trust is whom a node believes.
+// Trust determines which peer certificates a node accepts.
 type Trust struct {
-	// Roots are who may certify nodes of this cluster: two of them while one follows the other.
+	// Roots holds the cluster's certificate authorities. There are two during a CA rotation.
 	Roots *x509.CertPool
-	// Revoked reports that a certificate counts no longer; nil: all do.
+	// Revoked, if set, reports whether a certificate has been revoked.
 	Revoked func(*x509.Certificate) bool
 }
 
-// errRevoked: the certificate was good and counts no longer.
+// errRevoked indicates that an otherwise valid certificate has been revoked.
 var errRevoked = errors.New("transport: certificate revoked")
 
-// believe checks what a peer showed at a time. It is asked again of connections that there
-// are: with the time of their handshake, so that a certificate that ends does not cut
-// what it opened. Every renewal would cut all connections at once.
+// believe verifies a peer's certificate chain as of the given time. Existing connections are rechecked as of their
+// handshake, because otherwise the expiry of a certificate would close all its connections at once.
 func (t *TLS) believe(shown []*x509.Certificate, usage x509.ExtKeyUsage, at time.Time) error {
 	if len(shown) == 0 {
 		return errors.New("transport: peer without a certificate")
@@ -118,8 +113,8 @@ func (t *TLS) server() *tls.Config {
 	}
 }
 
-// client skips the library's verification because that insists on a host name; a node
-// is known by its URI whatever its address. verify does the rest of it.
+// client disables the standard verification, which requires a host name; a node is identified by its URI at any
+// address. VerifyConnection checks the chain instead.
 func (t *TLS) client() *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,

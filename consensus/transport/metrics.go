@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// counters are what a node counts, over all peers.
+// counters holds a node's totals across all peers.
 type counters struct {
 	framesIn, framesOut, bytesIn, bytesOut, writes, dropped atomic.Int64
 	dials, dialFailures, handshakeFailures, wrongPeers      atomic.Int64
@@ -21,39 +21,38 @@ type counters struct {
 	refusalsIn, refusalsOut                                 [refusals]atomic.Int64
 }
 
-// Metrics is what a node has counted since it was opened, and what is there now.
+// Metrics holds a node's counters since Open, and its current state.
 type Metrics struct {
-	// Frames and bytes of the connections that all groups share; Writes is in how many
-	// pieces they were given to the connections, Dropped how many found a full queue.
+	// Traffic on the shared connections. Writes counts socket writes, and Dropped counts frames that found the queue
+	// full.
 	FramesIn, FramesOut, BytesIn, BytesOut, Writes, Dropped int64
-	// Dials were tried here; HandshakeFailures are of those who dialled us; WrongPeers
-	// were somebody else than was expected, either way.
+	// Dials and DialFailures count outgoing attempts, HandshakeFailures counts incoming ones, and WrongPeers counts
+	// identity mismatches in either direction.
 	Dials, DialFailures, HandshakeFailures, WrongPeers int64
-	// Distrusted connections were cut because what the peer had shown is believed no longer.
+	// Distrusted counts connections closed because the peer's certificate was no longer trusted.
 	Distrusted int64
-	// Connections were made, both ways; Streams are open now.
+	// Connections counts those established in either direction. Streams is the number currently open.
 	Connections, Streams, StreamBytesIn, StreamBytesOut int64
-	// Heartbeats and visible indexes sent; rounds of asking for terms and the groups asked
-	// for in them; snapshots sent and installed.
+	// Counts of sent heartbeats, term query rounds, groups in those rounds, visible indexes and completed snapshots.
 	Beats, TermRounds, TermQuestions, Visibles, Snapshots int64
-	// RefusalsIn came from peers, RefusalsOut went to them; by reason.
+	// RefusalsIn and RefusalsOut count the rejections received and sent, by reason.
 	RefusalsIn, RefusalsOut map[string]int64
-	// Peers are in the order of their names.
+	// Peers is sorted by ID.
 	Peers []PeerMetrics
 }
 
-// PeerMetrics is one peer now.
+// PeerMetrics is the current state of the connection to one peer.
 type PeerMetrics struct {
 	ID          raft.ServerID
 	Connected   bool
 	RTT         time.Duration // 0: unknown
 	QueueFrames int           // unsent
 	QueueBytes  int
-	Waiting     int // requests that wait for an answer
-	Failures    int // tries to connect that failed, in a row
+	Waiting     int // requests awaiting a response
+	Failures    int // consecutive connection failures
 }
 
-// Metrics returns the counts. The fields are each exact, not all of one moment.
+// Metrics returns the node's statistics. The fields are not read atomically as a set.
 func (n *Node) Metrics() Metrics {
 	c := &n.count
 	m := Metrics{

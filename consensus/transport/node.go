@@ -13,8 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Node is this node's end of all its connections. All methods are safe for concurrent
-// use.
+// Node manages the local node's connections to its peers. It is safe for concurrent use.
 type Node struct {
 	config Config
 	count  counters
@@ -35,12 +34,11 @@ type Node struct {
 
 	guards guards
 
-	warned  atomic.Int64 // when a refusal was last warned of, in Unix nanoseconds
-	buffers sync.Pool    // *[]byte: frames on their way out
+	warned  atomic.Int64 // time of the last rejection warning, in Unix nanoseconds
+	buffers sync.Pool    // *[]byte for outgoing frames
 }
 
-// Open starts a node: it accepts connections from now on and dials when something is
-// to be sent.
+// Open starts accepting connections. Peers are dialled on demand.
 func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
 	switch {
@@ -70,8 +68,8 @@ func Open(c Config) (*Node, error) {
 	return n, nil
 }
 
-// Close ends all connections and waits until nothing runs any more. Calls under way
-// fail with ErrClosed or ErrPeerLost; groups are not heard any more.
+// Close closes all connections and waits for the node's goroutines. Calls in flight fail with [ErrClosed] or
+// [ErrPeerLost], and groups stop receiving messages.
 func (n *Node) Close() error {
 	n.peersMu.Lock()
 	again := n.closed
@@ -131,11 +129,11 @@ func (n *Node) accept() {
 	}
 }
 
-// uptime is a time in nanoseconds since the node was opened, whatever the wall clock is set to.
+// uptime converts a time to monotonic nanoseconds since Open.
 func (n *Node) uptime(at time.Time) int64 { return int64(at.Sub(n.began)) }
 
-// tick pings every peer, and looks for answers that are overdue and peers that are
-// silent: one timer for all instead of one for each request. It keeps to the wall clock, as heartbeats do.
+// tick pings peers, expires requests and detects silent connections, using one timer rather than one per request. Like
+// heartbeats, it is aligned to the wall clock.
 func (n *Node) tick() {
 	ticker := time.NewTimer(untilTick(time.Now(), n.config.Timing.Ping))
 	defer ticker.Stop()
@@ -146,7 +144,7 @@ func (n *Node) tick() {
 			ticker.Reset(untilTick(time.Now(), n.config.Timing.Ping))
 			if now.Sub(trusted) >= trustEvery {
 				trusted = now
-				// Cut the connections that would not be made now.
+				// Close connections whose certificates are no longer trusted.
 				n.guards.mu.Lock()
 				all := slices.Collect(maps.Keys(n.guards.all))
 				n.guards.mu.Unlock()
@@ -179,7 +177,7 @@ func (n *Node) allPeers() []*peer {
 	return all
 }
 
-// peer returns the peer of a name, which is made at its first use.
+// peer returns the state for a peer, creating it on first use.
 func (n *Node) peer(id raft.ServerID) (*peer, error) {
 	n.peersMu.RLock()
 	p := n.peers[id]
@@ -212,8 +210,7 @@ func (n *Node) peer(id raft.ServerID) (*peer, error) {
 	return p, nil
 }
 
-// RTT returns the smoothed round trip of pings to a peer, false when none was
-// answered on the connection that there is.
+// RTT returns the smoothed round-trip time to a peer, or false if no ping has completed on the current connection.
 func (n *Node) RTT(id raft.ServerID) (time.Duration, bool) {
 	n.peersMu.RLock()
 	p := n.peers[id]

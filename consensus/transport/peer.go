@@ -11,39 +11,37 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// peer is another node as this one knows it: at most one session, and how the next
-// one comes about.
+// peer holds the connection and redial state for a remote node.
 type peer struct {
 	node    *Node
 	id      raft.ServerID
-	streams chan struct{} // to it
-	served  chan struct{} // from it
+	streams chan struct{} // semaphore for outgoing streams
+	served  chan struct{} // semaphore for incoming streams
 
 	mu        sync.Mutex
 	closed    error
-	session   *session // nil: none
+	session   *session // nil if not connected
 	attempt   *attempt // nil: not dialling
-	address   string   // where it was last; "" unknown
-	failures  int      // in a row
-	silent    bool     // it answered nothing in time, on its last connection or to the last try
+	address   string   // last known address, or ""
+	failures  int      // consecutive
+	silent    bool     // the last connection or dial timed out
 	notBefore time.Time
-	away      time.Time // since when it is not reached; zero: it is, or was never called
-	missed    bool      // and the log says so
+	away      time.Time // when it became unreachable, or zero
+	missed    bool      // the outage has been logged
 
 	visibleMu sync.Mutex
 	visible   map[uint32]Visible // not yet sent
 }
 
-// missedAfter is for how long a peer is away before the log says so, once for all that wait for it: a node that is restarted
-// is back sooner, as a rule.
+// missedAfter is how long a peer must be unreachable before one warning is logged. A restart usually takes less.
 const missedAfter = 2 * time.Second
 
-// attempt is one try to connect.
+// attempt is a dial in progress.
 type attempt struct {
 	cancel  context.CancelFunc
 	greeted bool // the greeting may have gone out
 	done    chan struct{}
-	err     error // stands when done is closed
+	err     error // valid once done is closed
 }
 
 func (p *peer) current() *session {
@@ -52,8 +50,8 @@ func (p *peer) current() *session {
 	return p.session
 }
 
-// hint says where raft thinks the peer is. What is behind a # only tells apart servers
-// that stand, one after the other, at the same address.
+// hint records raft's address for the peer if none is known. A "#" suffix only distinguishes successive servers at the
+// same address, and is dropped.
 func (p *peer) hint(address raft.ServerAddress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,13 +60,12 @@ func (p *peer) hint(address raft.ServerAddress) {
 	}
 }
 
-// errStill: the peer was silent, and the try that is under way has not been answered.
+// errStill indicates that the peer timed out earlier and has not responded to the current dial.
 var errStill = fmt.Errorf("%w: it does not answer", ErrPeerDown)
 
-// connect returns the session. Without one it waits for a try to end, and when the
-// last one failed a moment ago it fails at once. Nor does it wait for a peer that stands still: its machine takes
-// connections and answers nothing, and callers could ask another node. Only the caller that begins a try gives it a moment,
-// in case the peer is back.
+// connect returns the peer's session, dialling if necessary. It fails immediately during backoff. It also fails fast
+// for a hung peer, whose kernel accepts connections that are never served, so that callers can try another node. In
+// that case only the caller that starts a dial waits briefly, in case the peer has recovered.
 func (p *peer) connect(ctx context.Context) (*session, error) {
 	p.mu.Lock()
 	if p.session != nil {
@@ -99,12 +96,12 @@ func (p *peer) connect(ctx context.Context) (*session, error) {
 		return s, nil
 	}
 	if a.err == nil {
-		return nil, ErrPeerLost // it came and went
+		return nil, ErrPeerLost // connected and then lost
 	}
 	return nil, fmt.Errorf("%w: %w", ErrPeerDown, a.err)
 }
 
-// tryLocked returns the attempt that is under way, or begins one.
+// tryLocked returns the dial in progress, or starts one.
 func (p *peer) tryLocked() (*attempt, error) {
 	switch {
 	case p.closed != nil:
@@ -127,8 +124,7 @@ func (p *peer) tryLocked() (*attempt, error) {
 func (p *peer) dial(ctx context.Context, a *attempt) {
 	defer a.cancel()
 	l, err := p.reach(ctx, classFrames, func() error {
-		// The connection stands and nothing is said yet: the last moment at which a call from the peer
-		// simply takes its place. See admit.
+		// Until the greeting is sent, an incoming connection simply takes precedence. See admit.
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.session != nil {
@@ -150,7 +146,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 	case err == nil:
 		old = p.takeLocked(s)
 	case p.session != nil:
-		// The peer's own call came first.
+		// The peer's connection arrived first.
 	case errors.Is(err, errCrossed):
 		p.notBefore = time.Now().Add(p.node.config.Timing.Backoff)
 	default:
@@ -170,7 +166,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 	}
 }
 
-// reach connects to where the peer is now.
+// reach resolves the peer's address and dials it.
 func (p *peer) reach(ctx context.Context, c class, greet func() error) (*link, error) {
 	address, ok := "", false
 	if resolve := p.node.config.Resolve; resolve != nil {
@@ -187,7 +183,7 @@ func (p *peer) reach(ctx context.Context, c class, greet func() error) (*link, e
 	return p.node.dial(ctx, p.id, address, c, greet)
 }
 
-// takeLocked makes a session the peer's and returns the one that it replaces.
+// takeLocked installs and starts a session, and returns the one that it replaces.
 func (p *peer) takeLocked(s *session) (old *session) {
 	old, p.session = p.session, s
 	p.address = s.link.address
@@ -200,8 +196,7 @@ func (p *peer) takeLocked(s *session) (old *session) {
 	return old
 }
 
-// failLocked says when the next try may be: twice as long after each failure, and at
-// a random moment, so that nodes do not call in step.
+// failLocked schedules the next dial, using exponential backoff with jitter.
 func (p *peer) failLocked() {
 	t := p.node.config.Timing
 	pause := min(t.Backoff<<min(p.failures, 16), t.BackoffTo)
@@ -213,11 +208,10 @@ func (p *peer) failLocked() {
 	p.notBefore = time.Now().Add(pause)
 }
 
-// admit takes a connection that the peer dialled. When both dialled at once, the one
-// of the lower name is kept: who has the lower name and has greeted says so to the
-// other, and who has the higher name gives up its own. A node that has not greeted
-// yet takes the call, so that a peer whose own calls lead nowhere can be called by it.
-// A session that exists is replaced: the peer would not call if it had it still.
+// admit accepts an incoming connection. If both nodes dial at once, the connection dialled by the lower ID wins: that
+// node rejects the incoming one, and the other cancels its own dial. A node that has not yet sent its greeting always
+// accepts, so a node that cannot dial out is still reachable. An existing session is replaced, because the peer would
+// not dial if it still had one.
 func (n *Node) admit(l *link, g greeting) {
 	p, err := n.peer(g.from.ServerID())
 	if err != nil {

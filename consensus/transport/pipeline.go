@@ -8,8 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline is raft's AppendPipeline to one peer. Futures come out in the order in
-// which they went in.
+// pipeline implements raft.AppendPipeline for one peer. Futures are delivered in order.
 type pipeline struct {
 	group   *Group
 	id      raft.ServerID
@@ -17,7 +16,7 @@ type pipeline struct {
 	session atomic.Pointer[session]
 	window  *window
 	pending chan *appending
-	under   atomic.Int32 // appends under way
+	under   atomic.Int32 // appends in flight
 	ready   chan raft.AppendFuture
 	closed  chan struct{}
 	ending  sync.Once
@@ -42,8 +41,8 @@ func (g *Group) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddres
 	return p, nil
 }
 
-// AppendEntries implements raft.AppendPipeline. It waits while the window is full,
-// for which raft's goroutine for this peer exists.
+// AppendEntries implements raft.AppendPipeline. It blocks while the window is full, which delays only raft's goroutine
+// for this peer.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	select {
 	case <-p.closed:
@@ -53,8 +52,8 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	s := p.session.Load()
 	select {
 	case <-s.done:
-		// A connection that broke while nothing was under way is replaced here: if raft were told, a lone
-		// write would wait for its next try.
+		// Replace a connection that broke while idle. Reporting it to raft would delay an isolated write until raft's
+		// next retry.
 		if p.under.Load() > 0 {
 			return nil, ErrPeerLost // see resend
 		}
@@ -83,15 +82,14 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 // Consumer implements raft.AppendPipeline.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.ready }
 
-// Close implements raft.AppendPipeline. What is under way is answered to nobody.
+// Close implements raft.AppendPipeline. Responses to appends in flight are discarded.
 func (p *pipeline) Close() error {
 	p.ending.Do(func() { close(p.closed) })
 	return nil
 }
 
-// deliver hands out what is answered until the pipeline ends, or the handle: with it nobody
-// takes what is under way any more, and raft, which is about to be shut down, would wait
-// for ever to send more.
+// deliver passes completed futures to raft until the pipeline closes. It closes the pipeline when the Group closes,
+// because raft could otherwise block forever in AppendEntries during shutdown.
 func (p *pipeline) deliver() {
 	stop := context.AfterFunc(p.group.ctx, func() { _ = p.Close() })
 	defer stop()
@@ -110,9 +108,8 @@ func (p *pipeline) deliver() {
 	}
 }
 
-// finish hands one future to raft when it is over. What a connection that broke has left
-// unanswered is sent again first. Another failure ends the pipeline, of which raft hears
-// with its next append.
+// finish waits for an append and passes it to raft. If the connection broke, it first resends the unacknowledged
+// appends. Any other failure closes the pipeline, which raft notices on its next append.
 func (p *pipeline) finish(a *appending) bool {
 	if !p.over(a) {
 		return false
@@ -131,9 +128,8 @@ func (p *pipeline) finish(a *appending) bool {
 	return false
 }
 
-// hand gives a future to raft, which is no failed one: raft does not ask a future for
-// its error and would count it as contact with the peer. It returns false when raft takes no
-// more: behind a refusal or a higher term it does not look.
+// hand passes a future to raft. The future must not have failed, because raft ignores the error and would count it as
+// contact with the peer. It returns false after a rejection or a higher term, when raft stops consuming futures.
 func (p *pipeline) hand(a *appending) bool {
 	p.under.Add(-1)
 	goesOn := a.response.Success && a.response.Term <= a.request.Term
@@ -145,13 +141,11 @@ func (p *pipeline) hand(a *appending) bool {
 	}
 }
 
-// resend sends again, in order, what a connection that broke has left unanswered: an
-// append that comes twice does no harm. Without it raft, which hears nothing of the
-// failure, finds out with its next append and tries again with the one after, each up to
-// two commit timeouts later when no write comes to wake it: a lone write on its way would
-// wait that long.
+// resend resends, in order, the appends left unacknowledged by a broken connection. Appends are idempotent. Without
+// this, raft would notice the failure on its next append and retry on the one after. On an idle group each takes up to
+// two commit timeouts, and an isolated write would wait that long.
 //
-// If raft does send something meanwhile it is told, and goes on without the pipeline.
+// If raft sends another append during the resend, it gets an error and leaves pipeline mode.
 func (p *pipeline) resend(failed *appending) bool {
 	left := []*appending{failed}
 	for range resends {
@@ -163,10 +157,10 @@ func (p *pipeline) resend(failed *appending) bool {
 			left = append(left, a)
 		}
 		for i, a := range left {
-			<-a.done // its response is not written to any more
+			<-a.done // after this, nothing writes to the response
 			*a.response = raft.AppendEntriesResponse{}
 			left[i] = newAppending(p.group, s, a.request, a.response)
-			_ = left[i].send(p.window, p.closed) // whether that fails too is found below
+			_ = left[i].send(p.window, p.closed) // errors are checked below
 		}
 		for len(left) > 0 && p.over(left[0]) && left[0].err == nil {
 			if !p.hand(left[0]) {
@@ -182,7 +176,7 @@ func (p *pipeline) resend(failed *appending) bool {
 	return false
 }
 
-// over waits until an append is; false when raft has given the pipeline up.
+// over waits for an append to complete. It returns false if the pipeline closes first.
 func (p *pipeline) over(a *appending) bool {
 	select {
 	case <-a.done:
@@ -192,7 +186,7 @@ func (p *pipeline) over(a *appending) bool {
 	}
 }
 
-// waiting returns the next append that waits for its turn, nil when there is none.
+// waiting returns the next pending append without blocking, or nil.
 func (p *pipeline) waiting() *appending {
 	select {
 	case a := <-p.pending:

@@ -6,16 +6,14 @@ import (
 	"time"
 )
 
-// batchBytes is about how much is given to the connection in one write, and so what a
-// frame with priority may have to wait for.
+// batchBytes is the target size of one socket write, and so the most that an urgent frame waits behind.
 const batchBytes = 64 << 10
 
-// pieceBytes is in which pieces a large frame is written, so that what has priority
-// can go between them: on a link of 10 Mbit/s an entry of a mebibyte takes almost a
-// second.
+// pieceBytes is the fragment size for large frames. Urgent frames can be sent between fragments, which matters on slow
+// links: a 1 MiB entry takes almost a second at 10 Mbit/s.
 const pieceBytes = 32 << 10
 
-// smallFrame is up to where a request or an answer may be urgent.
+// smallFrame is the maximum size of an urgent frame.
 const smallFrame = 4 << 10
 
 // priority is how soon a frame is written.
@@ -24,13 +22,13 @@ type priority byte
 const (
 	bulk   priority = 0
 	urgent priority = 1 // before bulk
-	// patient is beside one of the two: the frame takes its turn, but wakes nobody before
-	// the linger is over. What idle groups say is: each frame alone would cost both nodes a
-	// system call and two changes of goroutine.
+	// patient is a flag combined with either priority. The frame keeps its place but does not wake the writer until the
+	// linger expires. Idle groups use it, since each separate frame costs both nodes a system call and two goroutine
+	// switches.
 	patient priority = 2
 )
 
-// of is the priority of one frame: a large one is never urgent.
+// of returns the effective priority for a frame. Large frames are never urgent.
 func (p priority) of(frame []byte) priority {
 	if len(frame) > smallFrame {
 		return p &^ urgent
@@ -38,32 +36,31 @@ func (p priority) of(frame []byte) priority {
 	return p
 }
 
-// queue is what waits to be written to one connection: frames with priority, the
-// others, heartbeats, groups whose term is asked for. It is bounded, and what is put
-// in it never waits.
+// queue holds a connection's outgoing urgent frames, bulk frames, heartbeats and term queries. It is bounded, and
+// adding to it never blocks.
 type queue struct {
 	limits Limits
 	linger time.Duration
 	tick   time.Duration
-	wake   chan struct{} // holds one: there may be something to write
+	wake   chan struct{} // capacity 1; wakes the writer
 
 	mu     sync.Mutex
 	over   bool
 	urgent [][]byte
 	bulk   [][]byte
-	sent   int // bytes of the first of the bulk that have gone out as pieces
+	sent   int // bytes of bulk[0] already sent as fragments
 	bytes  int
-	beats  []byte      // bodies of heartbeats, one behind the other
-	ripe   bool        // they have waited long enough
-	timer  *time.Timer // makes them so, and wakes the writer for what is patient
-	due    time.Time   // when; zero while the timer does not run
+	beats  []byte      // concatenated heartbeat bodies
+	ripe   bool        // beats is due to be sent
+	timer  *time.Timer // fires when lingering frames are due
+	due    time.Time   // the timer's deadline, or zero if it is stopped
 
 	beating []uint32             // the groups in beats
 	beaten  map[uint32]time.Time // when each group's last heartbeat was written
 
 	asking map[uint32][]chan<- termAnswer
 	askers int
-	rounds int // of asking, under way
+	rounds int // term query rounds in flight
 }
 
 func newQueue(c Config) *queue {
@@ -78,7 +75,7 @@ func (q *queue) signal() {
 	}
 }
 
-// push takes a whole frame.
+// push queues a complete frame.
 func (q *queue) push(frame []byte, p priority) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -102,7 +99,7 @@ func (q *queue) push(frame []byte, p priority) error {
 	return nil
 }
 
-// await wakes the writer after a wait at the latest. The lock is held.
+// await ensures that the writer wakes within the given time. The caller must hold q.mu.
 func (q *queue) await(wait time.Duration) {
 	due := time.Now().Add(wait)
 	switch {
@@ -120,13 +117,13 @@ func (q *queue) await(wait time.Duration) {
 	q.due = due
 }
 
-// untilTick is how long it is to the next multiple of a period on the wall clock.
+// untilTick returns the time until the next multiple of period on the wall clock.
 func untilTick(now time.Time, period time.Duration) time.Duration {
 	return period - now.Sub(now.Truncate(period))
 }
 
-// beat takes the body of one heartbeat. It waits for those of other groups: until the tick, or a little if it
-// has missed that.
+// beat queues a heartbeat to be batched with other groups'. It is sent at the next tick, or after the linger if it has
+// missed its tick.
 func (q *queue) beat(group uint32, id, term, version uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -158,7 +155,7 @@ func (q *queue) ripen() {
 	}
 }
 
-// ask lets the next round ask for a group's term.
+// ask adds a group to the next round of term queries.
 func (q *queue) ask(group uint32, answer chan<- termAnswer) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -174,8 +171,7 @@ func (q *queue) ask(group uint32, answer chan<- termAnswer) error {
 	return nil
 }
 
-// nextRound returns the groups to ask for now, nil when there are none or enough
-// rounds are under way.
+// nextRound starts a round of term queries. It returns nil if none is waiting or too many rounds are in flight.
 func (q *queue) nextRound() map[uint32][]chan<- termAnswer {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -197,9 +193,8 @@ func (q *queue) roundOver() {
 	}
 }
 
-// take appends what is to be written next to buf: all that has priority, then of the
-// rest about a batch, but at least one frame or a piece of one. Frames that were copied
-// go to release.
+// take appends the next batch to buf: urgent frames first, then at least one bulk frame or fragment, up to about
+// batchBytes. It passes fully copied frames to release.
 func (q *queue) take(buf []byte, release func([]byte)) []byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -235,7 +230,7 @@ func (q *queue) takeBulk(buf []byte, release func([]byte)) []byte {
 		if len(f) <= pieceBytes {
 			buf = append(buf, f...)
 			q.bytes -= len(f)
-		} else { // it stays the first of the bulk until its last piece is taken
+		} else { // stays at the front until its last fragment is taken
 			piece := f[q.sent:min(q.sent+pieceBytes, len(f))]
 			q.sent += len(piece)
 			q.bytes -= len(piece)
@@ -266,7 +261,7 @@ func dropFirst(frames [][]byte, n int) [][]byte {
 	return frames[:left]
 }
 
-// close takes nothing more and fails those who ask.
+// close discards the queue, fails pending term queries and rejects further frames.
 func (q *queue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -281,7 +276,7 @@ func (q *queue) close(err error) {
 	q.urgent, q.bulk, q.beats, q.asking, q.bytes = nil, nil, nil, nil, 0
 }
 
-// size returns what waits.
+// size returns the number of queued frames and bytes.
 func (q *queue) size() (frames, bytes int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

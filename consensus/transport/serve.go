@@ -8,8 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// receive acts on one frame, on the goroutine that reads: it must not wait. An error
-// ends the session.
+// receive handles one frame. It runs on the read loop and must not block. An error closes the session.
 func (s *session) receive(f frame) error {
 	switch f.kind {
 	case kindAppend, kindVote, kindPreVote, kindTimeoutNow:
@@ -36,7 +35,7 @@ func (s *session) receive(f frame) error {
 		s.answer(urgent, kindPong, 0, f.id, func(b []byte) []byte { return append(b, echo...) })
 		return nil
 	case kindPong:
-		// The peer's echo of when this node pinged.
+		// The body echoes the time at which this node sent the ping.
 		if len(f.body) != 8 {
 			return fmt.Errorf("%w: pong", ErrCorrupt)
 		}
@@ -54,7 +53,7 @@ func (s *session) receive(f frame) error {
 		s.calls.finish(f)
 		return nil
 	default:
-		// A later build's: it is told, and goes on with what both know.
+		// Probably from a newer release, which falls back when the frame is rejected.
 		s.refuse(f.group, f.id, refusedUnsupported, "")
 		return nil
 	}
@@ -66,7 +65,7 @@ func (s *session) countRefusal(f frame) {
 	}
 }
 
-// receiveRaft gives a message to its group's raft, which answers when it gets to it.
+// receiveRaft passes a request to its group's raft, which responds asynchronously.
 func (s *session) receiveRaft(f frame) error {
 	var request any
 	var err error
@@ -100,9 +99,8 @@ func (s *session) receiveRaft(f frame) error {
 	return nil
 }
 
-// hand puts a request into the group's inbox. The goroutine that waits for the answer
-// costs a microsecond; raft's channel for it carries no number by which one goroutine
-// could wait for all.
+// hand puts a request in the group's inbox and starts a goroutine to send the response. Raft's responses carry no
+// request ID, so one goroutine cannot serve them all. The cost is about a microsecond.
 func (s *session) hand(g *Group, id uint64, request any) {
 	answer := make(chan raft.RPCResponse, 1)
 	if !g.deliver(raft.RPC{Command: request, RespChan: answer}) {
@@ -143,9 +141,8 @@ func (s *session) respond(p priority, g *Group, id uint64, r raft.RPCResponse) {
 	}
 }
 
-// receiveBeats answers heartbeats of many groups in one frame. A heartbeat of a term
-// that this node does not follow in makes raft write the term to disk; it goes the ordinary
-// way and is answered later, so that the others do not wait for it.
+// receiveBeats responds to a batch of heartbeats in one frame. A heartbeat that would make raft write its term goes
+// through the inbox instead, so that it does not delay the others.
 func (s *session) receiveBeats(f frame) error {
 	b := body{rest: f.body}
 	buf := beginFrame(s.node.buffer(), kindBeatAnswers, 0, 0)
@@ -173,7 +170,7 @@ func (s *session) receiveBeats(f frame) error {
 		}
 	}
 	if len(buf) > empty {
-		_ = s.push(endFrame(buf, 0), urgent) // they have their company
+		_ = s.push(endFrame(buf, 0), urgent) // already batched
 	}
 	return b.err
 }
@@ -183,7 +180,7 @@ func (s *session) appendBeatRefusal(buf []byte, id uint64, why refusal) []byte {
 	return append(appendUints(buf, id), byte(why))
 }
 
-// receiveBeatAnswers gives each answer to who beat, as if it had come alone.
+// receiveBeatAnswers completes each heartbeat in a batch of responses.
 func (s *session) receiveBeatAnswers(f frame) error {
 	b := body{rest: f.body}
 	var r raft.AppendEntriesResponse

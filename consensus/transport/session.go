@@ -11,32 +11,32 @@ import (
 	"time"
 )
 
-// session is one connection to a peer while it lasts: a goroutine that reads and one
-// that writes, what waits to be written, and the requests that wait for an answer.
+// session is one connection to a peer. It has a reader goroutine, a writer goroutine, a send queue and a table of
+// pending requests.
 type session struct {
 	node     *Node
 	peer     *peer
 	link     *link
-	from     sender // who raft is told sent what comes in
+	from     sender // sender reported to raft for incoming messages
 	preamble []byte // written before any frame
 	queue    *queue
 	calls    calls
-	handed   chan func()     // to who waits for a call to serve
-	idle     chan struct{}   // has a place for each of those
+	handed   chan func()     // passes calls to idle workers
+	idle     chan struct{}   // semaphore that limits idle workers
 	ctx      context.Context // ends with the session
 	cancel   context.CancelFunc
 	done     <-chan struct{}
 
-	// serving counts the peer's calls that are being served, by kind: writes that wait for a slow
-	// disk leave room for what reads ask.
+	// serving counts the calls being handled. The limit applies per kind, so that writes blocked on a slow disk cannot
+	// starve reads.
 	serving [math.MaxUint8 + 1]atomic.Int32
 
 	ending sync.Once
-	heard  atomic.Int64 // when the last byte came, as the node's uptime
+	heard  atomic.Int64 // node uptime when the last frame arrived
 	rtt    atomic.Int64 // smoothed, in nanoseconds; 0: unknown
-	// silent: that is why it ended.
+	// silent is set if the session was closed because the peer stopped responding.
 	silent atomic.Bool
-	// untraced: the peer is of a build that does not know kindTracedCall.
+	// untraced is set if the peer's release does not support kindTracedCall.
 	untraced atomic.Bool
 }
 
@@ -54,7 +54,7 @@ func newSession(p *peer, l *link, preamble []byte) *session {
 	return s
 }
 
-// start lets the session run. The peer's lock is held.
+// start starts the session's goroutines. The caller must hold the peer's lock.
 func (s *session) start() {
 	if !s.node.run(s.read) || !s.node.run(s.write) {
 		s.node.tasks.Go(func() { s.close(ErrClosed) })
@@ -66,8 +66,7 @@ func (s *session) start() {
 	s.queue.signal()
 }
 
-// close ends the session once: everybody who waits for it gets err. A nil session is
-// closed already.
+// close closes the session and fails its pending requests with err. It is idempotent, and s may be nil.
 func (s *session) close(err error) {
 	if s == nil {
 		return
@@ -107,7 +106,7 @@ func (s *session) read() {
 	}
 }
 
-// write writes what waits until the connection ends.
+// write drains the send queue until the connection closes.
 func (s *session) write() {
 	batch := s.preamble
 	for {
@@ -123,7 +122,7 @@ func (s *session) write() {
 			batch = nil
 		}
 		batch = batch[:0]
-		// The terms asked for, and what is visible, are of the last moment: for everything that waits for them then.
+		// Build term queries and visible indexes just before writing, to batch as many as possible.
 		if round := s.queue.nextRound(); round != nil {
 			batch = s.appendTermRound(batch, round)
 		}
@@ -134,7 +133,7 @@ func (s *session) write() {
 		}
 		select {
 		case <-s.queue.wake:
-			runtime.Gosched() // whoever is about to say something goes with it, in the same system call
+			runtime.Gosched() // let other runnable senders join this write
 		case <-s.done:
 			return
 		}
@@ -152,7 +151,7 @@ func (s *session) push(frame []byte, p priority) error {
 	return err
 }
 
-// answer queues an answer; when the queue is full the peer's request times out.
+// answer queues a response. If the queue is full, the response is dropped and the peer times out.
 func (s *session) answer(p priority, k kind, group uint32, id uint64, body func([]byte) []byte) {
 	buf := beginFrame(s.node.buffer(), k, group, id)
 	buf = endFrame(body(buf), 0)
@@ -164,8 +163,8 @@ func (s *session) refuse(group uint32, id uint64, why refusal, text string) {
 	s.answer(urgent, kindRefusal, group, id, func(b []byte) []byte { return encodeRefusal(b, why, text) })
 }
 
-// check pings, and ends a session whose peer is silent though it was pinged: a
-// half-open connection.
+// check expires overdue requests and pings the peer. It closes the session if pings get no response, as on a half-open
+// connection.
 func (s *session) check(now time.Time) {
 	silence := s.node.uptime(now) - s.heard.Load()
 	if silence > int64(s.node.config.Timing.Silence) {
@@ -181,16 +180,16 @@ func (s *session) ping(now time.Time) {
 	s.answer(urgent, kindPing, 0, 0, func(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, uint64(s.node.uptime(now))) })
 }
 
-// call is one request that waits for its answer. finish is called once: with the
-// frame, on the goroutine that reads, or with an error.
+// call is a pending request. Its finish function is called once, either with the response, on the read loop, or with an
+// error.
 type call struct {
 	deadline time.Time
 	finish   func(f frame, err error)
-	// elsewhere reports whether the caller can ask another peer; nil is never.
+	// elsewhere, if set, reports whether the caller can use another peer.
 	elsewhere func() bool
 }
 
-// calls are the requests of one session that wait.
+// calls is a session's table of pending requests.
 type calls struct {
 	mu      sync.Mutex
 	over    error
@@ -198,7 +197,7 @@ type calls struct {
 	waiting map[uint64]*call
 }
 
-// add returns the id under which the answer will come.
+// add registers a request and returns its ID.
 func (c *calls) add(deadline time.Time, finish func(frame, error)) (uint64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -210,7 +209,7 @@ func (c *calls) add(deadline time.Time, finish func(frame, error)) (uint64, erro
 	return c.last, nil
 }
 
-// remove takes a request back; false when it is being finished.
+// remove unregisters a request. It returns false if the request is already being completed.
 func (c *calls) remove(id uint64) (*call, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -219,14 +218,14 @@ func (c *calls) remove(id uint64) (*call, bool) {
 	return w, ok
 }
 
-// finish gives an answer to who waits for it; one that comes too late to nobody.
+// finish delivers a response to its request. Late responses are dropped.
 func (c *calls) finish(f frame) {
 	if w, ok := c.remove(f.id); ok {
 		w.finish(f, nil)
 	}
 }
 
-// release lets a request end once the peer is silent and its caller can ask another.
+// release allows a request to fail early if the peer is silent and elsewhere returns true.
 func (c *calls) release(id uint64, elsewhere func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -235,7 +234,7 @@ func (c *calls) release(id uint64, elsewhere func() bool) {
 	}
 }
 
-// expire ends the requests that are overdue, and with silent set those that others can answer.
+// expire fails overdue requests and, if silent is set, those whose caller can use another peer.
 func (c *calls) expire(now time.Time, silent bool) {
 	c.mu.Lock()
 	late := map[*call]error{}
@@ -266,7 +265,7 @@ func (c *calls) close(err error) {
 	}
 }
 
-// request sends one request; finish gets what answered it, unless request fails.
+// request sends a request. Unless it returns an error, finish is called exactly once.
 func (s *session) request(p priority, k kind, group uint32, timeout time.Duration, encode func([]byte) []byte, finish func(frame, error)) (id uint64, err error) {
 	id, err = s.calls.add(time.Now().Add(timeout), finish)
 	if err != nil {
@@ -280,13 +279,13 @@ func (s *session) request(p priority, k kind, group uint32, timeout time.Duratio
 	}
 	if err != nil {
 		if _, mine := s.calls.remove(id); !mine {
-			return id, nil // finish has been told why
+			return id, nil // finish receives the error
 		}
 	}
 	return id, err
 }
 
-// answered checks that a frame answers what was asked.
+// answered returns an error unless err is nil and f is a response of the expected kind.
 func (f frame) answered(want kind, err error) error {
 	switch {
 	case err != nil:

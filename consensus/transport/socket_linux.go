@@ -5,15 +5,14 @@ import (
 	"syscall"
 )
 
-// unsentBytes is how much of what was written the kernel may hold unsent. By default
-// that is megabytes, all of which stand before a heartbeat; what is sent and not yet
-// acknowledged is not limited by it, so neither is throughput over a distance.
+// unsentBytes limits the unsent data in the kernel's socket buffer. By default megabytes could queue there ahead of a
+// heartbeat. Data that is sent but unacknowledged does not count, so throughput on high-latency links is unaffected.
 const (
 	unsentBytes        = 128 << 10
 	tcpNotSentLowWater = 25 // TCP_NOTSENT_LOWAT
 )
 
-// limitUnsent does what it can: a connection that is no TCP has no such queue.
+// limitUnsent applies unsentBytes to a TCP connection, on a best-effort basis.
 func limitUnsent(conn net.Conn) {
 	conn = underneath(conn)
 	if g, ok := conn.(*guarded); ok {

@@ -4,5 +4,5 @@ package transport
 
 import "net"
 
-// limitUnsent does nothing here: frames with priority wait for the kernel's queue.
+// limitUnsent is a no-op on this platform, so urgent frames can wait behind the socket buffer.
 func limitUnsent(net.Conn) {}

@@ -13,14 +13,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxHead bounds what a stream is opened with: a snapshot's is mostly the group's
-// configuration.
+// maxHead limits a stream's opening message. For a snapshot, this is mostly the group's configuration.
 const maxHead = 1 << 20
 
-// A stream is a connection of its own. After the handshake: one frame (kindStream or
-// kindSnapshot) with the head, one back (kindGoAhead, or kindRefusal), then bytes. Who
-// opened it waits for the go-ahead, so that a refusal is not lost in the reset of a
-// connection with unread bytes.
+// Each stream has its own connection. After the handshake, the opener sends a kindStream or kindSnapshot frame, the
+// peer replies with kindGoAhead or kindRefusal, and raw bytes follow. The opener waits for the reply, because closing a
+// connection with unread data resets it and could lose a rejection.
 
 // streamConn is a connection whose every read and write must make progress in time.
 type streamConn struct {
@@ -73,11 +71,12 @@ func (n *Node) newStream(l *link) *streamConn {
 	return &streamConn{Conn: l.conn, reader: l.reader, progress: n.config.Timing.Progress, node: n, stop: stop}
 }
 
-// Stream opens a connection to a peer's OnStream for what is too much for a call. The
-// head, at most 1 MiB, is what it begins with; it returns when the peer has accepted.
-// Each read or write must make progress within Timing.Progress, so a side that works
-// long must say something meanwhile. The stream does not end with the context. The
-// caller closes it. At most Limits.Streams are open to one peer: ErrPeerBusy.
+// Stream opens a separate connection to a peer's Config.OnStream, for data too large for a call. It sends head, which
+// is limited to 1 MiB, and returns once the peer accepts. The context applies only to opening; the caller must close
+// the stream.
+//
+// Each read or write must progress within Timing.Progress, so a busy side must send keep-alives. Stream returns
+// [ErrPeerBusy] if Limits.Streams are already open to the peer.
 func (n *Node) Stream(ctx context.Context, to raft.ServerID, kind byte, head []byte) (net.Conn, error) {
 	p, err := n.peer(to)
 	if err != nil {
@@ -86,7 +85,7 @@ func (n *Node) Stream(ctx context.Context, to raft.ServerID, kind byte, head []b
 	return p.openStream(ctx, kindStream, uint32(kind), head)
 }
 
-// heldStream gives its place back when it is closed.
+// heldStream is an outgoing stream that releases its semaphore slot on Close.
 type heldStream struct {
 	*streamConn
 	release func()
@@ -141,7 +140,7 @@ func (c *streamConn) writeFrame(k kind, group uint32, body []byte) error {
 	return err
 }
 
-// readFrame returns the next frame that is not a sign of life.
+// readFrame returns the next frame, skipping keep-alives unless want is kindWait.
 func (c *streamConn) readFrame(want kind) (frame, error) {
 	r := frameReader{r: c.reader, limit: maxHead}
 	for {
@@ -161,7 +160,7 @@ func (c *streamConn) refuse(why refusal, text string) {
 	_ = c.writeFrame(kindRefusal, 0, encodeRefusal(nil, why, text))
 }
 
-// serveStream welcomes who opened a stream and serves it.
+// serveStream accepts and serves an incoming stream, unless the peer has too many.
 func (n *Node) serveStream(l *link) {
 	c := n.newStream(l)
 	started := false
@@ -202,8 +201,8 @@ func (n *Node) stream(c *streamConn, l *link) {
 	}
 }
 
-// sendSnapshot streams a snapshot and waits until the peer has restored it, however
-// long that takes, as long as the peer says that it is at it.
+// sendSnapshot streams a snapshot and waits for the peer to restore it. There is no time limit as long as the peer
+// sends keep-alives.
 func (p *peer) sendSnapshot(ctx context.Context, group uint32, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	h, err := p.openStream(ctx, kindSnapshot, group, encodeSnapshot(nil, args))
 	if err != nil {
@@ -248,7 +247,7 @@ func (n *Node) receiveSnapshot(c *streamConn, l *link, f frame) {
 	n.awaitRestore(c, g, answer)
 }
 
-// checkConfiguration refuses what raft would panic on.
+// checkConfiguration rejects an encoded configuration that would make raft panic.
 func checkConfiguration(data []byte) (err error) {
 	defer func() {
 		if recover() != nil {
@@ -261,7 +260,7 @@ func checkConfiguration(data []byte) (err error) {
 	return nil
 }
 
-// awaitRestore says that the peer is at it until it is done.
+// awaitRestore sends keep-alives until raft has restored the snapshot, and then sends the response.
 func (n *Node) awaitRestore(c *streamConn, g *Group, answer <-chan raft.RPCResponse) {
 	ticker := time.NewTicker(n.config.Timing.Progress / 4)
 	defer ticker.Stop()
@@ -269,7 +268,7 @@ func (n *Node) awaitRestore(c *streamConn, g *Group, answer <-chan raft.RPCRespo
 		select {
 		case r := <-answer:
 			a, ok := r.Response.(*raft.InstallSnapshotResponse)
-			if ok && errors.Is(r.Error, raft.ErrNothingNewToSnapshot) { // its log has all of it: see consensus.Config
+			if ok && errors.Is(r.Error, raft.ErrNothingNewToSnapshot) { // the log already covers it; see consensus.Config
 				a.Success, r.Error = true, nil
 			}
 			if r.Error != nil || !ok {

@@ -8,17 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// termAnswer is what one node said about one group.
+// termAnswer is the result of a term query for one group.
 type termAnswer struct {
 	term uint64
 	err  error
 }
 
-// CurrentTerm returns the term of a group's replica at a node, looked up there after
-// the call began: it implements consensus.TermPeers. Everybody who waits when a round
-// begins, for whatever group, travels in one message; who comes while enough rounds
-// are under way joins the next. ErrUnknownGroup means that the node is there and has no
-// such replica.
+// CurrentTerm implements consensus.TermPeers. It returns the term of a remote replica, read after the call began. All
+// queries waiting when a round starts share one message. A query that arrives while the maximum number of rounds is in
+// flight joins the next round. [ErrUnknownGroup] means that the node responded but has no such replica.
 func (n *Node) CurrentTerm(ctx context.Context, group uint32, id, address string) (uint64, error) {
 	p, err := n.peer(raft.ServerID(id))
 	if err != nil {
@@ -62,7 +60,7 @@ func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termAnsw
 			answers, err = decodeTermAnswers(f.body, len(groups))
 		}
 		if err != nil {
-			failTerms(round, err) // all of them: none was answered
+			failTerms(round, err)
 			return
 		}
 		for i, g := range groups {
@@ -80,7 +78,7 @@ func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termAnsw
 	s.node.count.termQuestions.Add(int64(len(groups)))
 	from := len(buf)
 	buf = appendUints(beginFrame(buf, kindTerms, 0, id), uint64(len(groups)))
-	for _, g := range groups { // in the order in which the answers come
+	for _, g := range groups { // the response uses the same order
 		buf = appendUints(buf, uint64(g))
 	}
 	return endFrame(buf, from)
@@ -88,8 +86,8 @@ func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termAnsw
 
 func (s *session) deadline() time.Time { return time.Now().Add(s.node.config.Timing.Answer) }
 
-// receiveTerms answers at once. The answer has no count and no groups: it is in the
-// order of the question, one for each: known, term.
+// receiveTerms responds to a term query inline. The response holds a (known, term) pair for each group, in request
+// order.
 func (s *session) receiveTerms(f frame) error {
 	b := body{rest: f.body}
 	count := b.count(1)
@@ -108,7 +106,7 @@ func (s *session) receiveTerms(f frame) error {
 	return nil
 }
 
-// decodeTermAnswers returns one answer for each of count groups.
+// decodeTermAnswers decodes the results for count groups.
 func decodeTermAnswers(data []byte, count int) ([]termAnswer, error) {
 	b := body{rest: data}
 	answers := make([]termAnswer, count)

@@ -6,22 +6,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Visible says through which log index a group is visible, by the leader of a term,
-// and which entry the leader knows the peer to have: a place from which the peer can
-// take over the commit index. PrevIndex 0 is none.
+// Visible announces a group's visible index on behalf of the leader of Term. PrevIndex and PrevTerm identify an entry
+// of the leader's log, up to which a follower that has the entry can advance its commit index. PrevIndex is 0 if there
+// is none.
 type Visible struct {
 	Group               uint32
 	Term, Index         uint64
 	PrevIndex, PrevTerm uint64
 }
 
-// smallestVisible is what one takes at least on the wire.
+// smallestVisible is the minimum encoded size of a Visible.
 const smallestVisible = 5
 
-// Spread tells a peer what is visible, ahead of everything but other frames with
-// priority. Of several for one group that wait, only the newest goes; all groups' go in
-// one frame. It never waits. What waits while there is no connection goes with the next;
-// what was on a connection that broke is lost, so who needs it asks again.
+// Spread sends a visible index to a peer with high priority, without blocking. Only the newest pending value for each
+// group is sent, and all groups share a frame. Values are held while there is no connection, but one in flight when a
+// connection breaks is lost, so receivers must also poll.
 func (n *Node) Spread(to raft.ServerID, v Visible) error {
 	p, err := n.peer(to)
 	if err != nil {
@@ -37,12 +36,12 @@ func (n *Node) Spread(to raft.ServerID, v Visible) error {
 	if p.session != nil {
 		p.session.queue.signal()
 	} else {
-		_, _ = p.tryLocked() // begins to connect, and does not wait for it
+		_, _ = p.tryLocked() // dial in the background
 	}
 	return nil
 }
 
-// appendVisible appends the frame with all that waits.
+// appendVisible appends a frame with all pending visible indexes.
 func (p *peer) appendVisible(buf []byte) []byte {
 	p.visibleMu.Lock()
 	defer p.visibleMu.Unlock()
@@ -73,17 +72,15 @@ func decodeVisibles(data []byte) ([]Visible, error) {
 	return seen, b.err
 }
 
-// Nudge lets this node's raft learn what is committed, as if the leader's next append
-// without entries had come already: raft itself sends that a commit timeout late, and
-// whoever waits for a lone write to be applied here waits for it. v is from the leader
-// of its term. The entry that v names need not be here, nor be known to be: raft looks,
-// and without it nothing happens. The commit index is no higher than that entry, so
-// an entry that a later leader will take back is not committed. It never waits and
-// returns false when raft is behind with its messages or v names no entry.
+// Nudge advances the local raft's commit index by injecting an empty append on behalf of the leader that sent v. The
+// leader would send one only after a commit timeout, which delays applying an isolated write. Nudge never blocks, and
+// returns false if raft's inbox is full or v names no entry.
 //
-// Best name the entry at v.Index itself, which the leader sent before v. One that the
-// leader knows to be here already leaves out the follower that is slower than the
-// majority, and it waits for raft after all: half a second and more.
+// The follower need not have the named entry: raft checks its index and term and otherwise ignores the append. The
+// commit index is capped at that entry, so an entry that a later leader will overwrite is never committed.
+//
+// The leader should name the entry at v.Index, which it sent before v. Naming the last acknowledged entry would not
+// help a follower that is slower than the majority.
 func (g *Group) Nudge(from raft.ServerID, v Visible) bool {
 	if v.PrevIndex == 0 || v.Group != g.id {
 		return false

@@ -7,16 +7,15 @@ import (
 	"slices"
 )
 
-// format is the first byte of every encoded command. A cluster version gates
-// writing a newer one, so that builds can be mixed during a rolling upgrade.
+// format is the first byte of every encoded command. A new format must be gated by a cluster version, so that releases
+// can be mixed during a rolling upgrade.
 const format = 1
 
-// AppendBinary appends the command's encoding to b. It returns ErrTooLarge when
-// a part is over its limit; b is then returned as it was.
+// AppendBinary appends the command's encoding to b. If the command or one of its fields exceeds a size limit,
+// AppendBinary returns b unchanged and [ErrTooLarge].
 //
-// The layout is format, kind, then the kind's fields in the order they are
-// declared; numbers are unsigned varints, byte strings carry their length.
-// Protocol buffers were tried and cost four times the allocations on decode.
+// The encoding is the format byte, the kind, and then the fields used by that kind. Integers are varints and byte
+// strings are length-prefixed. Decoding it takes about a quarter of the allocations that protocol buffers would need.
 func (c *Command) AppendBinary(b []byte) ([]byte, error) {
 	start := len(b)
 	out := append(slices.Grow(b, c.Mutation.size()), format, byte(c.Kind))
@@ -91,7 +90,7 @@ func (m *Mutation) check() error {
 	return nil
 }
 
-// size is about what a mutation takes: what may be large in it, and room for the rest.
+// size estimates the encoded size of m: its large fields plus a fixed allowance for the rest.
 func (m *Mutation) size() int {
 	size := 512
 	for i := range m.Writes {
@@ -176,7 +175,7 @@ const (
 	flagsKnown = 1<<iota - 1
 )
 
-// AppendBinary appends the outcome's encoding to b. Storage keeps it so.
+// AppendBinary appends the outcome's encoding to b. Outcomes are stored on disk in this form.
 func (o *Outcome) AppendBinary(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(o.Status))
 	b = binary.AppendUvarint(b, o.Version)
@@ -184,16 +183,15 @@ func (o *Outcome) AppendBinary(b []byte) []byte {
 	return AppendBytes(b, o.Note)
 }
 
-// DecodeOutcome reads what Outcome.AppendBinary wrote. Note aliases b.
+// DecodeOutcome is the inverse of [Outcome.AppendBinary]. The result's Note aliases b.
 func DecodeOutcome(b []byte) (Outcome, error) {
 	r := reader{Cutter{Rest: b}}
 	o := r.outcome()
 	return o, r.end()
 }
 
-// DecodeCommand reads what Command.AppendBinary wrote. Byte slices of the result
-// alias b: keep b unchanged for as long as they are used. Bytes that are not an
-// encoded command, or that have anything behind it, give ErrCorrupt.
+// DecodeCommand is the inverse of [Command.AppendBinary]. Byte slices in the result alias b, which must not be modified
+// while they are in use. Malformed input or trailing bytes result in [ErrCorrupt].
 func DecodeCommand(b []byte) (Command, error) {
 	r := reader{Cutter{Rest: b}}
 	var c Command
@@ -225,7 +223,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	return c, nil
 }
 
-// reader cuts the parts of a command.
+// reader decodes the fields of a command.
 type reader struct{ Cutter }
 
 func (r *reader) end() error {
@@ -235,7 +233,7 @@ func (r *reader) end() error {
 	return nil
 }
 
-// bool takes 0 or 1 and nothing else: one value has one encoding.
+// bool accepts only 0 and 1, so that each value has a single encoding.
 func (r *reader) bool() bool {
 	v := r.Byte()
 	if v > 1 {
@@ -252,7 +250,7 @@ func (r *reader) uint16() uint16 {
 	return uint16(v)
 }
 
-// bytes is nil for none.
+// bytes reads a length-prefixed byte string, returning nil if it is empty.
 func (r *reader) bytes() []byte {
 	if v := r.Bytes(); len(v) > 0 {
 		return v
@@ -266,8 +264,8 @@ func (r *reader) key() Key {
 	return Key{Subject: r.subject(), Table: Table(r.Byte()), Rest: string(r.Bytes())}
 }
 
-// list reads a count and that many elements. Every element takes at least one
-// byte, so a count over what is left is a lie and allocates nothing.
+// list reads a count followed by that many elements. Every element takes at least one byte, so a count larger than the
+// remaining input is rejected before anything is allocated.
 func list[T any](r *reader, one func() T) []T {
 	n := r.Uvarint()
 	if n > uint64(len(r.Rest)) {
@@ -277,8 +275,8 @@ func list[T any](r *reader, one func() T) []T {
 	if n == 0 {
 		return nil
 	}
-	// A list is grown as it is read: a short input that claims many elements must not
-	// allocate more than a small multiple of its own size.
+	// Grow the list incrementally, so that a short input with a large count cannot allocate more than a small multiple
+	// of its own size.
 	out := make([]T, 0, min(n, 64))
 	for range n {
 		out = append(out, one())

@@ -16,7 +16,7 @@ func drawBytes(t *rapid.T, label string) []byte {
 	if b := rapid.SliceOfN(rapid.Byte(), 0, 12).Draw(t, label); len(b) > 0 {
 		return b
 	}
-	return nil // which is what an empty one is read back as
+	return nil // an empty slice decodes as nil
 }
 
 func drawKey(t *rapid.T) Key {
@@ -77,8 +77,7 @@ func drawCommand(t *rapid.T) Command {
 	return c
 }
 
-// TestCommandReadsBack: what is written reads back equal, and nothing shorter or
-// longer reads at all.
+// Commands round-trip, and truncated or extended encodings are rejected.
 func TestCommandReadsBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawCommand(t)
@@ -118,7 +117,7 @@ func TestOutcomeReadsBack(t *testing.T) {
 	}
 }
 
-// TestCommandLimits: whatever is over a limit is refused, and leaves the buffer as it was.
+// A command that exceeds a limit is rejected and leaves the buffer unchanged.
 func TestCommandLimits(t *testing.T) {
 	long := Subject(strings.Repeat("9", MaxSubjectBytes+1))
 	rest := strings.Repeat("r", MaxRestBytes+1)
@@ -150,8 +149,7 @@ func TestUnknownKind(t *testing.T) {
 	}
 }
 
-// TestDecodeAllocates: a short input cannot make the reader allocate much, whatever
-// counts it claims.
+// Inflated counts in a short input must not cause large allocations.
 func TestDecodeAllocates(t *testing.T) {
 	b := append([]byte{format, byte(KindMutation), 0, 0, 0}, bytes.Repeat([]byte{0x7f}, 200)...)
 	if n := testing.AllocsPerRun(10, func() { DecodeCommand(b) }); n > 64 {
@@ -159,8 +157,7 @@ func TestDecodeAllocates(t *testing.T) {
 	}
 }
 
-// FuzzDecodeCommand: no bytes make the reader panic, and what it takes for a command
-// is one: written again it reads back equal.
+// FuzzDecodeCommand checks that decoding never panics and that every accepted command round-trips.
 func FuzzDecodeCommand(f *testing.F) {
 	for _, c := range seeds() {
 		b, err := c.AppendBinary(nil)
@@ -207,8 +204,7 @@ func seeds() []Command {
 	}
 }
 
-// TestSubjectNeverPrints: whatever prints a subject, or what holds one, prints its
-// short hash.
+// A subject prints as its short hash in every format, even inside another value.
 func TestSubjectNeverPrints(t *testing.T) {
 	const number = "9000000009"
 	k := Key{Subject: number, Table: Demographics}

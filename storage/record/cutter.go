@@ -5,18 +5,18 @@ import (
 	"math"
 )
 
-// Cutter takes bytes apart that were put together of numbers, and of byte strings behind their
-// length. After the first thing that does not fit, Bad is set, Rest is empty and all values are zero:
-// callers look once, at the end. What it returns shares memory with Rest.
+// Cutter reads integers and length-prefixed byte strings from the front of Rest. Errors are sticky: after the first
+// failed read, Bad is set, Rest is empty and every method returns a zero value, so callers need check only once, at the
+// end. Returned slices alias the input.
 type Cutter struct {
 	Rest []byte
 	Bad  bool
 }
 
-// Fail makes everything from here on zero.
+// Fail marks the input as malformed. All later reads return zero values.
 func (c *Cutter) Fail() { c.Bad, c.Rest = true, nil }
 
-// Take cuts off n bytes.
+// Take reads the next n bytes.
 func (c *Cutter) Take(n int) []byte {
 	if n < 0 || n > len(c.Rest) {
 		c.Fail()
@@ -27,7 +27,7 @@ func (c *Cutter) Take(n int) []byte {
 	return v
 }
 
-// Byte cuts off one byte.
+// Byte reads one byte.
 func (c *Cutter) Byte() byte {
 	if len(c.Rest) == 0 {
 		c.Fail()
@@ -38,7 +38,7 @@ func (c *Cutter) Byte() byte {
 	return v
 }
 
-// Uint64 cuts off eight bytes, big-endian.
+// Uint64 reads a big-endian 64-bit integer.
 func (c *Cutter) Uint64() uint64 {
 	if v := c.Take(8); v != nil {
 		return binary.BigEndian.Uint64(v)
@@ -46,7 +46,7 @@ func (c *Cutter) Uint64() uint64 {
 	return 0
 }
 
-// Uvarint cuts off what binary.AppendUvarint wrote.
+// Uvarint reads an unsigned varint.
 func (c *Cutter) Uvarint() uint64 {
 	v, n := binary.Uvarint(c.Rest)
 	if n <= 0 {
@@ -57,7 +57,7 @@ func (c *Cutter) Uvarint() uint64 {
 	return v
 }
 
-// Varint cuts off what binary.AppendVarint wrote.
+// Varint reads a signed varint.
 func (c *Cutter) Varint() int64 {
 	v, n := binary.Varint(c.Rest)
 	if n <= 0 {
@@ -68,10 +68,10 @@ func (c *Cutter) Varint() int64 {
 	return v
 }
 
-// Bytes cuts off what AppendBytes wrote.
+// Bytes reads a byte string written by [AppendBytes].
 func (c *Cutter) Bytes() []byte { return c.Take(int(min(c.Uvarint(), math.MaxInt))) }
 
-// AppendBytes appends a byte string behind its length.
+// AppendBytes appends v to b, prefixed with its length as an unsigned varint.
 func AppendBytes[T ~string | ~[]byte](b []byte, v T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
 }

@@ -1,12 +1,10 @@
-// Package record has the types that all of Vertebra shares: whom a record is about
-// (Subject), where that hashes to (Slot), what a record is called (Key) and consists of
-// (Record), and how it changes (Mutation).
+// Package record defines the data model shared by every layer of Vertebra. A [Record] is named by a [Key] and belongs
+// to a [Subject], usually a patient. Each subject hashes to a [Slot], and each shard owns a range of slots. Records are
+// changed by applying a [Mutation].
 //
-// It imports nothing of the project and no database. So the rules of a service (api/...)
-// can speak of records without a store behind them, and the store can apply a decision
-// without knowing who took it.
+// The package depends on no database and on no other package of the project, so service logic can be written and tested
+// without a store, and the store can apply mutations without knowing about services.
 //
-// The contract of its codec: DecodeCommand reads back what AppendBinary wrote. Other bytes
-// give ErrCorrupt, never a panic. Equal bytes decode to equal values in every build that
-// knows the format byte.
+// [DecodeCommand] is the inverse of [Command.AppendBinary]. It returns [ErrCorrupt] for malformed input and never
+// panics. The same bytes decode to the same value in every release that supports their format.
 package record

@@ -6,26 +6,24 @@ import (
 	"time"
 )
 
-// FieldDue is the field of the posting that says when something is to be done with a
-// record. The number is on disk. No search profile has it: who looks for a person cannot
-// see when that person's records come due.
+// FieldDue is the posting field that holds a record's timer. The number is stored on disk. No search profile includes
+// this field, so a search cannot reveal when a patient's records are due.
 const FieldDue uint16 = math.MaxUint16
 
-// Due returns the posting of a record that is to be looked at again at a time of the
-// cluster's clock. Like every posting it belongs to one version of the record: the next
-// version has it only if it is written with it again. Times before 1970 are 1970.
+// Due returns a posting that schedules its record for processing at the given cluster time. Like any posting, it
+// belongs to a single version: a later write must include it again to keep the timer. Times before the Unix epoch are
+// clamped to the epoch.
 func Due(at time.Time) Posting {
 	return Posting{Field: FieldDue, Value: DueValue(at.UnixMicro())}
 }
 
-// DueValue is a time in microseconds since 1970 as the value of a posting: eight bytes,
-// big-endian, so that the postings of a shard stand in the order of time.
+// DueValue encodes a time in Unix microseconds as a posting value. The encoding is eight big-endian bytes, so a shard's
+// timers sort chronologically.
 func DueValue(micros int64) []byte {
 	return binary.BigEndian.AppendUint64(nil, uint64(max(micros, 0)))
 }
 
-// Due returns the time that the posting names, in microseconds since 1970, and whether
-// it is one of FieldDue.
+// Due returns the time of a [FieldDue] posting in Unix microseconds. For any other posting, ok is false.
 func (p Posting) Due() (micros int64, ok bool) {
 	if p.Field != FieldDue || len(p.Value) != 8 {
 		return 0, false

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The order of due postings is the order of their times, and a posting says its time.
+// Timer postings sort chronologically, and their times round-trip.
 func TestDuePostingsStandInTheOrderOfTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		at := rapid.Int64Range(0, 1<<60)

@@ -5,24 +5,25 @@ import (
 	"time"
 )
 
-// Moment is one moment of all shards. It names log indexes by slot, so it holds after splits and merges.
+// Moment is a consistent point in time across all shards. It identifies log indexes by slot range rather than by shard,
+// so it remains valid after splits and merges.
 type Moment struct {
 	Time time.Time `json:"time"`
-	// Spans have every slot once, in their order, the control group's too.
+	// Spans cover every slot exactly once, in order, including ControlSlot.
 	Spans []Span `json:"spans"`
 }
 
-// Span is the log index that was visible of the slots from Low to High.
+// Span holds the visible log index for the slots from Low to High inclusive.
 type Span struct {
 	Low   Slot   `json:"low"`
 	High  Slot   `json:"high"`
 	Index uint64 `json:"index"`
 }
 
-// ErrMomentGone: versions that were visible at a moment have been collected.
+// ErrMomentGone indicates that record versions visible at a [Moment] have been garbage collected.
 var ErrMomentGone = errors.New("record: the moment is no longer kept")
 
-// Of returns the span of a slot.
+// Of returns the span that contains slot.
 func (m Moment) Of(slot Slot) Span {
 	for _, s := range m.Spans {
 		if slot <= s.High {
@@ -32,14 +33,15 @@ func (m Moment) Of(slot Slot) Span {
 	return Span{Low: slot, High: slot}
 }
 
-// Cursor is a place in the order of all subjects, which is by slot and then by subject: behind After in Slot.
+// Cursor is a position in the sequence of all subjects, ordered by slot and then by subject. It points just past the
+// subject After in Slot.
 type Cursor struct {
 	Slot  Slot   `json:"slot"`
 	After string `json:"after,omitempty"`
 }
 
-// CursorBehind is the place right behind a subject.
+// CursorBehind returns the position immediately after s.
 func CursorBehind(s Subject) Cursor { return Cursor{s.Slot(), string(s)} }
 
-// Ended reports whether the cursor is behind all subjects of the data shards.
+// Ended reports whether the cursor is past the last subject of the data shards.
 func (c Cursor) Ended() bool { return c.Slot >= Slots }

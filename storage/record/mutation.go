@@ -5,41 +5,36 @@ import (
 	"slices"
 )
 
-// MaxMutationBytes bounds an encoded mutation, and so what one raft entry can
-// be made to hold by one request.
+// MaxMutationBytes is the maximum size of an encoded mutation. It limits how much one request can add to a raft entry.
 const MaxMutationBytes = 1 << 20
 
-// ErrCorrupt is returned for bytes that are not an encoded command of a format
-// that this build knows.
+// ErrCorrupt is returned when a command is malformed or uses a format that this release does not support.
 var ErrCorrupt = errors.New("record: corrupt or unknown encoding")
 
 // ErrTooLarge is returned when a mutation or a part of it is over its limit.
 var ErrTooLarge = errors.New("record: mutation over the size limit")
 
-// RequestID identifies a client's request: the hash of application, method,
-// path, request id and body. The zero value means that the request is not to
-// be remembered.
+// RequestID identifies a client's request so that retries can be deduplicated. It is a hash of the application, method,
+// path, client-supplied ID and body. The zero value disables deduplication.
 type RequestID [32]byte
 
-// IsZero reports whether there is nothing to remember.
+// IsZero reports whether r is the zero value.
 func (r RequestID) IsZero() bool { return r == RequestID{} }
 
-// Mutation is a decided change. It is made above the log, by a service, from
-// what it read; applying it is mechanical: compare versions, write one batch.
-// All of it is applied or none of it.
+// Mutation is the result of a transaction: a set of changes, and the reads on which they depend. A service builds it
+// before it is proposed to raft. Applying it only compares versions and writes one batch, and is atomic.
 type Mutation struct {
-	// Subject is whom the decision was about. The outcome is kept with it. Every key of
-	// the mutation must be of the same shard as Subject.
+	// Subject is the subject of the transaction, under which Outcome is stored. Every key in the mutation must belong
+	// to the same shard as Subject.
 	Subject Subject
-	// Time is cluster time in microseconds since 1970, stamped by the leader that proposes
-	// it. A shard's time never goes back: apply uses the later of Time and the last.
+	// Time is the cluster time in Unix microseconds, set by the proposing leader. A shard's time is monotonic, so apply
+	// uses the later of Time and the shard's current time.
 	Time int64
-	// Request is remembered with Outcome unless it is zero.
+	// Request, if nonzero, is stored with Outcome to deduplicate retries.
 	Request RequestID
-	// Outcome is what a retry of Request is answered with.
+	// Outcome is returned when Request is retried.
 	Outcome Outcome
-	// Reads lists every record that the decision read, with the version it had. The
-	// mutation is refused when one of them has another version now.
+	// Reads is the transaction's read set. The mutation is rejected if any of these records has changed version.
 	Reads []Read
 	// Writes are new versions of records, or deletions.
 	Writes []Write
@@ -54,7 +49,7 @@ func (m *Mutation) IsZero() bool {
 	return len(m.Writes) == 0 && len(m.Appends) == 0 && len(m.Events) == 0
 }
 
-// Read is a condition: the record had this version when the decision was taken.
+// Read is a precondition: the record must still have the version that the transaction read.
 type Read struct {
 	Key Key
 	// Version is the version read; 0 means that the record was absent.
@@ -66,40 +61,40 @@ type Write struct {
 	Key Key
 	// Version is the new version; 0 deletes the record.
 	Version uint64
-	// KeepHistory: the version that this one replaces stays readable after collection.
+	// KeepHistory exempts the replaced version from garbage collection.
 	KeepHistory bool
 	Attributes  []byte
 	Body        []byte
-	// SameDocument, unless it is 0, is the log index of the version that this one replaces and
-	// whose search record it has, with its postings. Document and Postings are empty then. The
-	// mutation is refused when another version is there now; its number does not tell, since a
-	// record that is deleted and made again begins at 1.
+	// SameDocument, if nonzero, is the log index of the replaced version, whose search document and postings the new
+	// version inherits. Document and Postings must then be empty. The mutation is rejected if the current version has a
+	// different log index. Comparing version numbers is not enough, because they restart at 1 when a record is deleted
+	// and recreated.
 	SameDocument uint64
-	// Reindexes, unless it is 0, is the log index of the version that stands and goes on standing:
-	// it gets this Document with these Postings, and keeps its time. Version, Attributes and Body
-	// are its own. The mutation is refused when another version is there now.
+	// Reindexes, if nonzero, is the log index of the current version, which is rewritten with a new Document and
+	// Postings but keeps its timestamp. Version, Attributes and Body must be those of the current version. The mutation
+	// is rejected if the current version has a different log index.
 	Reindexes uint64
-	// Document is the compact search record; empty when the record is not searched.
+	// Document is the encoded search document. It is empty if the record is not searchable.
 	Document []byte
-	// Postings are the record's entries in the index, made above the log so that replicas
-	// cannot differ because their builds do.
+	// Postings are the record's secondary index entries. They are computed before the mutation is proposed, so that
+	// replicas running different releases cannot diverge.
 	Postings []Posting
 }
 
-// Posting is one (field, value) of a record in the index.
+// Posting is a secondary index entry that maps a field and value to a record.
 type Posting struct {
-	// Field numbers are declared by the service's search profile and are on disk.
+	// Field is a number declared by the service's search profile. It is stored on disk.
 	Field uint16
 	Value []byte
-	// Covers: the posting carries the search record, so that who finds it need not read that
-	// elsewhere. It takes that much more room.
+	// Covers makes this a covering index entry: it stores a copy of the search document, which saves a lookup during a
+	// search at the cost of disk space.
 	Covers bool
 }
 
-// covers stands above every field number.
+// covers is the bit that encodes Posting.Covers. It lies above all field numbers.
 const covers = 1 << 16
 
-// Code is Field and Covers as one number: how the log and the state have them.
+// Code packs Field and Covers into one number, as stored in the log and the state.
 func (p Posting) Code() uint64 {
 	if p.Covers {
 		return covers | uint64(p.Field)
@@ -107,44 +102,43 @@ func (p Posting) Code() uint64 {
 	return uint64(p.Field)
 }
 
-// PostingOf returns the posting with a value and a Code; false if no posting has that.
+// PostingOf is the inverse of [Posting.Code]. It reports false if code is invalid.
 func PostingOf(code uint64, value []byte) (Posting, bool) {
 	return Posting{Field: uint16(code), Value: value, Covers: code&covers != 0}, code < 2*covers
 }
 
-// Append is a record without condition: its key gets the log index and the
-// ordinal within the entry behind Rest.
+// Append creates a record unconditionally. The log index and the append's ordinal within the entry are added to
+// Key.Rest to make the key unique.
 type Append struct {
 	Key  Key
 	Body []byte
 }
 
-// Event is a fact that the mutation made.
+// Event is a notification emitted by a mutation.
 type Event struct {
 	// Type is the event's name in the public catalogue.
 	Type string
-	// Subject is whom it is about.
+	// Subject is the patient or other entity that the event concerns.
 	Subject Subject
 	Body    []byte
 }
 
-// Outcome is what is remembered of an answered request: enough to render the
-// answer again through the caller's own filter, and no more.
+// Outcome is the stored result of a request. It holds just enough to render the response again for a retry, subject to
+// the caller's permissions.
 type Outcome struct {
-	// Status is the HTTP status of the first answer.
+	// Status is the HTTP status of the original response.
 	Status uint16
-	// Version of the record answered with.
+	// Version is the version of the record in the response.
 	Version uint64
-	// Subject whose record was answered with.
+	// Subject is the subject of the record in the response.
 	Subject Subject
-	// Note is service-defined, such as an id that was made for the answer.
+	// Note is service-defined data, such as a generated ID.
 	Note []byte
 }
 
-// Footprint lists the slots of the subjects that the mutation touches, each once. It goes into
-// the header of the log entry, readable without decoding, so that a reader can tell what an
-// entry touches that is not yet visible. A slot, and not a subject, because subjects that are
-// read together share one.
+// Footprint returns the distinct slots that the mutation modifies. It is stored in the log entry's header, so that a
+// reader can check whether a pending entry affects it without decoding the entry. It lists slots rather than subjects
+// because subjects that are read together share a slot.
 func (m *Mutation) Footprint() []uint64 {
 	slots := make([]uint64, 0, 1)
 	touch := func(s Subject) {
@@ -164,37 +158,38 @@ func (m *Mutation) Footprint() []uint64 {
 	return slots
 }
 
-// Kind says what a command does.
+// Kind is the type of a [Command].
 type Kind uint8
 
-// The kinds of command. The numbers are in the log.
+// Command kinds. The numbers are stored in the log.
 const (
-	// KindMarker does nothing; its index is what a new leader proves its term with.
+	// KindMarker is a no-op, which a new leader commits to establish its term.
 	KindMarker Kind = 1
 	// KindMutation applies Command.Mutation.
 	KindMutation Kind = 2
 	// KindCollect drops versions and postings that no read at or above Command.Floor needs.
 	KindCollect Kind = 3
-	// KindWipe removes every record, posting, outcome and event of the shard but those of
-	// Command.Keep. The sandbox resets with it; nothing else may.
+	// KindWipe removes all the shard's records, postings, outcomes and events, except for the tables in Command.Keep.
+	// It may be used only to reset a sandbox.
 	KindWipe Kind = 4
-	// KindTrim drops the events at or below Command.Floor: they are where they had to get.
+	// KindTrim drops the events at or below Command.Floor, which have been delivered.
 	KindTrim Kind = 5
-	// KindDivide begins the split that Command.Split names.
+	// KindDivide starts preparing the split described by Command.Split.
 	KindDivide Kind = 6
-	// KindSort does a bounded piece of the work on keys that comes before and after a split, and after a merge.
+	// KindSort performs one bounded step of the key migration that precedes and follows a split, and follows a merge.
 	KindSort Kind = 7
-	// KindSplit gives the upper half of the shard's slots to the shard that Command.Split names, right after
-	// Command.Mutation. It is refused where the shard has an event above Command.Floor.
+	// KindSplit applies Command.Mutation and then moves the upper half of the shard's slots to the shard named by
+	// Command.Split. It is rejected if the shard has an event above Command.Floor.
 	KindSplit Kind = 8
-	// KindFreeze ends the shard's changes, so that the shard that Command.Merge names can absorb it. It is refused where the
-	// shard has an event above Command.Floor.
+	// KindFreeze makes the shard immutable, so that the shard named by Command.Merge can absorb it. It is rejected if
+	// the shard has an event above Command.Floor.
 	KindFreeze Kind = 9
-	// KindAbsorb gives the shard the slots of the frozen neighbour that Command.Merge names, together with Command.Mutation.
+	// KindAbsorb takes over the slots of the frozen neighbour named by Command.Merge, atomically with Command.Mutation.
 	KindAbsorb Kind = 10
 )
 
-// Command is what one slice of a raft entry says: one of a few kinds.
+// Command is one state machine operation. A raft entry may contain several. Kind determines which other fields are
+// used.
 type Command struct {
 	Kind     Kind
 	Mutation Mutation // KindMutation, KindSplit, KindAbsorb
@@ -204,9 +199,9 @@ type Command struct {
 	Merge    Merge    // KindFreeze, KindAbsorb
 }
 
-// Merge names a merge of two shards.
+// Merge describes a merge of two shards.
 type Merge struct {
-	// Generation is that of the shard whose log has the command, so that a command that is repeated changes nothing.
+	// Generation is the expected generation of the shard that applies the command. It makes the command idempotent.
 	Generation uint32
 	// With is the number of the other shard.
 	With uint16
@@ -214,32 +209,32 @@ type Merge struct {
 	Frozen uint64
 }
 
-// Split names a split of a shard.
+// Split describes a split of a shard.
 type Split struct {
-	// Generation is the shard's before the split, so that a command that is repeated changes nothing.
+	// Generation is the shard's generation before the split. It makes the command idempotent.
 	Generation uint32
-	// New is the number of the shard that the split makes.
+	// New is the ID of the shard that the split creates.
 	New uint16
-	// Servers are the first of the new shard's group; opaque below cluster.
+	// Servers is the initial membership of the new shard's raft group, encoded by package cluster.
 	Servers []byte
 }
 
-// Result is what applying a command gave.
+// Result is the result of applying a command.
 type Result struct {
-	// Index is the log index of the entry, Ordinal the command's place in it.
+	// Index is the entry's log index, and Ordinal is the command's position within the entry.
 	Index   uint64
 	Ordinal int
-	// Conflict is the first condition that did not hold; nil when it was applied.
+	// Conflict is the first precondition that failed, or nil if none did.
 	Conflict *Conflict
-	// Replay is the outcome of the original of a repeated request; nothing was applied
-	// then. ReplayIndex is the original's log index: the answer waits until it is visible.
+	// If the request is a duplicate, nothing is applied and Replay holds the original outcome. ReplayIndex is the
+	// original's log index, which must be visible before the response is sent.
 	Replay      *Outcome
 	ReplayIndex uint64
 }
 
-// Conflict is a condition that did not hold.
+// Conflict describes a failed precondition.
 type Conflict struct {
 	Key Key
-	// Have is the version that the record has; 0 when it is absent.
+	// Have is the record's current version, or 0 if it does not exist.
 	Have uint64
 }

@@ -2,16 +2,15 @@ package record
 
 import "iter"
 
-// Reader reads one shard as it is at one position. Bytes of its records are not changed, and
-// live as long as the Reader does.
+// Reader reads a shard at a fixed log index. The byte slices in returned records are immutable and remain valid for the
+// Reader's lifetime.
 type Reader interface {
-	// Get returns the newest version of a record; false when there is none.
+	// Get returns the newest version of a record and reports whether the record exists.
 	Get(Key) (Record, bool, error)
-	// Scan yields the records of a table of one subject, in the order of Key.Rest.
+	// Scan yields a subject's records in one table, ordered by Key.Rest.
 	Scan(Subject, Table) iter.Seq2[Record, error]
-	// ScanFrom is Scan that begins at the first record whose Rest is at or behind from.
+	// ScanFrom is like Scan but starts at the first record with Rest >= from.
 	ScanFrom(subject Subject, table Table, from string) iter.Seq2[Record, error]
-	// History yields the versions of a record that are kept, newest first. A deletion is among
-	// them, with Version 0 and no body.
+	// History yields a record's retained versions, newest first. A deletion appears with Version 0 and no body.
 	History(Key) iter.Seq2[Record, error]
 }

@@ -20,23 +20,22 @@ const MaxSubjectBytes = 128
 // Slot is a fixed bucket of subjects, 0 to Slots-1, or ControlSlot.
 type Slot uint16
 
-// ControlSlot is the one slot of the control group (shard 0), behind those of
-// people. No data shard holds it.
+// ControlSlot is the only slot of the control group (shard 0). It follows the data slots and never belongs to a data
+// shard.
 const ControlSlot Slot = Slots
 
-// ControlPrefix begins every subject that belongs to the control group, such as
-// an application or a setting of the cluster. An NHS number cannot begin so.
+// ControlPrefix is the prefix of every subject in the control group, such as an application or a cluster setting. It
+// cannot collide with an NHS number.
 const ControlPrefix = "control/"
 
-// Subject is whom, or what, a record is about: opaque below api. A person's
-// subject is the NHS number.
+// Subject identifies the entity that a record belongs to. A patient's subject is the NHS number. Subjects are opaque
+// outside the api packages.
 //
-// A Subject prints as a short hash and never as itself, whatever verb or
-// logger is used, so that no log line can carry an NHS number by accident. Use
-// string(s) where the value itself is needed.
+// A Subject always prints as a short hash, with any formatting verb or logger, so that an NHS number cannot be logged
+// by accident. Use string(s) to get the actual value.
 type Subject string
 
-// Slot says which bucket the subject falls into.
+// Slot returns the slot that the subject hashes to.
 func (s Subject) Slot() Slot {
 	if strings.HasPrefix(string(s), ControlPrefix) {
 		return ControlSlot
@@ -46,11 +45,11 @@ func (s Subject) Slot() Slot {
 
 const redactedPrefix = "subject#"
 
-// Redacted is what stands for the subject in logs: five hexadecimal digits.
+// Redacted returns the form of the subject used in logs, a hash of five hexadecimal digits.
 //
-// Twenty bits are enough to follow one person through an incident's log and too
-// few to find the person again: about a thousand NHS numbers share each value.
-// A longer hash was rejected, since all 10^9 numbers can be hashed in seconds.
+// Twenty bits are enough to follow one patient through the logs of an incident, but not to identify the patient: about
+// a thousand NHS numbers share each value. A longer hash would be reversible, since all 10^9 numbers can be hashed in
+// seconds.
 func (s Subject) Redacted() string {
 	return fmt.Sprintf(redactedPrefix+"%05x", xxhash.Sum64String("log:"+string(s))>>44)
 }
@@ -64,8 +63,8 @@ func (s Subject) LogValue() slog.Value { return slog.StringValue(s.Redacted()) }
 // MarshalText implements encoding.TextMarshaler, so that JSON logs are redacted too.
 func (s Subject) MarshalText() ([]byte, error) { return []byte(s.Redacted()), nil }
 
-// UnmarshalText refuses what MarshalText wrote, which would be taken for another subject. A message that has to carry a subject
-// has a string for it.
+// UnmarshalText implements encoding.TextUnmarshaler. It rejects the output of MarshalText, which would be mistaken for
+// a different subject. Messages that carry a subject must use a string field.
 func (s *Subject) UnmarshalText(text []byte) error {
 	if strings.HasPrefix(string(text), redactedPrefix) {
 		return errors.New("record: a redacted subject cannot be read back")

@@ -1,21 +1,16 @@
-// Package sealed is a file system that encrypts: it wraps another one and has the interface
-// of pebble's, so whatever runs on that runs on this.
+// Package sealed provides encryption at rest as a wrapper around pebble's vfs.FS.
 //
-// Each file has a random data key of its own and is encrypted with AES-256 in counter mode,
-// so that any part can be read or appended by itself. A header of 96 bytes holds a magic
-// word, the version of the store key, and the data key, sealed with that store key by
-// AES-256-GCM. Sizes and offsets that the caller sees leave the header out. Names of files
-// and folders are unchanged.
+// Each file is encrypted under its own random data key with AES-256 in counter mode, which allows random reads and
+// appends. A 96-byte header holds a magic string, the version of the store key, and the data key, encrypted under that
+// store key with AES-256-GCM. Sizes and offsets seen by callers exclude the header. File and directory names are not
+// encrypted.
 //
-// It protects against reading: whoever has the disk or a copy, but not the store key,
-// learns only names, sizes and times of files. It does not protect against writing, because
-// counter mode has no authenticity. A changed header is noticed here; changed contents are
-// noticed by the checksums of whoever wrote them, and only if the change does not fit
-// these.
+// The package provides confidentiality: an attacker with the disk but not the store key learns only file names, sizes
+// and times. It does not provide integrity, because counter mode is unauthenticated. A modified header is detected, but
+// modified contents are detected only by the application's own checksums, which an attacker could forge.
 //
-// A Keyring holds the versions of the store key. The newest encrypts, the others decrypt.
-// Reseal rewrites files that an older version protects, so that this version can be
-// destroyed; Usage says which versions are still needed.
+// A [Keyring] holds the versions of the store key. New files use the newest version. [FS.Reseal] re-encrypts files that
+// use an older one, so that it can be destroyed, and [FS.Usage] reports which versions are still needed.
 //
-// Everything may be used from any goroutine; files as pebble's vfs.File says.
+// All types are safe for concurrent use, except that open files follow the rules of vfs.File.
 package sealed

@@ -6,32 +6,32 @@ import (
 )
 
 var (
-	// ErrKeys: the text of a key source is not keys. The error never holds any of it.
+	// ErrKeys indicates that a key source did not supply valid keys. The error never includes the source's text.
 	ErrKeys = errors.New("sealed: bad keys")
-	// ErrNoKey: a file is encrypted and there is no key at all.
+	// ErrNoKey indicates that a file is encrypted but no key is configured.
 	ErrNoKey = errors.New("sealed: the folder is encrypted, and there is no key")
-	// ErrWrongKey: no file of the folder, or of one version, can be read with the key that there is.
+	// ErrWrongKey indicates that a configured key does not decrypt any of the files that use its version.
 	ErrWrongKey = errors.New("sealed: the key is not the one that the folder was encrypted with")
-	// ErrVersionMissing: a file needs a version of the key that is not there.
+	// ErrVersionMissing indicates that a file needs a key version that is not in the keyring.
 	ErrVersionMissing = errors.New("sealed: a version of the key is missing")
-	// ErrPlain: a file is not encrypted, and its folder is.
+	// ErrPlain indicates an unencrypted file in an encrypted directory.
 	ErrPlain = errors.New("sealed: the file is not encrypted")
-	// ErrHeader: the header of a file is damaged.
+	// ErrHeader indicates that a file's header is corrupt.
 	ErrHeader = errors.New("sealed: the header of the file is damaged")
 )
 
-// FileError is an error of one file. It unwraps to what is wrong with it.
+// FileError records an error and the file that caused it.
 type FileError struct {
 	// Path names the file.
 	Path string
-	// Err is what is wrong with it.
+	// Err is the underlying error.
 	Err error
 }
 
 // Error implements error.
 func (e *FileError) Error() string { return fmt.Sprintf("%v: %s", e.Err, e.Path) }
 
-// Unwrap returns what is wrong with the file.
+// Unwrap returns the underlying error.
 func (e *FileError) Unwrap() error { return e.Err }
 
 func inFile(path string, err error) error {

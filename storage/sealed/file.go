@@ -9,20 +9,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// file is an encrypted file that is open. Offsets of the file below are headerBytes more.
+// file is an open encrypted file. Offsets in the underlying file are larger by headerBytes.
 type file struct {
 	vfs.File
 	data cipher.Block
-	// read and written are where Read and Write go on.
+	// read and written are the offsets of the next Read and Write.
 	read, written int64
-	// at says that Write goes by offset: the file below was opened to be changed, and
-	// keeps no place of its own behind the header.
+	// at makes Write use WriteAt. It is set for existing files opened read-write, whose underlying write position is
+	// not after the header.
 	at bool
-	// unnamed is why a loss of power may give the file's name to the one that it replaced. So
-	// nothing more of it can be said to be on disk.
+	// unnamed is the error from syncing the directory after this file replaced another. If it is set, a power loss may
+	// undo the rename, so every later sync must fail.
 	unnamed error
-	// buffers are of the file system: what is written is encrypted beside what the caller
-	// gave. In place was tried on paper: who waits for a full disk writes the same bytes again.
+	// buffers is the file system's pool of ciphertext buffers. Encrypting in place would be wrong, because a write is
+	// retried with the same slice when the disk is full.
 	buffers *sync.Pool
 }
 
@@ -54,8 +54,8 @@ func (f *file) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// WriteAt implements vfs.File. Bytes that are written over others are encrypted alike:
-// who has a copy of both learns where they differ. Pebble's stores never do.
+// WriteAt implements vfs.File. Overwriting reuses the key stream, so an attacker with both ciphertexts learns the XOR
+// of the plaintexts. Pebble never overwrites data.
 func (f *file) WriteAt(p []byte, offset int64) (int, error) {
 	return f.encrypted(p, offset, func(p []byte) (int, error) { return f.File.WriteAt(p, offset+headerBytes) })
 }
@@ -93,7 +93,7 @@ func (f *file) Stat() (vfs.FileInfo, error) {
 	return sized{info, max(0, info.Size()-headerBytes)}, nil
 }
 
-// empty is a file whose creation did not come as far as a header.
+// empty is a file whose creation was interrupted before the header was written.
 type empty struct{ vfs.File }
 
 // Read implements vfs.File.
@@ -114,7 +114,7 @@ func (e empty) Stat() (vfs.FileInfo, error) {
 	return sized{info, 0}, nil
 }
 
-// sized is what is known of a file, with the size of what is in it.
+// sized is a FileInfo that reports the plaintext size.
 type sized struct {
 	vfs.FileInfo
 	size int64

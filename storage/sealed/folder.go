@@ -9,26 +9,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Usage is which versions of the key the files of some folders need.
+// Usage summarises the key versions used by a set of files.
 type Usage struct {
-	// Files counts files by the version that protects them.
+	// Files counts files by key version.
 	Files map[Version]int
-	// Plain counts those that are not encrypted, PlainFile is one of them.
+	// Plain counts unencrypted files, and PlainFile names one of them.
 	Plain     int
 	PlainFile string
-	// Damaged are those whose header is damaged.
+	// Damaged lists the files with a corrupt header.
 	Damaged []string
-	// Missing is a file for each version that is not among the keys.
+	// Missing names one file for each version that is not in the keyring.
 	Missing map[Version]string
-	// refused is a file for each version whose key did not open it, and no other key has sealed.
+	// refused names, for each version, one file that does not appear to be encrypted under any key in the keyring.
 	refused map[Version]string
 }
 
-// Usage looks at the headers of all files in the folders, and below them. Folders that
-// are not there have no files.
+// Usage reads the header of every file in the given directory trees. Missing directories are treated as empty.
 func (fs *FS) Usage(folders ...string) (Usage, error) { return usage(fs.FS, fs.keys, folders) }
 
-// usage works without keys too: then every file that is encrypted lacks its version.
+// usage implements [FS.Usage]. If keys is nil, every encrypted file's version is reported as missing.
 func usage(below vfs.FS, keys *Keyring, folders []string) (Usage, error) {
 	u := Usage{Files: map[Version]int{}, Missing: map[Version]string{}, refused: map[Version]string{}}
 	fs := New(below, keys, Options{})
@@ -39,7 +38,7 @@ func usage(below vfs.FS, keys *Keyring, folders []string) (Usage, error) {
 func (u *Usage) look(fs *FS, name string) error {
 	h, err := fs.headerOf(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // removed meanwhile
+		return nil // removed concurrently
 	}
 	if err != nil || h == (header{}) {
 		return err
@@ -67,10 +66,10 @@ func (u *Usage) look(fs *FS, name string) error {
 	return nil
 }
 
-// Check says whether a folder can be opened with these keys, nil for none, and changes
-// nothing. ErrNoKey, ErrWrongKey and ErrVersionMissing are about the keys; ErrPlain is
-// about a folder that is not encrypted while there are keys, unless adopt. It returns
-// the files whose header is damaged: the keys are right then, and the files lost.
+// Check verifies that the directories can be read with keys, which may be nil. It modifies nothing. It returns
+// [ErrNoKey], [ErrWrongKey] or [ErrVersionMissing] if the keys are unsuitable, and [ErrPlain] if keys is set, adopt is
+// false and a file is unencrypted. If the keys are correct, it returns the files that are unreadable because of a
+// corrupt header.
 func Check(below vfs.FS, keys *Keyring, adopt bool, folders ...string) (damaged []string, err error) {
 	u, err := usage(below, keys, folders)
 	if err != nil {
@@ -86,7 +85,7 @@ func Check(below vfs.FS, keys *Keyring, adopt bool, folders ...string) (damaged 
 		return nil, inFile(name, fmt.Errorf("%w: %d; there are %v", ErrVersionMissing, v, keys.Versions()))
 	}
 	for v, name := range u.refused {
-		if u.Files[v] == 0 { // damage is not in all of them
+		if u.Files[v] == 0 { // corruption would not affect every file
 			return nil, inFile(name, fmt.Errorf("%w: version %d", ErrWrongKey, v))
 		}
 	}
@@ -96,8 +95,8 @@ func Check(below vfs.FS, keys *Keyring, adopt bool, folders ...string) (damaged 
 	return u.Damaged, nil
 }
 
-// walk visits all files in folders and below them, but the locks of pebble, which
-// are empty, each folder in the order of its names. What is removed meanwhile may be left out.
+// walk visits every non-empty file in the directory trees in name order, which skips pebble's lock files. Files removed
+// concurrently may be omitted.
 func walk(fs vfs.FS, folders []string, visit func(name string) error) error {
 	for _, folder := range folders {
 		names, err := fs.List(folder)
@@ -107,7 +106,7 @@ func walk(fs vfs.FS, folders []string, visit func(name string) error) error {
 		if err != nil {
 			return err
 		}
-		slices.Sort(names) // as a folder in memory lists them, they come in any order
+		slices.Sort(names) // an in-memory directory lists in random order
 		for _, name := range names {
 			path := fs.PathJoin(folder, name)
 			info, err := fs.Stat(path)

@@ -8,30 +8,30 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS encrypts each file of another file system. See the package.
+// FS is a vfs.FS that encrypts the files of an underlying file system.
 type FS struct {
 	vfs.FS
 	keys *Keyring
-	// adopt lets files be read that are not encrypted: the folder is becoming so.
+	// adopt allows unencrypted files to be read while a directory is being converted.
 	adopt   bool
 	buffers sync.Pool
 
-	// names is held for writing while a file takes another's name behind the caller's back,
-	// and for reading while the caller changes names.
+	// names is write-locked while Reseal replaces a file, and read-locked by other operations that change directory
+	// entries.
 	names sync.RWMutex
 	mu    sync.Mutex
-	// changing is who has a file open for writing, by name.
+	// changing holds the files open for writing, by name.
 	changing map[string]*writer
 }
 
-// Options say how files are met.
+// Options configures an [FS].
 type Options struct {
-	// Adopt lets files be read that are not encrypted, until Reseal has encrypted them.
-	// Without it they are ErrPlain.
+	// Adopt allows unencrypted files to be read until Reseal has encrypted them. Otherwise, opening one returns
+	// ErrPlain.
 	Adopt bool
 }
 
-// New makes a file system that encrypts what is on another one.
+// New returns a file system that stores encrypted files in below.
 func New(below vfs.FS, keys *Keyring, o Options) *FS {
 	return &FS{
 		FS: below, keys: keys, adopt: o.Adopt, changing: map[string]*writer{},
@@ -39,8 +39,8 @@ func New(below vfs.FS, keys *Keyring, o Options) *FS {
 	}
 }
 
-// Create implements vfs.FS. The header is on disk when it returns, so that whatever is
-// found of the file after a loss of power can be read.
+// Create implements vfs.FS. It syncs the header before returning, so that any data that survives a power loss can be
+// decrypted.
 func (fs *FS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	fs.names.RLock()
 	defer fs.names.RUnlock()
@@ -60,8 +60,8 @@ func (fs *FS) begin(name string, below vfs.File) (vfs.File, error) {
 	return fs.changes(name, f), nil
 }
 
-// headed writes a header, durably, and closes the file when it cannot. The error is then what kept it from that,
-// alone: pebble waits for room on a full disk, and does not look into errors that are joined.
+// headed writes and syncs a new header, closing the file on failure. The error is not joined with that of Close,
+// because pebble does not recognise a full disk in a joined error.
 func (fs *FS) headed(below vfs.File) (*file, error) {
 	h, data, err := fs.keys.newHeader()
 	if err == nil {
@@ -77,7 +77,7 @@ func (fs *FS) headed(below vfs.File) (*file, error) {
 	return &file{File: below, data: data, buffers: &fs.buffers}, nil
 }
 
-// changes notes that a file is open for writing, until it is closed.
+// changes registers f as open for writing until it is closed.
 func (fs *FS) changes(name string, f *file) vfs.File {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -93,7 +93,7 @@ func (fs *FS) changes(name string, f *file) vfs.File {
 	return w
 }
 
-// writerOf is who has a file open for writing; nil when nobody has.
+// writerOf returns the open writer of the named file, or nil.
 func (fs *FS) writerOf(name string) *writer {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -113,7 +113,7 @@ func (fs *FS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	return f, nil
 }
 
-// opened reads the header of a file.
+// opened reads the header of below and returns a file that decrypts it.
 func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 	var h header
 	n, err := io.ReadFull(below, h[:])
@@ -127,7 +127,7 @@ func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 		}
 		return &file{File: below, data: data, buffers: &fs.buffers}, nil
 	case h == header{} || !fs.adopt && n < headerBytes:
-		// No header: a loss of power cut the file's creation off, provided that nothing follows.
+		// There is no header. If no data follows, a power loss interrupted the file's creation.
 		info, err := below.Stat()
 		if err != nil {
 			return nil, err
@@ -137,7 +137,7 @@ func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 		}
 		return empty{below}, nil
 	case fs.adopt:
-		// Not encrypted. It is opened anew, since its beginning has been read.
+		// The file is not encrypted. Reopen it to reset the read position.
 		again, err := fs.FS.Open(name)
 		if err != nil {
 			return nil, err
@@ -147,7 +147,7 @@ func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 	return nil, inFile(name, fs.notSealed(&h))
 }
 
-// notSealed says why a file without the magic word cannot be read.
+// notSealed distinguishes a corrupt magic string (ErrHeader) from an unencrypted file (ErrPlain).
 func (fs *FS) notSealed(h *header) error {
 	mended := *h
 	copy(mended[:], magic)
@@ -184,9 +184,8 @@ func (fs *FS) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ..
 	return fs.changes(name, f), nil
 }
 
-// ReuseForWrite implements vfs.FS. The file gets a data key of its own: what is left in it
-// of its former life is noise. The header is on disk before the file has its new name: a
-// loss of power in between leaves a name that nobody reads any more.
+// ReuseForWrite implements vfs.FS. The file gets a new data key, so its old contents decrypt to noise. The header is
+// synced before the rename, so a power loss in between affects only the obsolete name.
 func (fs *FS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	fs.names.RLock()
 	defer fs.names.RUnlock()
@@ -200,7 +199,7 @@ func (fs *FS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCateg
 	}
 	if err := fs.FS.Rename(oldname, newname); err != nil {
 		_ = f.Close()
-		return nil, err // alone, as in headed
+		return nil, err // not joined; see [headed]
 	}
 	return f, nil
 }
@@ -219,7 +218,7 @@ func (fs *FS) Stat(name string) (vfs.FileInfo, error) {
 	return sized{info, max(0, info.Size()-headerBytes)}, nil
 }
 
-// headerOf reads what stands at the beginning of a file; zero where it is shorter.
+// headerOf reads the first headerBytes of a file, padding a shorter file with zeros.
 func (fs *FS) headerOf(name string) (h header, err error) {
 	below, err := fs.FS.Open(name)
 	if err != nil {
@@ -233,7 +232,7 @@ func (fs *FS) headerOf(name string) (h header, err error) {
 	return h, errors.Join(err, below.Close())
 }
 
-// Link implements vfs.FS. Both names have one data key.
+// Link implements vfs.FS. Both names share a data key.
 func (fs *FS) Link(oldname, newname string) error {
 	fs.names.RLock()
 	defer fs.names.RUnlock()

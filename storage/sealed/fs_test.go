@@ -16,7 +16,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// text is a source whose keys are made of their versions and a word.
+// text is a key source that returns fixed text.
 type text struct{ lines string }
 
 // Read implements sealed.Source.
@@ -59,9 +59,8 @@ func read(t testing.TB, fs vfs.FS, name string) string {
 	return string(b)
 }
 
-// TestFileIsWhatAPlainOneIs writes, reads, stats and reuses files of a sealed and a plain
-// file system alike: what is answered is the same, and no run of what was written is on
-// the disk of the sealed one.
+// The same operations on an encrypted and a plain file system give the same results, and no plaintext reaches the
+// encrypted disk.
 func TestFileIsWhatAPlainOneIs(t *testing.T) {
 	for seed := range uint64(40) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -99,7 +98,7 @@ func TestFileIsWhatAPlainOneIs(t *testing.T) {
 			must(t, err)
 			b, err = plain.ReuseForWrite([]string{"a", "a0"}[life], name, vfs.WriteCategoryUnspecified)
 			must(t, err)
-			if life == 0 { // both begin anew, so that what is left of the first life does not matter
+			if life == 0 { // recreate both, so that stale contents do not matter
 				must(t, errors.Join(a.Close(), b.Close()))
 				a, err = fs.Create("a0", vfs.WriteCategoryUnspecified)
 				must(t, err)
@@ -140,7 +139,7 @@ func compareFiles(t *testing.T, r *rand.Rand, fs, plain vfs.FS, name string) {
 	must(t, errors.Join(a.Close(), b.Close()))
 }
 
-// TestReusedFileForgets: what a file held in its former life cannot be read in the next.
+// A recycled file's previous contents are unreadable.
 func TestReusedFileForgets(t *testing.T) {
 	fs := sealed.New(vfs.NewMem(), keyring(t, key(1, "one")), sealed.Options{})
 	write(t, fs, "old", strings.Repeat("secret", 100))
@@ -156,8 +155,7 @@ func TestReusedFileForgets(t *testing.T) {
 	}
 }
 
-// TestDamagedHeader: each bit of a header that is changed is noticed, and never taken for a
-// lack of keys while other files can be read.
+// Every flipped header bit is detected, and is not mistaken for a missing key while other files are readable.
 func TestDamagedHeader(t *testing.T) {
 	below, keys := vfs.NewMem(), keyring(t, key(1, "one"), key(2, "two"))
 	fs := sealed.New(below, keys, sealed.Options{})
@@ -178,8 +176,8 @@ func TestDamagedHeader(t *testing.T) {
 	}
 }
 
-// A damaged header is not taken for a wrong key either where no other file needs its version: a node that
-// is told of damage mends it, and one with a wrong key does not start.
+// A corrupt header is not mistaken for a wrong key even if no other file uses its version. The difference matters
+// because a node repairs corruption but does not start with a wrong key.
 func TestDamagedHeaderOfAVersion(t *testing.T) {
 	below, one, two := vfs.NewMem(), keyring(t, key(1, "one")), keyring(t, key(1, "one"), key(2, "two"), key(3, "three"))
 	must(t, below.MkdirAll("d", 0o700))
@@ -188,7 +186,7 @@ func TestDamagedHeaderOfAVersion(t *testing.T) {
 	raw := []byte(read(t, below, "d/a"))
 	for bit := range 96 * 8 {
 		if bit/8 >= 12 && bit/8 < 24 {
-			continue // the nonce: without it no key shows that it was the one
+			continue // the key cannot be recognised without the nonce
 		}
 		damaged := bytes.Clone(raw)
 		damaged[bit/8] ^= 1 << (bit % 8)
@@ -199,7 +197,7 @@ func TestDamagedHeaderOfAVersion(t *testing.T) {
 	}
 }
 
-// TestUnwrittenFile: a file of which a loss of power left less than a header is empty.
+// A file that a power loss truncated within its header reads as empty.
 func TestUnwrittenFile(t *testing.T) {
 	below := vfs.NewMem()
 	fs := sealed.New(below, keyring(t, key(1, "one")), sealed.Options{})
@@ -218,7 +216,7 @@ func TestUnwrittenFile(t *testing.T) {
 	}
 }
 
-// TestCheck: what is wrong with the keys of a folder is told apart, and nothing changes.
+// Check distinguishes the kinds of key error and modifies nothing.
 func TestCheck(t *testing.T) {
 	one, two := keyring(t, key(1, "one")), keyring(t, key(1, "one"), key(2, "two"))
 	for _, c := range []struct {

@@ -8,9 +8,8 @@ import (
 	"fmt"
 )
 
-// A header is magic, version of the store key, nonce, and the data key sealed; the rest
-// is zero and sealed along. It is 96 bytes so that blocks of the cipher and of the file
-// begin together.
+// A header consists of the magic string, the store key version, a nonce, and the encrypted, zero-padded data key. Its
+// size is a multiple of the AES block size, so cipher blocks stay aligned in the file.
 const (
 	magic       = "VTSEAL01"
 	headerBytes = 96
@@ -18,7 +17,7 @@ const (
 	nonceAt     = versionAt + 4
 	nonceBytes  = 12
 	sealedAt    = nonceAt + nonceBytes
-	// sealedBytes are the data key, zeros, and the tag of GCM.
+	// sealedBytes is the size of the data key, its padding and the GCM tag.
 	sealedBytes = headerBytes - sealedAt
 	tagBytes    = 16
 	plainBytes  = sealedBytes - tagBytes
@@ -30,8 +29,7 @@ func (h *header) version() Version { return Version(binary.BigEndian.Uint32(h[ve
 
 func (h *header) hasMagic() bool { return string(h[:versionAt]) == magic }
 
-// additional is what GCM binds the data key to: magic and version as they ought to be,
-// so that a header with either changed does not open.
+// additional returns the GCM additional data, which authenticates the magic string and the version.
 func additional(v Version) []byte { return binary.BigEndian.AppendUint32([]byte(magic), uint32(v)) }
 
 // newHeader makes a data key and seals it with the newest store key.
@@ -60,7 +58,7 @@ func (k *Keyring) open(h *header) (cipher.Block, error) {
 	}
 	held := k.held.Load()
 	if held.aeads[h.version()] == nil {
-		for v := range held.aeads { // or its version is what is damaged
+		for v := range held.aeads { // the version field itself may be corrupt
 			if _, err := held.open(h, v); err == nil {
 				return nil, ErrHeader
 			}
@@ -79,11 +77,11 @@ func (k *keys) open(h *header, v Version) (cipher.Block, error) {
 	return aes.NewCipher(plain[:KeyBytes])
 }
 
-// sealed reports whether one of the keys has sealed a header that does not open any more: behind the data key
-// stand zeros then, of which damage leaves some.
+// sealed reports whether a header that fails authentication was nevertheless written with one of the keys. With the
+// right key, most of the zero padding still decrypts to zeros.
 func (k *keys) sealed(h *header) bool {
 	for _, aead := range k.aeads {
-		stream := aead.Seal(nil, h[nonceAt:sealedAt], make([]byte, plainBytes), nil) // of zeros: what GCM adds
+		stream := aead.Seal(nil, h[nonceAt:sealedAt], make([]byte, plainBytes), nil) // encrypting zeros yields the key stream
 		zeros := 0
 		for i := KeyBytes; i < plainBytes; i++ {
 			if stream[i] == h[sealedAt+i] {
@@ -97,7 +95,7 @@ func (k *keys) sealed(h *header) bool {
 	return false
 }
 
-// stream is a file's key stream from an offset on, in plain bytes.
+// stream returns a file's key stream, starting at the given plaintext offset.
 func stream(data cipher.Block, offset int64) cipher.Stream {
 	var counter, skipped [aes.BlockSize]byte
 	binary.BigEndian.PutUint64(counter[8:], uint64(offset)/aes.BlockSize)

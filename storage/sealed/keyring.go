@@ -17,19 +17,17 @@ import (
 // KeyBytes is the length of a store key.
 const KeyBytes = 32
 
-// Version names one of the keys that a folder was encrypted with in the course of time.
-// They start at 1.
+// Version identifies a generation of the store key. Versions start at 1.
 type Version uint32
 
-// Source is where the store keys come from: a file, a command, or a key management
-// service behind either. Read returns the text that ParseKeys understands; it is called
-// when a node starts, and again whenever the keys are to be read anew.
+// Source supplies the store keys, for example from a file or a key management service. Read returns one line per key,
+// holding the version, a space and the key in base64. It is called at startup and on every reload.
 type Source interface {
 	Read(ctx context.Context) ([]byte, error)
 }
 
-// Keyring holds the versions of the store key. It prints as their numbers. It is safe
-// for concurrent use.
+// Keyring holds the versions of the store key. Printing it shows only the version numbers. It is safe for concurrent
+// use.
 type Keyring struct {
 	source Source
 	held   atomic.Pointer[keys]
@@ -51,8 +49,8 @@ func OpenKeyring(ctx context.Context, source Source) (*Keyring, error) {
 	return k, nil
 }
 
-// Reload reads the keys anew. When that fails, or a version in needed is no longer among
-// them, or one is another key than before, the keys stay as they were.
+// Reload rereads the keys from their source. It returns an error and keeps the current keys if the read fails, a
+// version in needed is missing, or an existing version's key has changed.
 func (k *Keyring) Reload(ctx context.Context, needed []Version) error {
 	read, err := k.read(ctx)
 	if err != nil {
@@ -72,7 +70,7 @@ func (k *Keyring) Reload(ctx context.Context, needed []Version) error {
 	return nil
 }
 
-// sameKey reports whether one opens what the other seals.
+// sameKey reports whether a and b use the same key.
 func sameKey(a, b cipher.AEAD) bool {
 	nonce := make([]byte, nonceBytes)
 	if _, err := rand.Read(nonce); err != nil {
@@ -91,8 +89,8 @@ func (k *Keyring) read(ctx context.Context) (*keys, error) {
 	return parseKeys(text)
 }
 
-// parseKeys reads lines of a version and a key in base64; empty lines and those that
-// begin with # are left out. Its errors name a line and never show it.
+// parseKeys parses the format described at [Source], ignoring blank lines and lines that start with #. Errors give the
+// line number but never its contents.
 func parseKeys(text []byte) (*keys, error) {
 	k := &keys{aeads: map[Version]cipher.AEAD{}}
 	for number, line := range strings.Split(string(text), "\n") {
@@ -141,15 +139,15 @@ func (k *keys) add(line string) error {
 	return nil
 }
 
-// Newest is the version that encrypts.
+// Newest returns the version used to encrypt new files.
 func (k *Keyring) Newest() Version { return k.held.Load().newest }
 
-// Versions lists the versions that are there, in order.
+// Versions returns the available versions in ascending order.
 func (k *Keyring) Versions() []Version {
 	return slices.Sorted(maps.Keys(k.held.Load().aeads))
 }
 
-// String names the versions, and nothing of the keys.
+// String lists the versions without revealing key material.
 func (k *Keyring) String() string { return fmt.Sprintf("keys %v", k.Versions()) }
 
 // GoString is String, for %#v.

@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// TestKeysThatAreNone: the errors say which line is wrong, and never what is in it.
+// Parse errors give the line number but not its contents.
 func TestKeysThatAreNone(t *testing.T) {
 	good := strings.Fields(key(1, "one"))[1]
 	for _, lines := range []string{
@@ -32,8 +32,7 @@ func TestKeysThatAreNone(t *testing.T) {
 	}
 }
 
-// TestReloadOfAnotherKeyUnderAnOldVersion: files would be half of one and half of the other, and each look damaged
-// to who has the other.
+// Changing the key of an existing version is rejected: files written under one key would look corrupt under the other.
 func TestReloadOfAnotherKeyUnderAnOldVersion(t *testing.T) {
 	source := &text{key(1, "one")}
 	keys, err := sealed.OpenKeyring(t.Context(), source)
@@ -46,7 +45,6 @@ func TestReloadOfAnotherKeyUnderAnOldVersion(t *testing.T) {
 	must(t, keys.Reload(t.Context(), []sealed.Version{1}))
 }
 
-// TestKeyringPrintsNoKeys: however it is printed.
 func TestKeyringPrintsNoKeys(t *testing.T) {
 	k := keyring(t, "# comment\n\n", key(3, "three"), key(1, "one"))
 	for _, format := range []string{"%v", "%s", "%+v", "%#v"} {
@@ -59,8 +57,7 @@ func TestKeyringPrintsNoKeys(t *testing.T) {
 	}
 }
 
-// TestSources: a file that everybody can read is refused; what a command prints is read,
-// and what it says of its failure is kept to itself.
+// A world-readable key file is rejected. A command's output is used as keys, and is left out of errors.
 func TestSources(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
 	must(t, os.WriteFile(path, []byte(key(1, "one")), 0o640))
@@ -85,7 +82,7 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// TestAHungCommandEndsWhole: what the shell of a command started does not outlive it.
+// Cancelling a key command also kills the shell's children.
 func TestAHungCommandEndsWhole(t *testing.T) {
 	note := filepath.Join(t.TempDir(), "pid")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -106,7 +103,7 @@ func TestAHungCommandEndsWhole(t *testing.T) {
 	if err := <-done; !errors.Is(err, sealed.ErrKeys) {
 		t.Error(err)
 	}
-	for end := time.Now().Add(10 * time.Second); ; runtime.Gosched() { // it dies at once, and may wait for init to see that
+	for end := time.Now().Add(10 * time.Second); ; runtime.Gosched() { // it may remain a zombie until init reaps it
 		state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil || strings.Contains(string(state), ") Z ") {
 			return

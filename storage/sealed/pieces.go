@@ -8,15 +8,14 @@ import (
 	"sync/atomic"
 )
 
-// ErrPiece: a piece of a file is not what was sealed.
+// ErrPiece indicates that a piece of a file failed authentication.
 var ErrPiece = errors.New("sealed: a piece of a file is damaged")
 
-// counterBytes stand before each piece: what makes its nonce.
+// counterBytes is the size of the counter that precedes each piece and forms its nonce.
 const counterBytes = 4
 
-// NewFile makes a data key for a file that is sealed in pieces, by AES-256-GCM, where the
-// file itself is written by somebody who asks for each piece. The id is the file's
-// header as text, to be kept beside the file.
+// NewFile generates a data key for a file that the caller writes itself, and returns a function that encrypts one piece
+// of the file with AES-256-GCM. The id is the file's header as text; the caller must store it and pass it to OpenFile.
 func (k *Keyring) NewFile() (id string, seal func(piece []byte) []byte, err error) {
 	h, data, err := k.newHeader()
 	if err != nil {
@@ -26,7 +25,7 @@ func (k *Keyring) NewFile() (id string, seal func(piece []byte) []byte, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	var count atomic.Uint32 // a piece is more than a byte, and a file less than 4 GiB
+	var count atomic.Uint32 // cannot wrap: a file is smaller than 4 GiB
 	return base64.RawURLEncoding.EncodeToString(h[:]), func(piece []byte) []byte {
 		out := make([]byte, counterBytes, counterBytes+len(piece)+tagBytes)
 		binary.BigEndian.PutUint32(out, count.Add(1))
@@ -40,7 +39,7 @@ func pieceNonce(sealed []byte) []byte {
 	return nonce
 }
 
-// OpenFile returns what opens the pieces of a file with this id.
+// OpenFile returns a function that decrypts the pieces of the file with the given id.
 func (k *Keyring) OpenFile(id string) (open func(sealed []byte) ([]byte, error), err error) {
 	h, err := decodeID(id)
 	if err != nil {
@@ -66,7 +65,7 @@ func (k *Keyring) OpenFile(id string) (open func(sealed []byte) ([]byte, error),
 	}, nil
 }
 
-// VersionOf is the version that protects a file with this id, 0 for one that none does.
+// VersionOf returns the key version in a file's id, or 0 if id is not that of an encrypted file.
 func VersionOf(id string) Version {
 	h, err := decodeID(id)
 	if err != nil {

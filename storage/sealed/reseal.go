@@ -9,27 +9,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// ResealOptions say how files are written anew.
+// ResealOptions configures [FS.Reseal].
 type ResealOptions struct {
-	// Folders are looked through, and what is below them.
+	// Folders lists the directory trees to process.
 	Folders []string
-	// Draft is the name that a file has until it is whole. It must be on the disk of the
-	// folders and in none of them.
+	// Draft is the path of the temporary copy. It must be on the same file system as Folders, but outside them.
 	Draft string
-	// Pace is called before bytes are read and written; nil: as fast as it goes.
+	// If set, Pace is called before each block is copied and may block to limit the rate.
 	Pace func(ctx context.Context, bytes int) error
-	// Done is told of each file; may be nil.
+	// If set, Done is called after each closed file is re-encrypted.
 	Done func()
 }
 
-// Reseal writes those files anew, under data keys of their own, that the newest version
-// does not protect. Who reads a file meanwhile goes on with what was there: it is the
-// same. Who appends to one goes on in the new one, and is held up while a small file is
-// copied; larger ones are left for when their owner has begun others, such as the next
-// log. left is how many files still need another version.
+// Reseal re-encrypts, under a new data key, every file that does not use the newest store key. It returns the number of
+// files that it had to skip.
 //
-// A file is replaced by a rename of its copy, once the copy is on disk. So after a loss
-// of power it is there as it was or as it became.
+// Open readers continue on the old copy, which has the same contents. If a small file is open for writing, the writer
+// blocks during the copy and then continues in the new file. Larger open files, such as the current log, are skipped.
+//
+// Each copy is synced and then renamed over the original, so a power loss leaves either the old file or the new one.
 func (fs *FS) Reseal(ctx context.Context, o ResealOptions) (left int, err error) {
 	if err := fs.FS.Remove(o.Draft); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
@@ -37,7 +35,7 @@ func (fs *FS) Reseal(ctx context.Context, o ResealOptions) (left int, err error)
 	newest := fs.keys.Newest()
 	err = walk(fs.FS, o.Folders, func(name string) error {
 		h, err := fs.headerOf(name)
-		// A later version protects what was begun after the keys had changed again.
+		// The version is higher if the keys were rotated again during this call.
 		if err != nil || h == (header{}) || h.hasMagic() && h.version() >= newest {
 			return err
 		}
@@ -77,7 +75,7 @@ func (fs *FS) resealFile(ctx context.Context, name string, was header, o ResealO
 		err = fs.replace(name, was, o.Draft)
 	}
 	if err != nil {
-		_ = fs.FS.Remove(o.Draft) // where it has the file's name by now there is none
+		_ = fs.FS.Remove(o.Draft) // fails if already renamed
 	}
 	return err
 }
@@ -110,14 +108,13 @@ func copyFile(ctx context.Context, to io.Writer, from io.Reader, pace func(conte
 	}
 }
 
-// replace gives the draft the name of the file that it is a copy of, if that is still the
-// same one.
+// replace renames draft over name, unless name has changed since it was copied.
 func (fs *FS) replace(name string, was header, draft string) error {
 	fs.names.Lock()
 	defer fs.names.Unlock()
 	now, err := fs.headerOf(name)
 	if errors.Is(err, os.ErrNotExist) || err == nil && now != was || fs.writerOf(name) != nil {
-		return fs.FS.Remove(draft) // there is nothing to replace, or it is not ours any more
+		return fs.FS.Remove(draft) // the original was removed, replaced or reopened
 	}
 	if err != nil {
 		return err
@@ -126,8 +123,8 @@ func (fs *FS) replace(name string, was header, draft string) error {
 	return err
 }
 
-// take gives the draft its name, durably. With an error the name may be the draft's already, and
-// it is unknown whose it is after a loss of power. fs.names is held.
+// take renames draft to name and syncs the directory. If it returns true with an error, the rename happened but may not
+// survive a power loss. The caller must hold fs.names.
 func (fs *FS) take(draft, name string) (taken bool, err error) {
 	dir, err := fs.FS.OpenDir(fs.FS.PathDir(name))
 	if err != nil {

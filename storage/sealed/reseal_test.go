@@ -13,8 +13,8 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// TestRotation: a new version encrypts at once, Reseal brings old files to it, what is
-// open for writing goes on in the new file, or waits when it is large, and then the old version can go.
+// A new key version takes effect at once. Reseal converts old files, including small ones that are open for writing,
+// after which the old version can be removed.
 func TestRotation(t *testing.T) {
 	below, source := vfs.NewMem(), &text{key(1, "one")}
 	must(t, below.MkdirAll("d/e", 0o700))
@@ -84,8 +84,7 @@ func expectUsage(t *testing.T, fs *sealed.FS, want map[sealed.Version]int) {
 	}
 }
 
-// TestAdoption: files that are not encrypted are read as they are, and are encrypted by
-// Reseal; afterwards none may be there.
+// With Adopt, unencrypted files are readable until Reseal has encrypted them all.
 func TestAdoption(t *testing.T) {
 	below, keys := vfs.NewMem(), keyring(t, key(1, "one"))
 	must(t, below.MkdirAll("d", 0o700))
@@ -110,7 +109,7 @@ func TestAdoption(t *testing.T) {
 	}
 }
 
-// TestResealOfReusedLog: a log that took the place of a longer one goes on where it was.
+// After Reseal, a log that recycled a longer file continues at the correct offset.
 func TestResealOfReusedLog(t *testing.T) {
 	below, source := vfs.NewMem(), &text{key(1, "one")}
 	must(t, below.MkdirAll("d", 0o700))
@@ -134,7 +133,7 @@ func TestResealOfReusedLog(t *testing.T) {
 	}
 }
 
-// brokenFolders is a file system whose folders cannot be opened, or not be synced.
+// brokenFolders is a file system that fails to open or sync directories.
 type brokenFolders struct {
 	vfs.FS
 	open, sync error
@@ -154,8 +153,8 @@ type brokenFolder struct {
 // Sync implements vfs.File.
 func (f brokenFolder) Sync() error { return errors.Join(f.sync, f.File.Sync()) }
 
-// TestResealInABrokenFolder: what is written to an open file is under its name afterwards. Where it
-// is not known whether the name is on disk, no sync of the file says that it is.
+// After a directory error in Reseal, writes still reach the named file. If the rename may not be durable, later syncs
+// fail.
 func TestResealInABrokenFolder(t *testing.T) {
 	broken := errors.New("input/output error")
 	for _, c := range []struct {
@@ -195,8 +194,7 @@ func TestResealInABrokenFolder(t *testing.T) {
 	}
 }
 
-// TestResealOfAClosedFileInABrokenFolder: it is not known which of the two has the name after a loss of power,
-// and who wants to destroy the old key has to learn that.
+// Reseal must report a rename that may not be durable, because the old key may still be needed after a power loss.
 func TestResealOfAClosedFileInABrokenFolder(t *testing.T) {
 	broken := errors.New("input/output error")
 	below, source := &brokenFolders{FS: vfs.NewMem()}, &text{key(1, "one")}
@@ -216,8 +214,7 @@ func TestResealOfAClosedFileInABrokenFolder(t *testing.T) {
 	}
 }
 
-// TestResealWhileKeysChangeAgain: what is begun with yet another key is not written anew for the
-// one before it.
+// Reseal skips files created under a key that was added after it started.
 func TestResealWhileKeysChangeAgain(t *testing.T) {
 	below, source := vfs.NewMem(), &text{key(1, "one")}
 	must(t, below.MkdirAll("d", 0o700))
@@ -244,8 +241,7 @@ func TestResealWhileKeysChangeAgain(t *testing.T) {
 	}
 }
 
-// TestResealBesideChanges: files that come, go and change their names while others are
-// written anew stay what their owner made them.
+// Reseal does not disturb files that are concurrently created, removed or renamed.
 func TestResealBesideChanges(t *testing.T) {
 	below, source := vfs.NewMem(), &text{key(1, "one")}
 	must(t, below.MkdirAll("d", 0o700))

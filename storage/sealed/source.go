@@ -15,21 +15,21 @@ import (
 const (
 	// maxSourceBytes bounds the text of the keys: about a thousand versions.
 	maxSourceBytes = 64 << 10
-	// commandTime bounds how long a command may take to say the keys.
+	// commandTime is the timeout for a key command.
 	commandTime = 30 * time.Second
 )
 
 // FileSource reads the keys from a file.
 type FileSource struct {
-	// Path is the file's. CheckPrivate says which permissions it may have.
+	// Path names the key file, which must pass CheckPrivate.
 	Path string
 }
 
-// ErrPublic: everybody on the machine can read a file of secrets.
+// ErrPublic indicates that a file containing secrets is world-accessible.
 var ErrPublic = errors.New("everybody can read it: chmod o= it")
 
-// CheckPrivate refuses a file of secrets that everybody can read. Its group may: that is how a node that is not root
-// reads what is mounted for it, such as a Secret of Kubernetes. Of a link the file behind it counts.
+// CheckPrivate returns [ErrPublic] if the file is world-accessible. Group access is allowed, because a non-root node
+// needs it to read a mounted Kubernetes Secret. Symbolic links are followed.
 func CheckPrivate(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -66,16 +66,14 @@ func (s FileSource) Read(context.Context) ([]byte, error) {
 	return text, nil
 }
 
-// CommandSource runs a command by the shell and reads the keys from what it prints: the
-// way to a key management service, whose own client unwraps what it keeps.
+// CommandSource reads the keys from the standard output of a shell command, such as the client of a key management
+// service.
 type CommandSource struct {
-	// Command is given to sh -c. It must not hold a secret: everybody on the machine can
-	// see it.
+	// Command is passed to sh -c. It is visible in the process list and so must not contain a secret.
 	Command string
 }
 
-// Read implements Source. Neither what the command printed nor what it complained of is
-// in an error: both may hold secrets.
+// Read implements Source. Errors omit the command's stdout and stderr, which may contain secrets.
 func (s CommandSource) Read(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
@@ -83,7 +81,7 @@ func (s CommandSource) Read(ctx context.Context) ([]byte, error) {
 	run := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
 	run.Stdout = &limitedWriter{&out}
 	run.WaitDelay = time.Second
-	// What the shell started ends with it: a client that hangs would otherwise stay for each time that keys are read.
+	// Kill the whole process group on timeout. Otherwise each reload could leak a hung child of the shell.
 	run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	run.Cancel = func() error { return syscall.Kill(-run.Process.Pid, syscall.SIGKILL) }
 	err := run.Run()
@@ -99,7 +97,7 @@ func (s CommandSource) Read(ctx context.Context) ([]byte, error) {
 
 var errTooLong = errors.New("sealed: the text of the keys is too long")
 
-// limitedWriter takes no more than the text of keys can be.
+// limitedWriter fails once its output would exceed maxSourceBytes.
 type limitedWriter struct{ to *bytes.Buffer }
 
 // Write implements io.Writer.

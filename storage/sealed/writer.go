@@ -9,8 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// writer is a file that is open to be written. The file below may be exchanged for
-// another with the same contents between two calls.
+// writer is a file open for writing. Between calls, Reseal may replace the underlying file with a re-encrypted copy.
 type writer struct {
 	mu sync.Mutex
 	*file
@@ -31,7 +30,7 @@ func (w *writer) WriteAt(p []byte, offset int64) (int, error) {
 	return w.file.WriteAt(p, offset)
 }
 
-// now is the file as it is.
+// now returns a copy of the current file handle.
 func (w *writer) now() vfs.File {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -49,14 +48,14 @@ func (w *writer) Read(p []byte) (int, error) {
 	return w.file.Read(p)
 }
 
-// Sync implements vfs.File. It waits beside writes: whoever exchanges the file syncs it.
+// Sync implements vfs.File. It does not block writes. If Reseal replaces the file concurrently, Reseal syncs the copy.
 func (w *writer) Sync() error { return w.settled(vfs.File.Sync) }
 
 // SyncData implements vfs.File.
 func (w *writer) SyncData() error { return w.settled(vfs.File.SyncData) }
 
-// settled does something to the file; what became of one that was exchanged and closed
-// meanwhile is on disk.
+// settled runs a sync operation without holding the lock. It ignores a failure if the file was replaced and closed
+// during the call, because the replacement has been synced.
 func (w *writer) settled(do func(vfs.File) error) error {
 	before := w.now().(*file)
 	if before.unnamed != nil {
@@ -93,11 +92,10 @@ func (w *writer) Close() error {
 	return w.now().Close()
 }
 
-// maxOpenBytes bounds the files that are copied while their writer waits: the list of a
-// store's files, and not a log.
+// maxOpenBytes is the largest file that is copied while its writer is blocked. It admits a manifest but not a full log.
 const maxOpenBytes = 4 << 20
 
-// resealOpen exchanges a file under its writer.
+// resealOpen re-encrypts a file that is open for writing and switches w to the copy.
 func (fs *FS) resealOpen(w *writer, name string, o ResealOptions) (moved bool, err error) {
 	fs.names.Lock()
 	defer fs.names.Unlock()
@@ -119,8 +117,8 @@ func (fs *FS) resealOpen(w *writer, name string, o ResealOptions) (moved bool, e
 	return true, errors.Join(err, old.Close())
 }
 
-// copyOpen copies what was written to a file. Behind that, one that is reused has what is left of
-// its former life: the copy would go on after it.
+// copyOpen copies the written prefix of a file to draft. A recycled file has stale data after that prefix, and copying
+// it would put the writer at the wrong offset.
 func (fs *FS) copyOpen(name, draft string, written int64) (*file, error) {
 	from, err := fs.Open(name)
 	if err != nil {

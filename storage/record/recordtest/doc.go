@@ -1,3 +1,3 @@
-// Package recordtest is one shard in memory, for tests of rules that read records and return
-// mutations. It does with a mutation what storage does, and refuses one that no shard could take.
+// Package recordtest provides an in-memory shard for testing transaction functions. It applies mutations as package
+// storage does, and rejects those that a real shard could not accept.
 package recordtest

@@ -13,48 +13,48 @@ import (
 )
 
 var (
-	// ErrCondition is returned for a mutation that read another version than there is.
+	// ErrCondition is returned when a record in the mutation's read set has changed.
 	ErrCondition = errors.New("recordtest: a condition does not hold")
-	// ErrSlots is returned for a mutation with keys of several slots: they may be in several shards.
+	// ErrSlots is returned when a mutation spans several slots, which could belong to different shards.
 	ErrSlots = errors.New("recordtest: a mutation over several slots")
-	// ErrUnread is returned where Strict is set for a mutation that writes what it did not read.
+	// ErrUnread is returned in Strict mode when a mutation writes a record that it did not read.
 	ErrUnread = errors.New("recordtest: a write over what was not read")
 	// ErrTwice is returned for a mutation that writes a record twice.
 	ErrTwice = errors.New("recordtest: a mutation writes a record twice")
 )
 
-// Shelf is a shard. It is used by one goroutine at a time.
+// Shelf is an in-memory shard. It is not safe for concurrent use.
 type Shelf struct {
-	// Records are the newest versions. A test may add and delete some without a mutation.
+	// Records holds the newest version of each record. Tests may modify it directly.
 	Records map[record.Key]record.Record
-	// Documents are their search records, and Due says when they are to be looked at again.
+	// Documents and Due hold the records' search documents and timers.
 	Documents map[record.Key][]byte
 	Due       map[record.Key]time.Time
-	// Outcomes are those of the requests that were decided.
+	// Outcomes holds the outcomes of applied requests.
 	Outcomes map[Request]record.Outcome
-	// Index is that of the last mutation.
+	// Index is the log index of the last mutation.
 	Index uint64
-	// Strict: a record that is written was read by the same mutation, so that two clients cannot cross.
+	// Strict rejects blind writes, which could lose a concurrent update.
 	Strict bool
-	// OneShard: all slots are in one shard for now, so a mutation may have keys of several.
+	// OneShard treats all slots as one shard, so that a mutation may span several.
 	OneShard bool
 
 	replaced map[record.Key][]version // oldest first
 }
 
-// Request is a request as it is remembered: in the slot of the subject that it was decided about.
+// Request is the key of a stored outcome. Slot is that of the mutation's subject.
 type Request struct {
 	Slot record.Slot
 	ID   record.RequestID
 }
 
-// version is one that was replaced, or a deletion; kept says that collection leaves it.
+// version is a replaced version or a deletion. If kept is set, it survives Collect.
 type version struct {
 	record.Record
 	kept bool
 }
 
-// New returns a shelf with some records.
+// New returns a shard containing the given records.
 func New(records ...record.Record) *Shelf {
 	s := &Shelf{
 		Records: map[record.Key]record.Record{}, Documents: map[record.Key][]byte{}, Due: map[record.Key]time.Time{},
@@ -72,7 +72,7 @@ func (s *Shelf) Get(key record.Key) (record.Record, bool, error) {
 	return r, ok, nil
 }
 
-// Covers reports whether a view of one subject has any other too.
+// Covers reports whether a view of one subject can also read other subjects.
 func (s *Shelf) Covers(record.Subject) bool { return s.OneShard }
 
 // Scan implements record.Reader.
@@ -90,18 +90,18 @@ func (s *Shelf) History(key record.Key) iter.Seq2[record.Record, error] {
 	return s.At(math.MaxUint64).History(key)
 }
 
-// At returns the shelf as it was behind the mutation with an index.
+// At returns a view of the shard just after the mutation with the given index.
 func (s *Shelf) At(index uint64) record.Reader { return past{s, index} }
 
-// Collect drops the replaced versions that no write said to keep.
+// Collect drops replaced versions, except those retained by Write.KeepHistory.
 func (s *Shelf) Collect() {
 	for key, versions := range s.replaced {
 		s.replaced[key] = slices.DeleteFunc(versions, func(v version) bool { return !v.kept })
 	}
 }
 
-// Decide does what a leader does with a rule: it answers a known request with its outcome, which it
-// returns, and makes the mutation of another.
+// Decide runs a transaction as a leader would. For a duplicate request it returns the stored outcome. Otherwise it
+// calls rule, applies the mutation and returns a nil outcome.
 func (s *Shelf) Decide(subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error) {
 	if outcome, known := s.Outcomes[Request{subject.Slot(), request}]; known {
 		return &outcome, nil
@@ -116,10 +116,10 @@ func (s *Shelf) Decide(subject record.Subject, request record.RequestID, rule fu
 	return nil, s.Apply(m)
 }
 
-// Apply makes a mutation, all of it or nothing. It does not look whether its request was decided before.
+// Apply applies m atomically. It does not check for a duplicate request.
 func (s *Shelf) Apply(m record.Mutation) error {
-	// Through the log, where what is too large is refused, and what is kept gets bytes of its own.
-	room := 4096 // for all but the bodies; without it the race detector has them allocated twice
+	// Round-trip through the log encoding, which enforces the size limits and copies the data.
+	room := 4096 // excludes bodies; presizing avoids a second allocation under -race
 	for _, w := range m.Writes {
 		room += len(w.Body)
 	}
@@ -169,7 +169,7 @@ func (s *Shelf) Apply(m record.Mutation) error {
 	return nil
 }
 
-// Put is Apply where a test ends with a mutation that is refused.
+// Put is like Apply but fails the test on error.
 func (s *Shelf) Put(t interface {
 	Helper()
 	Fatal(...any)
@@ -180,7 +180,7 @@ func (s *Shelf) Put(t interface {
 	}
 }
 
-// refused returns why a mutation cannot be made.
+// refused returns an error if m cannot be applied.
 func (s *Shelf) refused(m *record.Mutation) error {
 	slots := m.Footprint()
 	for _, r := range m.Reads {
@@ -209,8 +209,8 @@ func (s *Shelf) refused(m *record.Mutation) error {
 	return nil
 }
 
-// past is a shelf as it was at an index. What it yields is collected at once: the shelf may change
-// while a caller goes through it.
+// past is a view of the shard at an index. Its iterators gather their results eagerly, because the shard may change
+// during iteration.
 type past struct {
 	*Shelf
 	index uint64
