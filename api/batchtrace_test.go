@@ -253,7 +253,7 @@ func TestAReplyInChunks(t *testing.T) {
 		whole = append(whole, is)
 		return err
 	}
-	exchange := messages.Serve(s.edge.Mount(service.Service{}), messages.Node{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
+	exchange := messages.Serve(s.env(), messages.Node{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
 	view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)

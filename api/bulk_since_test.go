@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -21,7 +22,7 @@ func (s *spine) putProcedure(i int, id, status string, fields ...string) {
 	s.t.Helper()
 	number := citizenNumber(i)
 	key := record.Key{Subject: record.Subject(number), Table: record.Activities, Rest: id}
-	_, err := s.Decide(s.t.Context(), key.Subject, record.RequestID{}, s.edge.Followed(func(r record.Reader) (record.Mutation, error) {
+	_, err := s.Decide(s.t.Context(), key.Subject, record.RequestID{}, s.edge.Rule(key.Subject, txn.OldRule(func(r record.Reader) (record.Mutation, error) {
 		old, _, err := r.Get(key)
 		w := record.Write{Key: key}
 		if status != "" {
@@ -31,7 +32,7 @@ func (s *spine) putProcedure(i int, id, status string, fields ...string) {
 				id, status, strings.Join(fields, ""), snomedConcept("71651007", "Mammography"), number, people.NumberSystem)
 		}
 		return record.Mutation{Subject: key.Subject, Writes: []record.Write{w}}, err
-	}))
+	})))
 	if err != nil {
 		s.t.Fatal(err)
 	}

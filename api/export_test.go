@@ -16,11 +16,6 @@ func (e *Edge) FetchLarge(ctx context.Context, n events.Notice) error {
 	return e.Deliverer.Fetch(ctx, n)
 }
 
-// Mount returns the service.Edge for a service that is not in the declared list.
-func (e *Edge) Mount(s service.Service) service.Edge {
-	return e.On(s)
-}
-
 // OperatorRoutes returns the patterns of all operator routes.
 func (e *Edge) OperatorRoutes() (all []string) {
 	for _, call := range operatorCalls(e) {
@@ -30,8 +25,8 @@ func (e *Edge) OperatorRoutes() (all []string) {
 }
 
 // NewNodeWith is NewNode as if the list had one more service.
-func NewNodeWith(s service.Service) *Node {
-	return newNode(append(declared(), edge.Mounted{Service: s}))
+func NewNodeWith(s service.Module) *Node {
+	return newNode(append(declared(), edge.Mounted{Module: s}))
 }
 
 // NewOutbox returns the outbox of a node.

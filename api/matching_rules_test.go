@@ -7,7 +7,6 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
-	"vertebra/api/framework/service"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
@@ -50,7 +49,7 @@ func TestContradictingDetailsOutweighANumber(t *testing.T) {
 	nearTwin := details{nth(40), "Ormerod", "Harrold", "male", "1944-03-15", "M9 9AA"}
 	s.loadRelatives()
 	s.load(nearTwin.plain())
-	m := matching.Matcher{Cluster: s.edge.Mount(service.Service{}), Index: demographics.Index{}}
+	m := matching.Matcher{Store: s.env().Store, Index: demographics.Index{}}
 	const elsewhere = "N1 1AA"
 	w, unknown := winifred, nth(99)
 	for _, c := range []struct {

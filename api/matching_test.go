@@ -6,7 +6,6 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
-	"vertebra/api/framework/service"
 	"vertebra/api/services/demographics"
 	"vertebra/index"
 )
@@ -27,7 +26,7 @@ func TestMatching(t *testing.T) {
 		george.plain(), georgeII.plain(), niamh.plain(), anne.plain(), zoe.plain(), paul.line("R", "", ""), vera.line("V", "", ""),
 		harold.line("U", `,"deceasedDateTime":"2020-01-01T00:00:00+00:00"`, ""), john.plain(), hiddenJohn.line("R", "", ""), twin.plain(), wang.plain(),
 		old.line("U", "", `"supersededBy":"`+winifred.number+`"`), gone.line("U", "", `"invalidated":true`))
-	m := matching.Matcher{Cluster: s.edge.Mount(service.Service{}), Index: demographics.Index{}}
+	m := matching.Matcher{Store: s.env().Store, Index: demographics.Index{}}
 	w := winifred.number
 	for _, c := range []struct {
 		name   string

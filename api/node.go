@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/tokens"
@@ -38,9 +39,9 @@ func newNode(all edge.Services) *Node { return &Node{declared: all, outbox: newO
 // client and changes nothing by itself.
 func (n *Node) Stored(c cluster.Config) cluster.Config {
 	for _, s := range n.declared {
-		c.Queries, c.Profiles = with(c.Queries, s.Queries), with(c.Profiles, s.Profiles)
-		if s.Recalled.Profile != nil {
-			c.Recalled = cluster.Recalled(s.Recalled)
+		c.Queries, c.Profiles = with(c.Queries, s.Storage.Queries), with(c.Profiles, s.Storage.Profiles)
+		if s.Storage.Recalled.Profile != nil {
+			c.Recalled = cluster.Recalled(s.Storage.Recalled)
 		}
 	}
 	return c
@@ -56,17 +57,17 @@ func (n *Node) Complete(c cluster.Config) cluster.Config {
 		record.AuditIndexes: func(e *Edge) cluster.TimerTask { return e.Indexer.Due },
 	}
 	for i, s := range n.declared {
-		c.Documents = with(c.Documents, s.Documents)
-		for table, timer := range s.Timers {
-			c.Timers[table] = cluster.TimerRule(timer)
+		c.Documents = with(c.Documents, s.Storage.Documents)
+		for table, timer := range s.Hooks.Timers {
+			c.Timers[table] = timer.Rule
 		}
-		for table := range s.Tasks {
-			tasks[table] = func(e *Edge) cluster.TimerTask { return caught(e.services[i].Tasks[table]) }
+		for table := range s.Hooks.Tasks {
+			tasks[table] = func(e *Edge) cluster.TimerTask { return caught(e.services[i].Hooks.Tasks[table]) }
 		}
-		for _, b := range s.Backfills {
+		for _, b := range s.Storage.Backfills {
 			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, Owed: func(rec record.Record) (cluster.Ask, bool) {
-				subject, rule := b.Owed(rec)
-				return cluster.Ask{Subject: subject, Rule: rule}, rule != nil
+				subject, rule := b.Update(rec)
+				return cluster.Ask{Subject: subject, Rule: txn.Rule(subject, rule)}, rule != nil
 			}})
 		}
 	}
@@ -103,7 +104,7 @@ func (n *Node) LinkTo(url string) { n.outbox.LinkTo(url) }
 // Checks are what services know of their own records, beyond what a check of the store can tell.
 func Checks() (all cluster.Audits) {
 	for _, s := range declared() {
-		all = with(all, s.Checks)
+		all = with(all, s.Storage.Checks)
 	}
 	return all
 }
@@ -111,8 +112,8 @@ func Checks() (all cluster.Audits) {
 // Seeders read the services' parts of a sandbox's seed.
 func Seeders() (all []service.Seeder) {
 	for _, s := range declared() {
-		if s.Seed != nil {
-			all = append(all, s.Seed)
+		if s.Hooks.Seed != nil {
+			all = append(all, s.Hooks.Seed)
 		}
 	}
 	return all
@@ -136,10 +137,10 @@ func caught(task service.Task) cluster.TimerTask {
 		}
 		return func(ctx context.Context) cluster.TimerRule {
 			var done service.Timer
-			if err := edge.Caught(func() error { done = job(ctx); return nil }); err != nil {
+			if err := service.RecoverPanic(func() error { done = job(ctx); return nil }); err != nil {
 				return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }
 			}
-			return cluster.TimerRule(done)
+			return done.Rule
 		}, nil
 	}
 }

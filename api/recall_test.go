@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
@@ -176,8 +177,8 @@ func TestRecall(t *testing.T) {
 			s.change(prescribed, func(r record.Reader) (record.Mutation, error) {
 				rec, _, _ := r.Get(stored.Key)
 				version = rec.Version
-				_, rule := operations.PacksBackfill("", 0).Owed(rec)
-				return rule(r)
+				subject, update := operations.PacksBackfill("", 0).Update(rec)
+				return txn.Run(r, subject, update)
 			})
 			return version
 		}

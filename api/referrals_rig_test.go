@@ -21,6 +21,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
@@ -193,8 +194,8 @@ func newBarsRig(t *testing.T) *barsRig {
 	for _, seeder := range api.Seeders() {
 		store, err := seeder(seed)
 		if err == nil {
-			err = store(t.Context(), func(ctx context.Context, of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-				_, err := r.stepped.Decide(ctx, of, record.RequestID{}, rule)
+			err = store(t.Context(), func(ctx context.Context, of record.Subject, fn txn.Func) error {
+				_, err := r.stepped.Decide(ctx, of, record.RequestID{}, txn.Rule(of, fn))
 				return err
 			})
 		}

@@ -5,6 +5,7 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -44,17 +45,18 @@ func UndoneKinds() []Undone {
 func Comparisons(version int) (all []cluster.Compared) {
 	services, protections := declared(), systemsRegister().Protections()
 	for _, s := range services {
-		protections = with(protections, s.Protections)
+		protections = with(protections, s.Storage.Protections)
 	}
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
-			m, err := protect(restored, later)
+			tx := txn.Begin(restored, later.Key.Subject)
+			err := protect(tx, later)
 			for _, s := range services {
-				if err == nil && !m.IsZero() && s.Follow != nil && s.Since <= version {
-					err = s.Follow(restored, &m, time.Now())
+				if err == nil && !tx.Pending().IsZero() && s.Hooks.OnMutation != nil && s.Since <= version {
+					err = s.Hooks.OnMutation(tx, time.Now())
 				}
 			}
-			return m, err
+			return tx.End(err)
 		}
 	}
 	for _, kind := range UndoneKinds() {

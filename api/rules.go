@@ -12,8 +12,8 @@ import (
 func Rules() map[string]access.Table {
 	rules := map[string]access.Table{"access": accessRules()}
 	for _, s := range declared() {
-		if s.Access != nil {
-			rules[s.Name] = s.Access
+		if s.Access.Policy != nil {
+			rules[s.Name] = s.Access.Policy
 		}
 	}
 	return rules

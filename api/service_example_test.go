@@ -35,17 +35,17 @@ type recall struct {
 	Due    time.Time `json:"due"`
 }
 
-func recallService() service.Service {
-	return service.Service{
+func recallService() service.OldService {
+	return service.OldService{
 		Name: "recalls", Prefix: "/recalls", Words: fhir.SpineWords, Types: []string{"application/json"},
 		Access: access.Table{
 			{Operation: "StoreRecall", Worker: access.Open},
 			{Operation: "FindRecalls", Worker: access.Open},
 		},
-		Stored: service.Stored{Queries: map[string]index.QueryMaker{
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{
 			"recalls/clinic": func(clinic []byte) (*index.Query, error) { return recallsOf(string(clinic)), nil },
 		}},
-		Timers: map[record.Table]service.Timer{recalls: remind},
+		Timers: map[record.Table]service.OldTimer{recalls: remind},
 		Told:   tellClinic,
 	}
 }
@@ -59,11 +59,11 @@ type (
 	findRecallsRequest struct{ Clinic string }
 )
 
-type recallServer struct{ edge service.Edge }
+type recallServer struct{ env *service.Env }
 
 func (s *recallServer) StoreRecall(ctx context.Context, r *storeRecallRequest) (*httpbody.HttpBody, error) {
 	store := service.Operation{Name: "StoreRecall", Writes: true, Body: service.Body(r.Body)}
-	return s.edge.Serve(ctx, store, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, store, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		n, ok := fhir.ParseNumber(r.NHSNumber)
 		if !ok {
 			return fhir.Answer{}, fhir.SpineWords.InvalidNumber()
@@ -72,11 +72,11 @@ func (s *recallServer) StoreRecall(ctx context.Context, r *storeRecallRequest) (
 		if json.Unmarshal(r.Body.GetData(), &wanted) != nil || wanted.Clinic == "" || wanted.Due.IsZero() {
 			return fhir.Answer{}, fhir.SpineWords.BadValue("A recall has a clinic and a due time")
 		}
-		if err := c.Assigned(ctx, n, fhir.SpineWords.NotFound("No person has this NHS number")); err != nil {
+		if err := service.RejectInvalidated(ctx, s.env.Store, n, fhir.SpineWords.NotFound("No person has this NHS number")); err != nil {
 			return fhir.Answer{}, err
 		}
-		request := c.Request(r.Body.GetData())
-		return c.Decide(ctx, record.Subject(n), request,
+		request := c.Request().ID(r.Body.GetData())
+		return c.OldDecide(ctx, record.Subject(n), request,
 			func(r record.Reader) (fhir.Decision, error) { return storeRecall(r, n, wanted, request) },
 			func(record.Reader, record.Outcome) (fhir.Answer, error) { return answerJSON(wanted) })
 	})
@@ -132,7 +132,7 @@ func recallsOf(clinic string) *index.Query {
 }
 
 func (s *recallServer) FindRecalls(ctx context.Context, r *findRecallsRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "FindRecalls"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindRecalls"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		found, err := c.Search(ctx, recallsOf(r.Clinic))
 		if err != nil {
 			return fhir.Answer{}, err
@@ -142,10 +142,10 @@ func (s *recallServer) FindRecalls(ctx context.Context, r *findRecallsRequest) (
 		}
 		numbers := []string{}
 		for _, match := range found.Matches {
-			err := found.Look(ctx, record.Subject(match.Of), func(r record.Reader) error {
+			err := found.View(ctx, record.Subject(match.Of), func(r record.Reader) error {
 				holder, err := people.HolderOf(r, fhir.Number(match.Of))
 				if err == nil && holder.Concealed == nil { // the clinic may tell where the person lives
-					c.About(record.Subject(match.Of)) // for the access log
+					c.Audit().AddPatient(record.Subject(match.Of)) // for the access log
 					numbers = append(numbers, match.Of)
 				}
 				return err
@@ -180,7 +180,9 @@ func tellClinic(_ record.Reader, e service.Event) ([]service.Notice, error) {
 // TestServiceExample stores a recall, finds it, and moves the clock until the clinic has been told.
 func TestServiceExample(t *testing.T) {
 	t.Parallel()
-	services := api.NewNodeWith(recallService())
+	var server *recallServer
+	module := edge.Old(recallService(), func(env *service.Env) any { server = &recallServer{env}; return server }, nil, nil)
+	services := api.NewNodeWith(module(nil))
 	node, err := cluster.Start(t.Context(), services.Complete(cluster.Config{NodeID: "n1", Dir: t.TempDir()}))
 	if err != nil {
 		t.Fatal(err)
@@ -204,7 +206,7 @@ func TestServiceExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &recallServer{edge.Mount(recallService())}
+	edge.Mount(module)
 	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("authorization", "Bearer worker"))
 
 	body, _ := json.Marshal(recall{"CLINIC", node.Now().Add(24 * time.Hour)})

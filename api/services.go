@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/access"
 	persons "vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/audit"
@@ -51,11 +52,11 @@ import (
 // services lists every service, on an edge whose own fields are set. A new one is one more line.
 func services(e *Edge) edge.Services {
 	_, sandbox := e.config.Access.(access.Sandbox)
-	people := edge.Mount(e.Edge, demographics.Service(), func(on service.Edge) vertebrav1.DemographicsServer {
+	people := e.Mount(edge.Old(demographics.Service(), func(on *service.Env) vertebrav1.DemographicsServer {
 		return demographics.Serve(on, e.config.Numbers, sandbox)
-	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer)
-	people.Unrouted, people.Keyed = demographicsUnrouted, true // contract 1.1
-	people.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople, cluster.VersionUnusual)
+	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer))
+	people.Unrouted, people.API.StatusNeedsKey = demographicsUnrouted, true // contract 1.1
+	people.Storage.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople, cluster.VersionUnusual)
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
 	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}, AcceptsUnidentified: acceptsUnidentified}
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
@@ -70,45 +71,45 @@ func services(e *Edge) edge.Services {
 		Exported: []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()},
 		Policy:   policy,
 		OptedOut: preferences.OptedOut,
-		Domain: func(ctx context.Context, c service.Cluster, name string, at persons.Shards) (bulk.Pseudonyms, error) {
-			return deidentify.DomainAt(ctx, c, e.config.Domains, name, at)
+		Domain: func(ctx context.Context, env *service.Env, name string, at persons.ViewFunc) (bulk.Pseudonyms, error) {
+			return deidentify.DomainAt(ctx, env, e.config.Domains, name, at)
 		},
 	}
 	all := e.List(
 		people,
-		edge.Mount(e.Edge, summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
-		edge.Mount(e.Edge, pointers.Service(pointers.Producer), pointers.ServeProducer, vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer),
-		edge.Mount(e.Edge, pointers.Service(pointers.Consumer), pointers.ServeConsumer, vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer),
-		edge.Mount(e.Edge, preferences.Service(), preferences.Serve, vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer),
-		edge.Mount(e.Edge, safeguarding.Service(), safeguarding.Serve, vertebrav1.RegisterSafeguardingServer, vertebrav1.RegisterSafeguardingHandlerServer),
-		edge.Mount(e.Edge, audit.Service(), func(on service.Edge) vertebrav1.AccessRecordServer {
+		e.Mount(edge.Old(summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer)),
+		e.Mount(edge.Old(pointers.Service(pointers.Producer), pointers.ServeProducer, vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer)),
+		e.Mount(edge.Old(pointers.Service(pointers.Consumer), pointers.ServeConsumer, vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer)),
+		e.Mount(edge.Old(preferences.Service(), preferences.Serve, vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer)),
+		e.Mount(safeguarding.New),
+		e.Mount(edge.Old(audit.Service(), func(on *service.Env) vertebrav1.AccessRecordServer {
 			return audit.Serve(on, e.accesses, bulk.ExtractsOf)
-		}, vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer),
-		edge.Mount(e.Edge, deidentify.Service(), func(on service.Edge) vertebrav1.DeidentifyServer {
+		}, vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer)),
+		e.Mount(edge.Old(deidentify.Service(), func(on *service.Env) vertebrav1.DeidentifyServer {
 			return deidentify.Serve(on, e.config.Domains, preferences.AllOptedOut)
-		}, vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer),
-		edge.Mount(e.Edge, events.Messages(), func(on service.Edge) vertebrav1.EventMessagesServer {
-			return events.ServeMessages(on, mailboxes.Owner, func() []service.Keeper { return e.services.Keepers() },
+		}, vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer)),
+		e.Mount(edge.Old(events.Messages(), func(on *service.Env) vertebrav1.EventMessagesServer {
+			return events.ServeMessages(on, mailboxes.Owner, func() []service.PublishHook { return e.services.Keepers() },
 				func() bool { return e.writes(cluster.VersionPostcodeSectors) })
-		}, vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer),
-		edge.Mount(e.Edge, events.Signals(), func(on service.Edge) vertebrav1.EventSignalsServer {
+		}, vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer)),
+		e.Mount(edge.Old(events.Signals(), func(on *service.Env) vertebrav1.EventSignalsServer {
 			return events.ServeSignals(on, events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }})
-		}, vertebrav1.RegisterEventSignalsServer, vertebrav1.RegisterEventSignalsHandlerServer),
-		edge.MountHTTP(e.Edge, messages.Service(), func(on service.Edge) service.HTTPServer {
+		}, vertebrav1.RegisterEventSignalsServer, vertebrav1.RegisterEventSignalsHandlerServer)),
+		e.Mount(edge.Old(messages.Service(), func(on *service.Env) service.OldHTTPServer {
 			e.mailboxes = messages.Serve(on, messages.Node{
 				Wait: e.config.Limits.Wait, Places: func() bool { return e.writes(cluster.VersionMessagePlaces) },
 				Inbox: func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) }, Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
 			})
 			return e.mailboxes
-		}),
-		edge.Mount(e.Edge, prescribing, func(on service.Edge) vertebrav1.PrescriptionsServer {
+		}, nil, nil)),
+		e.Mount(edge.Old(prescribing, func(on *service.Env) vertebrav1.PrescriptionsServer {
 			return operations.Serve(on, e.config.Signatures, edge.Version())
-		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
-		edge.Mount(e.Edge, immunisations.Service(cluster.VersionImmunisations), func(on service.Edge) vertebrav1.ImmunisationsServer {
+		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer)),
+		e.Mount(edge.Old(immunisations.Service(cluster.VersionImmunisations), func(on *service.Env) vertebrav1.ImmunisationsServer {
 			return immunisations.Serve(on, acceptsUnidentified)
-		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
-		edge.Mount(e.Edge, given.Service(cluster.VersionBulk), given.Serve, vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer),
-		edge.Mount(e.Edge, deaths.Service(cluster.VersionMatching), func(on service.Edge) vertebrav1.DeathsServer {
+		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer)),
+		e.Mount(edge.Old(given.Service(cluster.VersionBulk), given.Serve, vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer)),
+		e.Mount(edge.Old(deaths.Service(cluster.VersionMatching), func(on *service.Env) vertebrav1.DeathsServer {
 			return deaths.Serve(on, deaths.People{
 				Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
 				Activities: []deaths.Activity{
@@ -116,21 +117,21 @@ func services(e *Edge) edge.Services {
 					{Table: record.Activities, Began: submissions.EncounterStart},
 				},
 			})
-		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
-		edge.MountInbox(e.Edge, batchtrace.Service(cluster.VersionMatching), func(on service.Edge) service.Recipient { return batchtrace.Serve(on, demographics.Index{}) }),
-		edge.MountInbox(e.Edge, submissions.Service(cluster.VersionBulk), func(on service.Edge) service.Recipient { return submissions.Serve(on, demographics.Index{}) }),
-		edge.Mount(e.Edge, referrals.Service(cluster.VersionReferrals, referring), referring.Serve, vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer),
-		edge.Mount(e.Edge, quality.Service(cluster.VersionQuality), func(on service.Edge) vertebrav1.QualityServer {
+		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer)),
+		e.Mount(edge.Old(batchtrace.Service(cluster.VersionMatching), func(on *service.Env) service.OldRecipient { return batchtrace.Serve(on, demographics.Index{}) }, nil, nil)),
+		e.Mount(edge.Old(submissions.Service(cluster.VersionBulk), func(on *service.Env) service.OldRecipient { return submissions.Serve(on, demographics.Index{}) }, nil, nil)),
+		e.Mount(edge.Old(referrals.Service(cluster.VersionReferrals, referring), referring.Serve, vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer)),
+		e.Mount(edge.Old(quality.Service(cluster.VersionQuality), func(on *service.Env) vertebrav1.QualityServer {
 			return quality.Serve(on, demographics.Index{})
-		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
-		edge.MountHTTP(e.Edge, extracts.Service(cluster.VersionBulk), extracts.Serve),
+		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer)),
+		e.Mount(edge.Old(extracts.Service(cluster.VersionBulk), extracts.Serve, nil, nil)),
 	)
-	all = append(all, edge.Mount(e.Edge, recordsearch.Service(), func(on service.Edge) vertebrav1.RecordSearchServer {
+	all = append(all, e.Mount(edge.Old(recordsearch.Service(), func(on *service.Env) vertebrav1.RecordSearchServer {
 		return sectionsOf(all).Serve(on, policy)
-	}, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer))
-	return append(all, edge.MountBatches(e.Edge, locator.Service(), func(on service.Batches) vertebrav1.LocatorServer {
+	}, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer)))
+	return append(all, e.Mount(edge.Old(locator.Service(), func(on *service.Env) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))
-	}, vertebrav1.RegisterLocatorServer))
+	}, vertebrav1.RegisterLocatorServer, nil)))
 }
 
 // visibilityPolicy returns the visibility rules of all services. Exports, the record search and recalls do not see a
@@ -153,8 +154,8 @@ func demographicsUnrouted(_ context.Context, _ *edge.Exchange, rest string) erro
 // kindsOf are what the services hold about people, in the order in which everything is answered: that of their numbers.
 func kindsOf(all edge.Services) (kinds []locator.Kind) {
 	for _, s := range all {
-		for _, held := range s.Held {
-			kinds = append(kinds, locator.Kind{Held: held, Line: s.Access.Line(held.Operation)})
+		for _, held := range s.Hooks.Kinds {
+			kinds = append(kinds, locator.Kind{Held: held, Line: s.Access.Policy.Line(held.Operation)})
 		}
 	}
 	slices.SortFunc(kinds, func(a, b locator.Kind) int { return cmp.Compare(a.Kind, b.Kind) })
@@ -164,8 +165,8 @@ func kindsOf(all edge.Services) (kinds []locator.Kind) {
 // sectionsOf are the parts of a person's record in which text is found.
 func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 	for _, s := range all {
-		for _, section := range s.Sections {
-			sections = append(sections, recordsearch.Section{Section: section, Line: s.Access.Line(section.Operation)})
+		for _, section := range s.Hooks.Sections {
+			sections = append(sections, recordsearch.Section{Section: section, Line: s.Access.Policy.Line(section.Operation)})
 		}
 	}
 	return sections
@@ -174,7 +175,7 @@ func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 // operatorCalls lists what operators may ask: of each service, and of what stands beside them.
 func operatorCalls(e *Edge) (all []service.OperatorCall) {
 	for _, s := range e.services {
-		all = append(all, s.Operate...)
+		all = append(all, s.Hooks.Admin...)
 	}
 	signs, _ := e.config.Audit.(*audit.Log)
 	return slices.Concat(all,
@@ -187,15 +188,15 @@ func operatorCalls(e *Edge) (all []service.OperatorCall) {
 }
 
 func systemsRegister() registry.Systems {
-	return registry.Systems{Organisation: systems.Organisation, Set: systems.SetSystem}
+	return registry.Systems{Organisation: systems.Organisation, Set: func(tx *txn.Tx, asid, ods string) error { return tx.OldMerge(systems.SetSystem(tx, asid, ods)) }}
 }
 
 // newOutbox returns the outbox of a node, which delivers what all services tell.
 func newOutbox(of edge.Services) *Outbox {
 	var all []delivery.Told
 	for _, s := range of {
-		if s.Told != nil {
-			all = append(all, s.Told)
+		if s.Hooks.Notify != nil {
+			all = append(all, s.Hooks.Notify)
 		}
 	}
 	return delivery.NewOutbox(messages.Post{}, all...)

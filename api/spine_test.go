@@ -20,6 +20,8 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/demographics"
@@ -224,7 +226,7 @@ func (s *spine) expect(w *httptest.ResponseRecorder, status int, values ...strin
 func (s *spine) load(lines ...string) {
 	s.t.Helper()
 	change := func(at record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-		_, err := s.Decide(s.t.Context(), at, record.RequestID{}, s.edge.Followed(rule))
+		_, err := s.Decide(s.t.Context(), at, record.RequestID{}, s.edge.Rule(at, txn.OldRule(rule)))
 		return err
 	}
 	for _, line := range lines {
@@ -293,3 +295,9 @@ var (
 	georgeII = details{nth(3), "Pickles", "George", "male", "1941-01-20", "BD9 4RT"}
 	harold   = details{nth(4), "Ormerod", "Harold", "male", "1944-03-15", "OL14 5QG"}
 )
+
+// env returns the environment of an unnamed service on the node.
+func (s *spine) env() (env *service.Env) {
+	s.edge.Mount(func(e *service.Env) service.Module { env = e; return service.Module{} })
+	return env
+}

@@ -18,6 +18,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/pointers"
 	"vertebra/storage/record"
 )
@@ -237,8 +238,8 @@ func (w *secretWorld) register() {
 	for _, seeder := range api.Seeders() {
 		store, err := seeder(seed)
 		if err == nil {
-			err = store(w.t.Context(), func(_ context.Context, of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-				w.change(string(of), rule)
+			err = store(w.t.Context(), func(_ context.Context, of record.Subject, fn txn.Func) error {
+				w.change(string(of), txn.Rule(of, fn))
 				return nil
 			})
 		}

@@ -1,6 +1,7 @@
 package fhir
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 )
@@ -13,13 +14,40 @@ func AppendTimestamp(dst []byte, t time.Time) []byte {
 	return t.UTC().AppendFormat(dst, timestampLayout)
 }
 
-// Entry is one entry of a Bundle.
+// Entry is one entry of a Bundle. Empty fields are omitted.
 type Entry struct {
 	FullURL string
-	// Score is search.score, between 0 and 1. If it is 0, the search field is omitted.
+	// Mode is search.mode: match, include or outcome.
+	Mode string
+	// Score is search.score, at most 1.
 	Score float64
-	// Resource is JSON, and is written verbatim.
+	// Resource is the resource as JSON, which is copied unchanged. If Value is set, it is encoded instead.
 	Resource []byte
+	Value    *Value
+}
+
+// Link is a link of a Bundle, such as "self" or "next".
+type Link struct{ Relation, URL string }
+
+// Bundle is a FHIR Bundle. Its fields are encoded in this order, and are omitted if empty, except for Total.
+type Bundle struct {
+	ID               string
+	Meta, Identifier *Value
+	// Type defaults to searchset.
+	Type string
+	// VersionID is meta.versionId, for a bundle without Meta.
+	VersionID uint64
+	Timestamp time.Time
+	Total     int
+	Links     []Link
+	Entries   []Entry
+
+	// OmitTotal leaves out the total.
+	OmitTotal bool
+	// KeepEmptyEntry encodes a bundle without entries with "entry":[].
+	KeepEmptyEntry bool
+	// SearchFirst puts the search element of each entry before its resource.
+	SearchFirst bool
 }
 
 // Searchset is a Bundle of search results. Its JSON omits the entry field if there are none.
@@ -30,36 +58,105 @@ type Searchset struct {
 	Entries   []Entry
 }
 
-// JSON returns the Bundle.
+// JSON encodes the searchset.
 func (s Searchset) JSON() []byte {
-	size := 160
-	for i := range s.Entries {
-		size += len(s.Entries[i].Resource) + len(s.Entries[i].FullURL) + 64
-	}
-	b := make([]byte, 0, size)
-	b = append(b, `{"resourceType":"Bundle","type":"searchset"`...)
+	return Bundle{VersionID: s.VersionID, Timestamp: s.Timestamp, Total: len(s.Entries), Entries: s.Entries, SearchFirst: true}.JSON()
+}
+
+// JSON encodes the bundle.
+func (s Bundle) JSON() []byte {
+	b := append(make([]byte, 0, s.size()), `{"resourceType":"Bundle"`...)
+	b = appendText(b, "id", s.ID)
+	b = appendValue(b, "meta", s.Meta)
+	b = appendValue(b, "identifier", s.Identifier)
+	b = appendText(b, "type", cmp.Or(s.Type, "searchset"))
 	if s.VersionID > 0 {
 		b = append(b, `,"meta":{"versionId":"`...)
 		b = append(strconv.AppendUint(b, s.VersionID, 10), '"', '}')
 	}
-	b = append(AppendTimestamp(append(b, `,"timestamp":"`...), s.Timestamp), `","total":`...)
-	b = strconv.AppendInt(b, int64(len(s.Entries)), 10)
-	if len(s.Entries) > 0 {
-		b = append(b, `,"entry":`...)
+	if !s.Timestamp.IsZero() {
+		b = append(AppendTimestamp(append(b, `,"timestamp":"`...), s.Timestamp), '"')
+	}
+	if !s.OmitTotal {
+		b = strconv.AppendInt(append(b, `,"total":`...), int64(s.Total), 10)
+	}
+	if len(s.Links) > 0 {
+		b = append(b, `,"link":[`...)
+		for _, link := range s.Links {
+			b = appendText(openItem(b), "relation", link.Relation)
+			b = append(appendText(b, "url", link.URL), '}')
+		}
+		b = append(b, ']')
+	}
+	if len(s.Entries) > 0 || s.KeepEmptyEntry {
+		b = append(b, `,"entry":[`...)
 		for i := range s.Entries {
-			b = append(b, "[,"[min(i, 1)])
-			e := &s.Entries[i]
-			b = appendText(append(b, '{'), "fullUrl", e.FullURL)
-			if e.Score > 0 {
-				b = append(appendName(b, "search"), `{"score":`...)
-				b = append(appendScore(b, e.Score), '}')
-			}
-			b = append(appendName(b, "resource"), e.Resource...)
-			b = append(b, '}')
+			b = append(s.Entries[i].appendFields(openItem(b), s.SearchFirst), '}')
 		}
 		b = append(b, ']')
 	}
 	return append(b, '}')
+}
+
+// size estimates the length of the JSON, so that encoding usually allocates once.
+func (s *Bundle) size() int {
+	size := 160 + len(s.ID) + optionalSize(s.Meta) + optionalSize(s.Identifier)
+	for _, link := range s.Links {
+		size += len(link.URL) + 40
+	}
+	for i := range s.Entries {
+		e := &s.Entries[i]
+		size += len(e.FullURL) + len(e.Resource) + optionalSize(e.Value) + 64
+	}
+	return size
+}
+
+func optionalSize(v *Value) int {
+	if v == nil {
+		return 0
+	}
+	return v.jsonSize()
+}
+
+func (e *Entry) appendFields(b []byte, searchFirst bool) []byte {
+	b = appendText(b, "fullUrl", e.FullURL)
+	if searchFirst {
+		return e.appendResource(e.appendSearch(b))
+	}
+	return e.appendSearch(e.appendResource(b))
+}
+
+func (e *Entry) appendResource(b []byte) []byte {
+	if e.Value != nil || len(e.Resource) == 0 {
+		return appendValue(b, "resource", e.Value)
+	}
+	return append(appendName(b, "resource"), e.Resource...)
+}
+
+func (e *Entry) appendSearch(b []byte) []byte {
+	if e.Mode == "" && e.Score <= 0 {
+		return b
+	}
+	b = appendText(append(appendName(b, "search"), '{'), "mode", e.Mode)
+	if e.Score > 0 {
+		b = appendScore(appendName(b, "score"), e.Score)
+	}
+	return append(b, '}')
+}
+
+// openItem starts the next object of an array.
+func openItem(b []byte) []byte {
+	if b[len(b)-1] != '[' {
+		b = append(b, ',')
+	}
+	return append(b, '{')
+}
+
+func appendValue(b []byte, name string, v *Value) []byte {
+	if v == nil {
+		return b
+	}
+	return v.AppendJSON(appendName(b, name))
 }
 
 // appendScore appends a score with at most four decimals and no trailing zeros. A score below 1 is never rounded to 0,

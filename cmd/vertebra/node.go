@@ -176,7 +176,7 @@ func (p *ports) open(s settings, with parts) error {
 		return err
 	}
 	if s.Sandbox {
-		services = sandboxHandler(p.node, over, edge.Followed, tokens, random, s, services)
+		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, services)
 	}
 	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.ready), p.operator, with, p.node.Now))
 }

@@ -13,6 +13,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/registry"
 	"vertebra/api/server/sandbox"
@@ -22,13 +23,13 @@ import (
 )
 
 // sandboxHandler adds the sandbox API in front of the services. It is installed only by dev, never by serve.
-func sandboxHandler(node *cluster.Node, over edge.Cluster, followed func(sandbox.Rule) sandbox.Rule, tokens access.Tokens, random io.Reader, s settings, services http.Handler) http.Handler {
+func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.Subject, txn.Func) sandbox.Rule, tokens access.Tokens, random io.Reader, s settings, services http.Handler) http.Handler {
 	generator := people.New(s.Seed)
 	if s.Access == accessStrict {
 		tokens = nil // in strict mode, only /oauth2/token issues tokens
 	}
 	calls := sandbox.Handler(sandbox.Config{
-		Cluster: over, Followed: followed, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
+		Cluster: over, NewRule: newRule, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
 		Applications: sandboxRecords{over},
 		Remember:     sandboxRecords{over}.remember,
 		Fault:        s.fault,

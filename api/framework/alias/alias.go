@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -75,52 +76,47 @@ func (a Alias) write(n Name) record.Write {
 // Two views that are taken one after the other make one read: between them the
 // record may be deleted, and another made under the id, but then there was a moment
 // in between without any.
-func Locate(r record.Reader, n Name) (Alias, bool, error) {
-	a, version, err := load(r, n)
-	return a, version != 0, err
-}
-
-// load is Locate with the alias's version, 0 when there is none.
-func load(r record.Reader, n Name) (a Alias, version uint64, err error) {
+func Locate(r record.Reader, n Name) (a Alias, found bool, err error) {
 	rec, found, err := r.Get(n.key())
 	if err != nil || !found {
-		return Alias{}, 0, err
+		return Alias{}, false, err
 	}
 	if len(rec.Body) <= head {
-		return Alias{}, 0, ErrCorrupt
+		return Alias{}, false, ErrCorrupt
 	}
 	rest := rec.Body[copy(a.Attempt[:], rec.Body):]
 	a.Until = time.UnixMicro(int64(binary.BigEndian.Uint64(rest))).UTC()
 	a.Person = record.Subject(rest[8:])
-	return a, rec.Version, nil
+	return a, true, nil
 }
 
 // take makes the id's alias ours where there is none, or where it still names the
 // attempt that was refused. held is the alias that is in the way; nil when it is ours.
-func take(r record.Reader, n Name, ours Alias, refused Attempt) (m record.Mutation, held *Alias, err error) {
-	old, version, err := load(r, n)
+func take(tx *txn.Tx, n Name, ours Alias, refused Attempt) (held *Alias, err error) {
+	old, found, err := Locate(tx, n)
 	switch {
 	case err != nil:
-		return m, nil, err
-	case version != 0 && old.Attempt == ours.Attempt:
-		return m, nil, nil
-	case version != 0 && old.Attempt != refused:
-		return m, &old, nil
+		return nil, err
+	case found && old.Attempt == ours.Attempt:
+		return nil, nil
+	case found && old.Attempt != refused:
+		return &old, nil
 	}
-	return record.Mutation{
-		Subject: n.Subject(),
-		Reads:   []record.Read{{Key: n.key(), Version: version}},
-		Writes:  []record.Write{ours.write(n)},
-	}, nil, nil
+	tx.Put(ours.write(n))
+	return nil, nil
 }
 
 // Remove adds to a mutation, which deletes the record that an attempt made, that its
 // alias goes with it. It is for a Name that is AtHome with the person.
-func Remove(r record.Reader, m *record.Mutation, n Name, gone Attempt) error {
-	old, version, err := load(r, n)
-	if err == nil && version != 0 && old.Attempt == gone {
-		m.Reads = append(m.Reads, record.Read{Key: n.key(), Version: version})
-		m.Writes = append(m.Writes, record.Write{Key: n.key()})
+func Remove(tx *txn.Tx, n Name, gone Attempt) error {
+	old, found, err := Locate(tx, n)
+	if found && old.Attempt == gone {
+		tx.Delete(n.key())
 	}
 	return err
 }
+
+// Redirect points an existing alias to another subject, where the caller has already stored the record. The
+// transaction must be in the alias's shard and must also retire the record at the old subject. The new alias needs a
+// new attempt: a placement that has fenced off the old attempt could otherwise take the alias over.
+func Redirect(tx *txn.Tx, n Name, to Alias) { tx.Put(to.write(n)) }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -43,10 +44,10 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-// TestRefusalOfTheRule: what Make refuses is the end, and no alias stays.
+// TestRefusalOfTheFunc: what Make refuses is the end, and no alias stays.
 func TestRefusalOfTheRule(t *testing.T) {
 	w, m, no := newWorld(1), making(thing, people[0], record.RequestID{}), errors.New("no")
-	m.Make = func(record.Reader, alias.Name, alias.Attempt) (record.Mutation, error) { return record.Mutation{}, no }
+	m.Make = func(*txn.Tx, alias.Name, alias.Attempt) error { return no }
 	_, err := w.place(t, m)
 	if !errors.Is(err, no) {
 		t.Errorf("ended with %v", err)
@@ -169,8 +170,8 @@ func TestJoin(t *testing.T) {
 			t.Errorf("%+v: %d mutations, %v", c, w.Index, err)
 		}
 		faulty := making(thing, people[1], record.RequestID{})
-		faulty.Make = func(record.Reader, alias.Name, alias.Attempt) (record.Mutation, error) {
-			return record.Mutation{}, errors.New("no")
+		faulty.Make = func(*txn.Tx, alias.Name, alias.Attempt) error {
+			return errors.New("no")
 		}
 		if taken, ok := errors.AsType[*alias.TakenError](place(faulty)); !ok || taken.Person != people[0] {
 			t.Errorf("%+v: the id is not reported as taken", c)

@@ -8,6 +8,7 @@ import (
 	"math/bits"
 	"unsafe"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -45,15 +46,10 @@ func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (
 // Add adds the alias of an id to the mutation that makes its record. It is for a Name that is AtHome
 // with the subject, and needs no attempt: Remove takes the zero one. An id that has an alias already
 // gives ErrContended.
-func Add(r record.Reader, m *record.Mutation, n Name, subject record.Subject) error {
-	_, version, err := load(r, n)
-	switch {
-	case err != nil:
-		return err
-	case version != 0:
+func Add(tx *txn.Tx, n Name, subject record.Subject) error {
+	if tx.Version(n.key()) != 0 {
 		return ErrContended
 	}
-	m.Reads = append(m.Reads, record.Read{Key: n.key()})
-	m.Writes = append(m.Writes, Alias{Person: subject}.write(n))
+	tx.Put(Alias{Person: subject}.write(n))
 	return nil
 }

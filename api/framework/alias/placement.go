@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -38,7 +39,7 @@ type Making struct {
 	// version is Attempt.Version. What the mutation says of the request and of the record
 	// not being there is added to it. What it refuses is the placement's end, before it is
 	// looked whether the id is taken; no alias is left behind then.
-	Make func(record.Reader, Name, Attempt) (record.Mutation, error)
+	Make func(*txn.Tx, Name, Attempt) error
 }
 
 // Placement makes a record. It is a Procedure.
@@ -147,53 +148,48 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 	switch p.phase {
 	case phaseTake:
 		p.ours.Until = now.Add(p.wait + Hold)
-		return Step{Subject: p.name.Subject(), Rule: p.take, Wait: p.wait}, true
+		return Step{Subject: p.name.Subject(), Func: p.take, Wait: p.wait}, true
 	case phaseRefuse:
-		return Step{Subject: p.held.Person, Request: p.making.Request, Rule: func(r record.Reader) (record.Mutation, error) {
-			return refuse(r, p.name, *p.held, p.making.Exists, now)
+		return Step{Subject: p.held.Person, Request: p.making.Request, Func: func(tx *txn.Tx) error {
+			return refuse(tx, p.name, *p.held, p.making.Exists, now)
 		}}, true
 	case phasePlace:
 		p.refusal = nil
-		return Step{Subject: p.making.Person, Request: p.making.Request, Rule: p.place}, true
+		return Step{Subject: p.making.Person, Request: p.making.Request, Func: p.place}, true
 	}
 	return p.sequel.Next(now)
 }
 
-func (p *Placement) take(r record.Reader) (m record.Mutation, err error) {
-	m, p.held, err = take(r, p.name, p.ours, p.refused)
-	return m, err
+func (p *Placement) take(tx *txn.Tx) (err error) {
+	p.held, err = take(tx, p.name, p.ours, p.refused)
+	return err
 }
 
 // place is the rule that makes the record.
-func (p *Placement) place(r record.Reader) (record.Mutation, error) {
+func (p *Placement) place(tx *txn.Tx) error {
 	if p.joined {
-		// Before Make: the answer for an id that is in use must not depend on where shards begin and end.
-		if view, ok := r.(covering); !ok || !view.Covers(p.name.Subject()) {
-			return record.Mutation{}, errApart
+		// Check before Make, so that the response for an ID in use does not depend on shard boundaries.
+		if view, ok := tx.Untracked().(covering); !ok || !view.Covers(p.name.Subject()) {
+			return errApart
 		}
-		if err := p.unused(r); err != nil {
-			return record.Mutation{}, err
+		if err := p.unused(tx); err != nil {
+			return err
 		}
 	}
-	m, err := p.making.Make(r, p.name, p.ours.Attempt)
-	if p.refusal = err; err != nil {
-		return record.Mutation{}, err
+	if p.refusal = p.making.Make(tx, p.name, p.ours.Attempt); p.refusal != nil {
+		return p.refusal
 	}
-	m.Subject, m.Request = p.making.Person, p.making.Request
-	if err := vacant(r, p.name, p.ours, p.making.Exists, &m); err != nil {
-		return record.Mutation{}, err
-	}
-	if !p.home {
-		return m, nil
+	tx.SetOutcome(p.making.Request, tx.Pending().Outcome)
+	if err := vacant(tx, p.name, p.ours, p.making.Exists); err != nil || !p.home {
+		return err
 	}
 	if !p.joined {
-		if err := p.unused(r); err != nil {
-			return record.Mutation{}, err
+		if err := p.unused(tx); err != nil {
+			return err
 		}
 	}
-	m.Reads = append(m.Reads, record.Read{Key: p.name.key()})
-	m.Writes = append(m.Writes, p.ours.write(p.name))
-	return m, nil
+	tx.Put(p.ours.write(p.name))
+	return nil
 }
 
 // covering is a view that can tell whether it has another subject than its own, and as fresh: a split may have
@@ -202,8 +198,8 @@ type covering interface{ Covers(record.Subject) bool }
 
 // unused returns errElsewhere if the id has an alias.
 func (p *Placement) unused(r record.Reader) error {
-	_, version, err := load(r, p.name)
-	if err == nil && version != 0 {
+	_, found, err := Locate(r, p.name)
+	if found {
 		return errElsewhere
 	}
 	return err

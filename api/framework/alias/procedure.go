@@ -3,6 +3,7 @@ package alias
 import (
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -13,11 +14,13 @@ type Step struct {
 	// Request is looked up before: where its outcome is known the rule is not run. Zero is
 	// not looked up.
 	Request record.RequestID
-	// Rule decides. It may be run again; the last run counts.
-	Rule func(record.Reader) (record.Mutation, error)
+	Func    txn.Func
 	// Wait is how long to wait before.
 	Wait time.Duration
 }
+
+// Rule runs the step once and returns its mutation. It has the signature that the cluster expects.
+func (s Step) Rule(r record.Reader) (record.Mutation, error) { return txn.Run(r, s.Subject, s.Func) }
 
 // Procedure is what takes more than one decision, each of them in the shard of
 // another subject. Whoever runs it asks for the next step, has it decided, and tells
@@ -94,21 +97,18 @@ func (a *Abandonment) Next(now time.Time) (Step, bool) {
 	case a.done:
 		return Step{}, false
 	case a.refused:
-		return Step{Subject: a.name.Subject(), Rule: a.forget}, true
+		return Step{Subject: a.name.Subject(), Func: a.forget}, true
 	}
-	return Step{Subject: a.gone.Person, Rule: func(r record.Reader) (record.Mutation, error) {
-		return refuse(r, a.name, a.gone, a.exists, now)
+	return Step{Subject: a.gone.Person, Func: func(tx *txn.Tx) error {
+		return refuse(tx, a.name, a.gone, a.exists, now)
 	}}, true
 }
 
-func (a *Abandonment) forget(r record.Reader) (record.Mutation, error) {
-	// The attempt will make no record any more. Another attempt's alias is left alone.
-	m := record.Mutation{Subject: a.name.Subject()}
-	err := Remove(r, &m, a.name, a.gone.Attempt)
-	if err == nil && !a.request.IsZero() && len(m.Writes) > 0 {
-		m.Request, m.Outcome = a.request, a.outcome
+func (a *Abandonment) forget(tx *txn.Tx) error {
+	if !a.request.IsZero() {
+		tx.SetOutcome(a.request, a.outcome)
 	}
-	return m, err
+	return Remove(tx, a.name, a.gone.Attempt)
 }
 
 // Heard implements Procedure.

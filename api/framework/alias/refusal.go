@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -43,52 +44,48 @@ var ErrTooManyRefusals = errors.New("alias: too many refusals of one id")
 // Exists reports whether a person has the record of an id. It is run inside of rules
 // on a view of the person's shard, and adds to m.Reads the key of the record with its
 // version, 0 where there is none, so that the decision depends on it.
-type Exists func(r record.Reader, n Name, person record.Subject, m *record.Mutation) (bool, error)
+type Exists func(tx *txn.Tx, n Name, person record.Subject) (bool, error)
 
 // refuse makes sure that the attempt of an alias will never make its record: making
 // one is conditional on there being no refusal. It returns a TakenError when the
 // record is there and errHeld while it may still come.
-func refuse(r record.Reader, n Name, held Alias, exists Exists, now time.Time) (record.Mutation, error) {
-	m := record.Mutation{Subject: held.Person}
-	if found, err := exists(r, n, held.Person, &m); err != nil || found {
+func refuse(tx *txn.Tx, n Name, held Alias, exists Exists, now time.Time) error {
+	if found, err := exists(tx, n, held.Person); err != nil || found {
 		if err == nil {
 			err = &TakenError{held.Person}
 		}
-		return record.Mutation{}, err
+		return err
 	}
 	if held.Until.After(now) {
-		return record.Mutation{}, errHeld
+		return errHeld
 	}
-	list, version, err := loadRefusals(r, n, held.Person)
+	list, err := loadRefusals(tx, n, held.Person)
 	if err != nil || list.has(held.Attempt) {
-		return record.Mutation{}, err
+		return err
 	}
 	list, ok := list.with(held.Attempt, now)
 	if !ok {
-		return record.Mutation{}, ErrTooManyRefusals
+		return ErrTooManyRefusals
 	}
-	key := n.refusalKey(held.Person)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: version})
-	m.Writes = []record.Write{{Key: key, Version: version + 1, Body: list}}
-	return m, nil
+	tx.Put(record.Write{Key: n.refusalKey(held.Person), Body: list})
+	return nil
 }
 
 // vacant makes a mutation that makes the record conditional on the id being free,
 // and on its attempt having been refused by nobody.
-func vacant(r record.Reader, n Name, ours Alias, exists Exists, m *record.Mutation) error {
-	if found, err := exists(r, n, ours.Person, m); err != nil {
+func vacant(tx *txn.Tx, n Name, ours Alias, exists Exists) error {
+	if found, err := exists(tx, n, ours.Person); err != nil {
 		return err
 	} else if found {
 		return &TakenError{ours.Person}
 	}
-	list, version, err := loadRefusals(r, n, ours.Person)
+	list, err := loadRefusals(tx, n, ours.Person)
 	switch {
 	case err != nil:
 		return err
 	case list.has(ours.Attempt):
 		return errRefused
 	}
-	m.Reads = append(m.Reads, record.Read{Key: n.refusalKey(ours.Person), Version: version})
 	return nil
 }
 
@@ -97,15 +94,15 @@ type refusals []byte
 
 const refusalBytes = len(Attempt{}) + 8
 
-func loadRefusals(r record.Reader, n Name, person record.Subject) (refusals, uint64, error) {
+func loadRefusals(r record.Reader, n Name, person record.Subject) (refusals, error) {
 	rec, found, err := r.Get(n.refusalKey(person))
 	if err != nil || !found {
-		return nil, 0, err
+		return nil, err
 	}
 	if len(rec.Body)%refusalBytes != 0 {
-		return nil, 0, ErrCorrupt
+		return nil, ErrCorrupt
 	}
-	return rec.Body, rec.Version, nil
+	return rec.Body, nil
 }
 
 func (l refusals) has(a Attempt) bool {

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -59,19 +60,17 @@ func key(person record.Subject, n alias.Name) record.Key {
 	return record.Key{Subject: person, Table: table, Rest: n.ID}
 }
 
-func exists(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
-	rec, found, err := r.Get(key(person, n))
-	m.Reads = append(m.Reads, record.Read{Key: key(person, n), Version: rec.Version})
-	return found, err
+func exists(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
+	return tx.Version(key(person, n)) != 0, nil
 }
 
 // making is a record of nothing but its attempt.
 func making(n alias.Name, person record.Subject, request record.RequestID) alias.Making {
 	return alias.Making{
 		Name: n, Person: person, Request: request, Exists: exists,
-		Make: func(_ record.Reader, n alias.Name, a alias.Attempt) (m record.Mutation, err error) {
-			m.Writes = []record.Write{{Key: key(person, n), Version: a.Version(), Body: a[:]}}
-			return m, nil
+		Make: func(tx *txn.Tx, n alias.Name, a alias.Attempt) (err error) {
+			tx.BlindWrite(record.Write{Key: key(person, n), Version: a.Version(), Body: a[:]})
+			return nil
 		},
 	}
 }
@@ -92,25 +91,25 @@ func (d *removal) Next(now time.Time) (alias.Step, bool) {
 	case d.looked && d.found.Person == "":
 		return alias.Step{}, false
 	case d.looked:
-		return alias.Step{Subject: d.found.Person, Rule: d.remove}, true
+		return alias.Step{Subject: d.found.Person, Func: d.remove}, true
 	}
-	return alias.Step{Subject: d.name.Subject(), Rule: func(r record.Reader) (m record.Mutation, err error) {
-		d.found, _, err = alias.Locate(r, d.name)
-		return m, err
+	return alias.Step{Subject: d.name.Subject(), Func: func(tx *txn.Tx) (err error) {
+		d.found, _, err = alias.Locate(tx, d.name)
+		return err
 	}}, true
 }
 
-func (d *removal) remove(r record.Reader) (m record.Mutation, err error) {
-	rec, found, err := r.Get(key(d.found.Person, d.name))
+func (d *removal) remove(tx *txn.Tx) (err error) {
+	rec, found, err := tx.Get(key(d.found.Person, d.name))
 	if d.there = found; err != nil || !found {
-		return m, err
+		return err
 	}
-	m = record.Mutation{Subject: d.found.Person, Reads: []record.Read{{Key: rec.Key, Version: rec.Version}}, Writes: []record.Write{{Key: rec.Key}}}
+	tx.Delete(rec.Key)
 	d.found.Attempt = alias.Attempt(rec.Body)
 	if d.name.AtHome(d.found.Person) {
-		err = alias.Remove(r, &m, d.name, d.found.Attempt)
+		err = alias.Remove(tx, d.name, d.found.Attempt)
 	}
-	return m, err
+	return err
 }
 
 func (d *removal) Heard(replay *record.Outcome, err error) {

@@ -33,7 +33,7 @@ const (
 // Confirm returns the reasons to doubt that the details describe the person. It returns none if the match is safe
 // enough to record a death.
 func (m Matcher) Confirm(ctx context.Context, d Details, person Candidate) ([]Doubt, error) {
-	look := m.Cluster.Within(m.Age)
+	look := m.Store.Within(m.Age)
 	identity, err := m.identity(ctx, look, person)
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (m Matcher) fitsAnother(ctx context.Context, d Details, n fhir.Number, iden
 			probes[i].Postcode = ""
 		}
 	}
-	found, tooMany, err := m.best(ctx, Alphanumeric, probes, 1, func(_ people.Shards, other Candidate, _ Probe) (bool, error) {
+	found, tooMany, err := m.best(ctx, Alphanumeric, probes, 1, func(_ people.ViewFunc, other Candidate, _ Probe) (bool, error) {
 		// If only the postcode differs, the evidence is a namesake who lives there. A restricted namesake is found
 		// whatever the postcode, and so proves nothing.
 		return other.Number == n || !differs && other.Security != people.Unrestricted, nil

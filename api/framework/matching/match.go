@@ -74,8 +74,8 @@ type Candidate struct {
 
 // Matcher matches details against the patients in a cluster.
 type Matcher struct {
-	Cluster service.Cluster
-	Index   Index
+	Store service.Store
+	Index Index
 	// Age is the maximum staleness of reads. Zero makes them linearizable.
 	Age time.Duration
 }
@@ -107,7 +107,7 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 			return Result{Matched, Alphanumeric, found[0], result.Number}, nil
 		}
 	}
-	found, tooMany, err := m.best(ctx, Algorithmic, probes, 2, func(look people.Shards, c Candidate, p Probe) (bool, error) {
+	found, tooMany, err := m.best(ctx, Algorithmic, probes, 2, func(look people.ViewFunc, c Candidate, p Probe) (bool, error) {
 		return m.livesElsewhere(ctx, look, c, p, d.Number != "" && c.Number != owner)
 	})
 	var first, second float64
@@ -134,7 +134,7 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 // livesElsewhere reports whether the algorithmic step must leave out a candidate: the probe has a postcode that is not
 // the candidate's, and a name or the NHS number differs too. The alphanumeric step needs no such rule, because it
 // requires the postcode.
-func (m Matcher) livesElsewhere(ctx context.Context, look people.Shards, c Candidate, p Probe, otherNumber bool) (bool, error) {
+func (m Matcher) livesElsewhere(ctx context.Context, look people.ViewFunc, c Candidate, p Probe, otherNumber bool) (bool, error) {
 	if p.Postcode == "" || c.Security != people.Unrestricted || c.Postcode == 1 {
 		return false, nil
 	}
@@ -146,7 +146,7 @@ func (m Matcher) livesElsewhere(ctx context.Context, look people.Shards, c Candi
 // MatchNumber matches details that have an NHS number but no birth date. It finds the number's owner, unless the given
 // name or the gender contradicts that person's record.
 func (m Matcher) MatchNumber(ctx context.Context, d Details) (Result, error) {
-	look := m.Cluster.Within(m.Age)
+	look := m.Store.Within(m.Age)
 	person, state, err := m.read(ctx, look, d.Number, nil)
 	result := Result{Outcome: None, Step: CrossCheck, Number: state}
 	if err != nil || person.Number == "" {
@@ -170,7 +170,7 @@ func (m Matcher) Candidates(ctx context.Context, d Details, most int) ([]Candida
 // Score returns the person that a number stands for, with the score that the algorithmic step gives the person's own record. The
 // candidate has no number where there is no such person.
 func (m Matcher) Score(ctx context.Context, n fhir.Number, d Details) (Candidate, error) {
-	c, _, err := m.read(ctx, m.Cluster.Within(m.Age), n, d.fuzzyProbes())
+	c, _, err := m.read(ctx, m.Store.Within(m.Age), n, d.fuzzyProbes())
 	return c, err
 }
 
@@ -180,7 +180,7 @@ func (m Matcher) crossCheck(ctx context.Context, d Details) (result Result, owne
 	if d.Number == "" {
 		return Result{Outcome: TooLittle}, "", nil
 	}
-	look := m.Cluster.Within(m.Age)
+	look := m.Store.Within(m.Age)
 	person, state, err := m.read(ctx, look, d.Number, nil)
 	if err != nil || person.Number == "" || d.Birth == "" {
 		return Result{Outcome: TooLittle, Number: state}, person.Number, err
@@ -214,7 +214,7 @@ func hasUsualGivenName(d Details, patient []byte) bool {
 }
 
 // identity returns a candidate's current and former details, including those under superseded NHS numbers.
-func (m Matcher) identity(ctx context.Context, look people.Shards, c Candidate) (Identity, error) {
+func (m Matcher) identity(ctx context.Context, look people.ViewFunc, c Candidate) (Identity, error) {
 	identity := Identity{Gender: fhir.MemberText(c.Patient, "gender"), Birth: fhir.MemberText(c.Patient, "birthDate")}
 	err := look.Each(ctx, c.Number, func(r record.Reader, of people.Holder) error {
 		patient, found, err := r.Get(people.Key(of.Number))
@@ -237,14 +237,14 @@ func (m Matcher) compare(d Details, person Identity) comparison {
 }
 
 // exclusion reports whether a candidate that a probe has found is to be left out.
-type exclusion func(look people.Shards, c Candidate, p Probe) (bool, error)
+type exclusion func(look people.ViewFunc, c Candidate, p Probe) (bool, error)
 
 // best searches for each probe and returns the best people, each once and best first. If exclude is set, the people
 // that it rejects are left out before the best are chosen.
 func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, exclude exclusion) (best []Candidate, tooMany bool, err error) {
 	type hit struct {
 		index.Match
-		look  people.Shards
+		look  people.ViewFunc
 		probe Probe
 	}
 	query, compared := m.Index.Fuzzy, probes
@@ -253,12 +253,12 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, 
 	}
 	var hits []hit
 	for _, p := range probes {
-		found, err := m.Cluster.SearchWithin(ctx, m.Age, query(p, maxCandidates))
+		found, err := m.Store.SearchWithin(ctx, m.Age, query(p, maxCandidates))
 		if err != nil || found.TooMany {
 			return nil, found.TooMany, err
 		}
 		for _, match := range found.Matches {
-			hits = append(hits, hit{match, found.Look, p})
+			hits = append(hits, hit{match, found.View, p})
 		}
 	}
 	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Of, b.Of)) })
@@ -297,7 +297,7 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, 
 
 // read resolves n to the surviving record and scores it against the probes. The candidate's number is empty if there is
 // no such patient. state is the state of n, or Invalidated if n leads to an invalidated record or a cycle.
-func (m Matcher) read(ctx context.Context, look people.Shards, n fhir.Number, probes []Probe) (c Candidate, state people.State, err error) {
+func (m Matcher) read(ctx context.Context, look people.ViewFunc, n fhir.Number, probes []Probe) (c Candidate, state people.State, err error) {
 	for range people.MaxHops {
 		moved := false
 		err := look(ctx, record.Subject(n), func(r record.Reader) error {

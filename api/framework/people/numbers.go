@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -110,4 +111,13 @@ func (n Note) Write() record.Mutation {
 		Reads:   []record.Read{n.Unchanged()},
 		Writes:  []record.Write{{Key: n.key(), Version: n.Version + 1, Body: body}},
 	}
+}
+
+// Put stores the list with a new version, even if it is unchanged. It must have been read in the same transaction.
+func (n Note) Put(tx *txn.Tx) {
+	body := make([]byte, 0, len(n.Numbers)*numberBytes)
+	for _, old := range n.Numbers {
+		body = append(body, old...)
+	}
+	tx.Put(record.Write{Key: n.key(), Body: body})
 }

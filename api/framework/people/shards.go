@@ -17,11 +17,11 @@ const MaxHops = 16
 // stand for nobody, and are answered like invalidated ones. Merges let none come about: they are from earlier builds.
 var ErrCircle = errors.New("people: superseded numbers lead nowhere")
 
-// Shards runs look on a view of a subject's shard, and returns its error: all that finding a person takes of the cluster.
-type Shards func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error
+// ViewFunc runs look on a view of a subject's shard, and returns its error: all that finding a person takes of the cluster.
+type ViewFunc func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error
 
 // Having is s with a view at hand of the shard of n.
-func (s Shards) Having(r record.Reader, n fhir.Number) Shards {
+func (s ViewFunc) Having(r record.Reader, n fhir.Number) ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		if subject == record.Subject(n) {
 			return look(r)
@@ -35,7 +35,7 @@ func (s Shards) Having(r record.Reader, n fhir.Number) Shards {
 //
 // A person who has had one number costs one view, and in it the look for a record that is not there. Other numbers may be in
 // other shards, and are asked one behind the other.
-func (s Shards) Each(ctx context.Context, n fhir.Number, ask func(record.Reader, Holder) error) error {
+func (s ViewFunc) Each(ctx context.Context, n fhir.Number, ask func(record.Reader, Holder) error) error {
 	type step struct{ number, into fhir.Number } // into: the number that a note says it was merged into
 	var asked []fhir.Number
 	steps := []step{{number: n}}
@@ -80,7 +80,7 @@ func (s Shards) Each(ctx context.Context, n fhir.Number, ask func(record.Reader,
 }
 
 // Numbers lists the numbers that Each asks about.
-func (s Shards) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Number, err error) {
+func (s ViewFunc) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Number, err error) {
 	err = s.Each(ctx, n, func(_ record.Reader, of Holder) error {
 		numbers = append(numbers, of.Number)
 		return nil
@@ -90,7 +90,7 @@ func (s Shards) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Numb
 
 // Retained returns the person of n under the number that counts. Security is that of the strictest number on the way
 // there, also beside ErrCircle.
-func (s Shards) Retained(ctx context.Context, n fhir.Number) (holder Holder, err error) {
+func (s ViewFunc) Retained(ctx context.Context, n fhir.Number) (holder Holder, err error) {
 	var strictest Security
 	for range MaxHops {
 		err := s(ctx, record.Subject(n), func(r record.Reader) (err error) {

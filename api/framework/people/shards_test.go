@@ -16,7 +16,7 @@ import (
 func number(letter string) fhir.Number { return fhir.Number(strings.Repeat(letter, 10)) }
 
 // linked is a shard with people: "a>b" was merged into b, "b<a" notes that a was merged into b, "a!" is nobody's, "aR" restricted.
-func linked(t *testing.T, links string) people.Shards {
+func linked(t *testing.T, links string) people.ViewFunc {
 	t.Helper()
 	s := recordtest.New()
 	for _, link := range strings.Fields(links) {

@@ -11,7 +11,6 @@ import (
 // Batches is the edge as a service has it whose calls bring many operations. Each operation is limited, measured and written down
 // as a call of its own is.
 type Batches interface {
-	Edge
 	// One has the only operation of a call done.
 	One(ctx context.Context, name string, writes bool, f *vertebrav1.Freshness, task func(access.Caller) BatchTask) (*vertebrav1.Held, error)
 	// All has a batch done that is all of a call, and returns the results in the order of its tasks.

@@ -4,19 +4,22 @@ import (
 	"context"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
-// Timer changes a record that has come due, so that it is due no more. It is pure.
-type Timer func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error)
+// Timer is the transaction function for a record that has come due. It must rewrite or delete the record, so that it
+// is no longer due. The transaction is applied only if the record still has the version that came due.
+type Timer func(tx *txn.Tx, key record.Key, now time.Time) error
 
-// Worker is a service that does something beyond the shard of a record when that comes due.
-type Worker interface {
-	Tasks() map[record.Table]Task
-}
-
-// Task reads what is to be done about a record that has come due. It is as pure as a timer.
+// Task prepares work outside the shard for a record that has come due. It must be pure.
 type Task func(r record.Reader, key record.Key, now time.Time) (Job, error)
 
-// Job does it, and returns the change that comes of it. Another node may do it again.
+// Job does the work of a Task and returns the transaction that records the result. Another node may run it again.
 type Job func(context.Context) Timer
+
+// Rule runs the timer once and returns its mutation. It has the signature that the cluster expects.
+func (t Timer) Rule(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+	tx := txn.Begin(r, key.Subject)
+	return tx.End(t(tx, key, now))
+}

@@ -26,9 +26,9 @@ type Resource struct {
 	Kind string
 }
 
-// Moments reads all shards as they were at one moment. A moment stays readable for a minute, and for as long as it is in
+// Snapshots reads all shards as they were at one moment. A moment stays readable for a minute, and for as long as it is in
 // record.KeptMoments. After that the error is record.ErrMomentGone.
-type Moments interface {
+type Snapshots interface {
 	// Moment has every write that was acknowledged before the call.
 	Moment(ctx context.Context) (record.Moment, error)
 	LookAt(ctx context.Context, m record.Moment, subject record.Subject, look func(record.Reader) error) error
@@ -46,4 +46,4 @@ type Extracted struct {
 
 // Extracts returns the completed extracts between two times that had a person under one of some numbers, the newest first.
 // Where there are too many to look at, it returns behind which time it has all of them.
-type Extracts func(ctx context.Context, c Cluster, numbers []record.Subject, from, to time.Time) (found []Extracted, since time.Time, err error)
+type Extracts func(ctx context.Context, env *Env, numbers []record.Subject, from, to time.Time) (found []Extracted, since time.Time, err error)

@@ -12,9 +12,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// Holder is a service whose records about a person the locator reads with all others, and loads.
-type Holder interface{ Held() []Held }
-
 // Held is how that is done with one kind of record.
 type Held struct {
 	Kind vertebrav1.Kind
@@ -61,7 +58,7 @@ type Reading struct {
 // Loading is a resource that is loaded: by the one decision of Rule, which may be taken together with others, or by Do.
 type Loading struct {
 	Subject record.Subject
-	Rule    func(record.Reader) (fhir.Decision, error)
+	Rule    WriteFunc
 	// Around, where it is not nil, takes the rule's decision, which is once, among others. It does so where the resource is Alone,
 	// and where the rule says ErrAlone.
 	Around func(ctx context.Context, once func() error) error

@@ -6,68 +6,63 @@ import (
 	"net/url"
 
 	"vertebra/api/framework/access"
-	"vertebra/storage/record"
 )
 
-// HTTPServer is a service that answers HTTP itself: its bodies are as large as clients like, and pass through piece by piece. The
-// edge finds the route, applies limits, writes the access down before the first byte of an answer, and answers errors.
-type HTTPServer interface {
-	Routes() []Route
-	// Refusal is how an error is answered. text is what the edge says of it, and id finds the line about it in the log.
-	Refusal(sent Sent, err error, status int, text, id string) (body []byte, contentType string)
-}
-
-// Route is one operation of such a service.
+// Route is an operation of a service that streams its HTTP bodies. The server routes the request, applies limits,
+// writes the audit entry before the first byte of the response, and renders errors.
 type Route struct {
 	// Name and Writes are as in Operation.
-	Name   string
-	Writes bool
-	// Methods are those that the path takes.
+	Name    string
+	Writes  bool
 	Methods []string
-	// Path is behind the service's prefix and the slash that follows it. It is matched element by element; "*" stands for
-	// anything, and what it stood for is among HTTPCall.Arguments.
+	// Path is relative to the service's prefix, without a leading slash. A "*" matches any one segment.
 	Path string
-	// Streams: the operation takes as long as its bodies do.
+	// Streams exempts the operation from the request timeout, because its duration depends on the size of its bodies.
 	Streams bool
-	// Admit identifies the caller, a zero one where anybody may call, and returns what answers. A caller with an error is one
-	// that is refused.
+	// Admit authenticates the caller and returns the handler. The caller is zero on a public route. A caller that is
+	// returned with an error is audited as rejected.
 	Admit func(ctx context.Context, c HTTPCall) (access.Caller, func(context.Context) error, error)
 }
 
-// HTTPCall is one call of such a service, for the goroutine that answers it.
+// HTTPCall is a request to a Route. It is not safe for concurrent use.
 type HTTPCall interface {
+	Request() HTTPRequest
+	Response() HTTPResponse
+	Audit() AuditEntry
+	// AuditAs attributes the request to another service, whose records the response discloses.
+	AuditAs(service string)
+	// Authorise authenticates the caller's token and applies the default checks of Server.Serve.
+	Authorise(context.Context) (access.Caller, error)
+	// Upload returns the request body, and holds one of the node's upload slots until done is called. A body of more
+	// than maxBytes fails with tooLong.
+	Upload(maxBytes int64, tooLong error) (body io.Reader, done func(), err error)
+	// Download holds one of the node's download slots until done is called.
+	Download() (done func(), err error)
+	// ExtendDeadline gives the client more time. Call it whenever a transfer has made progress.
+	ExtendDeadline()
+}
+
+// HTTPRequest gives access to the URL and headers of an HTTPCall.
+type HTTPRequest interface {
 	Method() string
 	Path() string
+	// Arguments returns the path segments that matched the route's wildcards.
 	Arguments() []string
 	Query() url.Values
 	RawQuery() string
-	// Origin is what the addresses begin with at which the client reaches the cluster: the public one, or else the request's.
+	// Origin returns the cluster's public URL if one is configured, and otherwise the origin of the request.
 	Origin() string
-	// Header returns the first value of a header, or "". Headers are all of them, by the names of net/http.
+	// Header returns the first value of a header, or "".
 	Header(name string) string
+	// Headers returns all headers by their canonical names.
 	Headers() map[string][]string
+}
 
-	// Admitted identifies the caller by its token, and refuses it as Edge.Serve does for the route's operation.
-	Admitted(context.Context) (access.Caller, error)
-	// Explain says in the audit log what the call was for.
-	Explain(reason string)
-	// About notes that the answer tells of a person, and Shows that it shows the records of another service: the access is one to
-	// that.
-	About(record.Subject)
-	Shows(service string)
-
-	// Upload is the body. It has one of the node's places for uploads until done is called. tooLong is the error of a body of more
-	// than so many bytes.
-	Upload(most int64, tooLong error) (body io.Reader, done func(), err error)
-	// Download takes one of the node's places for downloads until done is called.
-	Download() (done func(), err error)
-	// Moving gives the client more time: a piece has gone through.
-	Moving()
-
-	// Set sets a header of the answer.
-	Set(name, value string)
-	// Answer answers with all of a body.
-	Answer(status int, contentType string, body []byte)
-	// Begin begins an answer whose body is then written. An error after that cuts it off.
-	Begin(status int) io.Writer
+// HTTPResponse sends the response to an HTTPCall.
+type HTTPResponse interface {
+	SetHeader(name, value string)
+	// Send sends a complete response.
+	Send(status int, contentType string, body []byte)
+	// Stream sends the headers and returns the writer for the body. If the handler then fails, the response is aborted.
+	Stream(status int) io.Writer
 }

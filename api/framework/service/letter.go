@@ -11,9 +11,6 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Recipient is a service that reads a mailbox itself.
-type Recipient interface{ Inbox() Inbox }
-
 // Inbox is that mailbox, and what the service does with what arrives there.
 type Inbox struct {
 	// Mailbox is its id.

@@ -12,9 +12,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// Operated is a service that operators may call, at the admin port.
-type Operated interface{ Operate() []OperatorCall }
-
 // OperatorCall is one of these calls. It identifies no caller and filters nothing.
 type OperatorCall struct {
 	// Pattern is its method and path.

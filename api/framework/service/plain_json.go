@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 )
 
 // What follows is for services that speak plain JSON and not FHIR.
@@ -32,7 +32,7 @@ func BadField(field, message string) *fhir.Issue {
 }
 
 // ErrorList is their Service.Form: an OperationOutcome becomes {"errors":[{"field":…,"message":…}]}.
-func ErrorList(_ Sent, answer []byte) (body []byte, contentType string) {
+func ErrorList(_ RequestInfo, answer []byte) (body []byte, contentType string) {
 	if !bytes.HasPrefix(answer, []byte(`{"resourceType":"OperationOutcome"`)) {
 		return answer, ""
 	}
@@ -71,13 +71,10 @@ func Query(parameters map[string][]string, known ...string) (map[string]string, 
 }
 
 // PageLimit reads the parameter limit.
-func PageLimit(text string, otherwise, most int) (int, error) {
-	if text == "" {
-		return otherwise, nil
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || n > most {
-		return 0, BadField("limit", fmt.Sprintf("must be a number from 1 to %d", most))
+func PageLimit(text string, fallback, maximum int) (int, error) {
+	n, ok := params.Limit(text, fallback, maximum)
+	if !ok {
+		return 0, BadField("limit", fmt.Sprintf("must be a number from 1 to %d", maximum))
 	}
 	return n, nil
 }

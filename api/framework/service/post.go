@@ -16,7 +16,7 @@ type Post interface {
 	// Addressee reads a registration. One that cannot be read takes nothing.
 	Addressee(registration []byte) Addressee
 	// Owner is the ODS code of a mailbox's organisation; "" where there is no such mailbox.
-	Owner(ctx context.Context, in people.Shards, mailbox string) (string, error)
+	Owner(ctx context.Context, in people.ViewFunc, mailbox string) (string, error)
 	// Deliver puts messages into one mailbox. One that is there already changes nothing.
 	Deliver(r record.Reader, now time.Time, messages []Message) (record.Mutation, error)
 }

@@ -6,47 +6,55 @@ import (
 	"reflect"
 	"slices"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
-// Protection decides what a restore to an earlier moment makes again of a later change of a record: what protects a person, or
-// shuts a caller out. It never grants anything. later has version 0 where the record was deleted. Asked again it changes nothing.
-type Protection func(restored record.Reader, later record.Record) (record.Mutation, error)
+// Protection reapplies part of a change that a point-in-time restore would undo: the part that protects a patient or
+// revokes a caller's access. It must be idempotent and never grant anything. tx is on the restored data, and later is
+// the newest version of the record, with version 0 if it was deleted.
+type Protection func(tx *txn.Tx, later record.Record) error
 
-// Narrowed is the Protection of a register's record, which is JSON. One that was deleted is deleted again, and one that was made
-// later is not made. Of one that was changed, narrow returns what is left; false for nothing.
-func Narrowed[T any](narrow func(was, later T) (T, bool)) Protection {
-	return func(restored record.Reader, later record.Record) (m record.Mutation, err error) {
-		old, found, err := restored.Get(later.Key)
+// Narrowed returns the Protection for a JSON record that grants access. A record that was deleted later is deleted
+// again, and one that was created later stays absent. For one that was changed, narrow returns the access that
+// remains, or false to delete the record.
+func Narrowed[T any](narrow func(restored, later T) (T, bool)) Protection {
+	table := txn.Table[T]{KeepHistory: true}
+	return func(tx *txn.Tx, later record.Record) error {
+		rec, found, err := tx.Untracked().Get(later.Key)
 		if err != nil || !found {
-			return m, err
+			return err
 		}
-		m = record.Mutation{Subject: old.Key.Subject, Writes: []record.Write{{Key: old.Key}}}
 		if later.Version == 0 {
-			return m, nil
+			tx.BlindDelete(rec.Key)
+			return nil
 		}
-		var was, now T
-		if err := json.Unmarshal(old.Body, &was); err != nil {
-			return m, err
+		restored, err := table.Value(rec)
+		if err != nil {
+			return err
 		}
-		if err := json.Unmarshal(later.Body, &now); err != nil {
-			return m, err
+		newest, err := table.Value(later)
+		if err != nil {
+			return err
 		}
-		before, err := json.Marshal(was)
-		left, stays := narrow(was, now)
-		if err != nil || !stays {
-			return m, err
+		before, err := json.Marshal(restored) // narrow may modify its argument
+		if err != nil {
+			return err
 		}
-		body, err := json.Marshal(left)
-		if err != nil || bytes.Equal(body, before) {
-			return record.Mutation{}, err
+		remaining, keep := narrow(restored, newest)
+		if !keep {
+			tx.BlindDelete(rec.Key)
+			return nil
 		}
-		m.Writes[0] = record.Write{Key: old.Key, Version: old.Version + 1, KeepHistory: true, Body: body}
-		return m, nil
+		after, err := json.Marshal(remaining)
+		if err == nil && !bytes.Equal(after, before) {
+			table.BlindPut(tx, rec.Key, rec.Version+1, remaining)
+		}
+		return err
 	}
 }
 
-// InBoth returns the elements of one list that another has too.
+// InBoth returns the elements of some that are also in others.
 func InBoth[S ~[]E, E any](some, others S) S {
 	return slices.DeleteFunc(slices.Clone(some), func(e E) bool {
 		return !slices.ContainsFunc(others, func(other E) bool { return reflect.DeepEqual(e, other) })

@@ -7,12 +7,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Keeper is a service that keeps records of messages that are published to subscribers.
-type Keeper interface {
-	// Keep is called for each valid message before it is forwarded, and again for a retry. An error
-	// refuses the message, so one that the service has no use for is none.
-	Keep(context.Context, Call, Published) error
-}
+// PublishHook is the type of Hooks.OnPublish.
+type PublishHook func(context.Context, Call, Published) error
 
 // Published is a message of the events service.
 type Published struct {

@@ -9,9 +9,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// Sectioned is a service in whose records about a person a healthcare worker can search for text.
-type Sectioned interface{ Sections() []Section }
-
 // Section is one kind of those records.
 type Section struct {
 	// Name is what clients call it.

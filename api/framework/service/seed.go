@@ -38,10 +38,7 @@ type SeedOrganisation struct {
 type Seeder func(Seed) (Seeding, error)
 
 // Seeding stores a checked part of a seed.
-type Seeding func(context.Context, Change) error
-
-// Change has a rule's mutation made, and returns when it is visible. It is safe for concurrent use.
-type Change func(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error
+type Seeding func(context.Context, UpdateFunc) error
 
 // SeedError is a mistake in a request to the sandbox.
 type SeedError struct{ Field, Reason string }

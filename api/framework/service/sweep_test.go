@@ -14,11 +14,11 @@ import (
 
 // values is a cluster whose records are numbers. A query asks for those from its Name to its In.
 type values struct {
-	Cluster
+	Store
 	all []int64
 }
 
-func (v values) SearchWithin(_ context.Context, _ time.Duration, q *index.Query) (found Found, err error) {
+func (v values) SearchWithin(_ context.Context, _ time.Duration, q *index.Query) (found SearchResult, err error) {
 	low, _ := strconv.ParseInt(q.Name, 10, 64)
 	high, _ := strconv.ParseInt(q.In, 10, 64)
 	for _, n := range v.all {

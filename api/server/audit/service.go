@@ -15,8 +15,8 @@ import (
 )
 
 // Service declares the access record service, which shows patients the accesses to their record.
-func Service() service.Service {
-	return service.Service{
+func Service() service.OldService {
+	return service.OldService{
 		Name: "audit", Prefix: prefix, Words: words, Types: []string{"application/fhir+json"}, Access: table,
 		Allow: func(_ string, caller access.Caller) error {
 			if table.Line("FindAccesses").Admits(caller) && caller.Proved() {
@@ -24,7 +24,7 @@ func Service() service.Service {
 			}
 			return words.Forbidden("Only a patient may ask who looked at their own record")
 		},
-		Stored: service.Stored{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
 	}
 }
 
@@ -38,26 +38,26 @@ type Archive interface {
 }
 
 // Serve returns the service's implementation.
-func Serve(e service.Edge, all Archive, extracts service.Extracts) vertebrav1.AccessRecordServer {
-	return &server{edge: e, archive: all, extracts: extracts}
+func Serve(e *service.Env, all Archive, extracts service.Extracts) vertebrav1.AccessRecordServer {
+	return &server{env: e, archive: all, extracts: extracts}
 }
 
 type server struct {
 	vertebrav1.UnsafeAccessRecordServer
-	edge     service.Edge
+	env      *service.Env
 	archive  Archive
 	extracts service.Extracts
 }
 
 // FindAccesses implements vertebrav1.AccessRecordServer.
 func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "FindAccesses"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindAccesses"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		parameters := service.Parameters(r)
-		q, err := ParseOwn(parameters, c.Caller(), s.edge.Now())
+		q, err := ParseOwn(parameters, c.Caller(), s.env.Now())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		c.About(q.Person)
+		c.Audit().AddPatient(q.Person)
 		numbers, err := s.archive.Numbers(ctx, q.Person)
 		if err != nil {
 			return fhir.Answer{}, err
@@ -67,7 +67,7 @@ func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		extracts, looked, err := s.extracts(ctx, s.edge, numbers, later(q.From, since), q.To)
+		extracts, looked, err := s.extracts(ctx, s.env, numbers, later(q.From, since), q.To)
 		if err != nil {
 			return fhir.Answer{}, err
 		}

@@ -106,7 +106,7 @@ func Read[T any](r record.Reader, key record.Key) (value T, version uint64, foun
 }
 
 // People finds whose numbers are, on views as fresh as f says.
-func People(c Cluster, f cluster.Freshness) people.Shards {
+func People(c Cluster, f cluster.Freshness) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		return Look(ctx, c, subject, f, func(v View) error { return look(v) })
 	}

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -60,7 +61,7 @@ func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.C
 		return access.Caller{}, nil, err
 	}
 	var caller access.Caller
-	err = Caught(func() (err error) { // a panic must give the place back
+	err = service.RecoverPanic(func() (err error) { // a panic must give the place back
 		caller, err = s.identify(ctx, x)
 		return err
 	})
@@ -130,14 +131,12 @@ func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.Bat
 
 // loads is the decision that loads a resource.
 func (s *batches) loads(l *service.Loading) *decision {
-	now := s.edge.cluster.Now()
-	return &decision{subject: l.Subject, rule: func(v record.Reader) (fhir.Decision, error) {
-		decision, err := l.Rule(v)
-		if err == nil {
-			err = s.edge.follow(v, &decision.Mutation, now)
-		}
-		return decision, err
-	}}
+	d := &decision{}
+	d.Ask = Ask{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, func(tx *txn.Tx) (err error) {
+		d.answer, err = l.Rule(tx)
+		return err
+	})}
+	return d
 }
 
 // in has the task done in an exchange.
@@ -167,11 +166,12 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 		return string(t.Subject), t.loaded(answer), err
 	}
 	decision := s.loads(l)
-	once := func() (err error) {
-		answer, err = s.edge.decide(ctx, t.call, t.Subject, record.RequestID{}, decision.rule, nil)
+	once := func() error {
+		decided, err := s.edge.cluster.Decide(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		if errors.Is(err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil { // once more, as decideAll does
-			answer, err = s.edge.decide(ctx, t.call, t.Subject, record.RequestID{}, decision.rule, nil)
+			decided, err = s.edge.cluster.Decide(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		}
+		answer, err = decision.result(t.call, decided, err)
 		return err
 	}
 	if l.Around != nil {

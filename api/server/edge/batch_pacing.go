@@ -41,7 +41,7 @@ func (s *batches) admitLoad(ctx context.Context, records int) (done func()) {
 
 // pacedAsk returns the transaction of a task. If the task is background work, its rule draws on the scheduler.
 func (s *batches) pacedAsk(ctx context.Context, t *task) Ask {
-	ask := t.decision.ask()
+	ask := t.decision.Ask
 	if rule := ask.Rule; t.background && s.edge.scheduler.Pacing() {
 		ask.Rule = func(r record.Reader) (record.Mutation, error) {
 			began := time.Now()

@@ -113,7 +113,7 @@ func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, 
 			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "refused", Refused: err})
 			continue
 		}
-		panicking := Caught(func() error {
+		panicking := service.RecoverPanic(func() error {
 			tasks[i] = s.task(caller, freshness, b.Task(caller, i))
 			return nil
 		})
@@ -310,7 +310,7 @@ func (s *batches) decideAll(ctx context.Context, asks []Ask) []Answer {
 
 // decided is what a task answers that is one decision.
 func (s *batches) decided(ctx context.Context, t *task, a Answer) *vertebrav1.Result {
-	answer, err := s.edge.decided(ctx, t.call, t.decision, a.Decided, a.Err)
+	answer, err := t.decision.result(t.call, a.Decided, a.Err)
 	number, records := string(t.Subject), t.loaded(answer)
 	if errors.Is(err, service.ErrAlone) {
 		number, records, err = s.run(ctx, t)

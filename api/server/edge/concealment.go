@@ -1,14 +1,12 @@
 package edge
 
 import (
-	"time"
-
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/visibility"
 )
 
-// A service that reads a patient's resources calls Conceal while it has the patient's shard open, and serve redacts the
+// A service that reads a patient's resources calls Redact while it has the patient's shard open, and serve redacts the
 // response. A service whose response is about several patients applies its rule to each part itself.
 
 // redaction is a visibility rule with what one patient's record hides from the caller.
@@ -17,14 +15,14 @@ type redaction struct {
 	hidden *people.Concealment
 }
 
-// Conceal implements service.Call.
-func (c *call) Conceal(rule visibility.Rule, of people.Holder) {
+// Redact implements service.Call.
+func (c *call) Redact(rule visibility.Rule, of people.Holder) {
 	if of.Concealed != nil || !rule.Allows(visibility.Read, people.Unrestricted) {
 		c.redaction = &redaction{rule, of.Concealed.From(c.caller)}
 	}
 }
 
-// disclosed returns the response as the rule given to Conceal shows it.
+// disclosed returns the response as the rule given to Redact shows it.
 func (c *call) disclosed(a fhir.Answer) (fhir.Answer, error) {
 	if c.redaction == nil {
 		return a, nil
@@ -37,6 +35,3 @@ func (c *call) disclosed(a fhir.Answer) (fhir.Answer, error) {
 	a.Body, err = rule.Show(visibility.Read, hidden, a.Body)
 	return a, err
 }
-
-// standingAge is how long a node may cache whether an NHS number is merged or invalidated.
-const standingAge = time.Second

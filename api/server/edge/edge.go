@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"runtime/debug"
 	"strconv"
 	"sync"
 	"time"
@@ -143,8 +142,8 @@ func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	maps.Copy(e.rules, o.Rules)
 	e.rates.named, e.rates.declared = o.Named, map[string]int{}
 	for _, s := range o.Services {
-		if s.PerSecond > 0 {
-			e.rates.declared[s.Name] = s.PerSecond
+		if s.API.RateLimit > 0 {
+			e.rates.declared[s.Name] = s.API.RateLimit
 		}
 	}
 	if metrics == nil {
@@ -153,7 +152,7 @@ func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	m := e.metrics
 	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes}
 	for _, s := range o.Services {
-		all = append(all, s.metrics...)
+		all = append(all, s.Hooks.Metrics...)
 	}
 	for _, c := range all {
 		if err := metrics.Register(c); err != nil {
@@ -161,19 +160,6 @@ func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 		}
 	}
 	return nil
-}
-
-// On is the edge as a service has it, which may do from then on what the service declares.
-func (e *Edge) On(s service.Service) service.Edge { return e.on(s) }
-
-func (e *Edge) on(s service.Service) *served {
-	if e.rules == nil {
-		e.rules = map[string]access.Table{}
-	}
-	if s.Access != nil {
-		e.rules[s.Name] = s.Access
-	}
-	return &served{s, e}
 }
 
 // Watched is the cluster as calls see it: whose records they look at is noted for the access log.
@@ -253,7 +239,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 	return ctx, func(panicking any, failure *Failure) *Failure {
 		cancel()
 		if panicking != nil {
-			failure = e.fail(ctx, x, op, panicked(panicking))
+			failure = e.fail(ctx, x, op, service.NewPanicError(panicking))
 		}
 		if err := e.accounted(x, op, failure); err != nil {
 			failure = e.fail(ctx, x, op, err)
@@ -325,27 +311,15 @@ func (e *Edge) logged(ctx context.Context, op operation, err error) *Failure {
 // describe is what may be logged of a fault: the types in its chain and our own
 // texts, never the text of a foreign error, which may quote what it choked on.
 func describe(err error) string {
-	var p *panicError
+	var p *service.PanicError
 	if errors.As(err, &p) {
-		return p.place
+		return p.Trace
 	}
 	text := ""
 	for ; err != nil; err = errors.Unwrap(err) {
 		text += fmt.Sprintf("%T ", err)
 	}
 	return text
-}
-
-// panicError is a recovered panic: where it was, without the value.
-type panicError struct{ place string }
-
-func (p *panicError) Error() string { return ErrPanic.Error() }
-func (p *panicError) Unwrap() error { return ErrPanic }
-
-// panicked keeps the type and the stack of a panic. Frames are printed with
-// addresses, not contents, so no part of a request gets into the log by them.
-func panicked(value any) error {
-	return &panicError{fmt.Sprintf("panic of type %T\n%s", value, debug.Stack())}
 }
 
 // reply sets the headers of an answer and makes its body.

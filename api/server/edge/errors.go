@@ -19,6 +19,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
@@ -61,7 +62,7 @@ var (
 	ErrTooManyTransfers = errors.New("api: too many transfers in progress")
 	// ErrPanic: a defect. What panicked is logged by its type and place only, since a value
 	// may be a person's.
-	ErrPanic = errors.New("api: panic")
+	ErrPanic = service.ErrPanic
 )
 
 // UnsupportedPathError is a path that no service has.
@@ -133,9 +134,9 @@ const unavailableRetry = 5 * time.Second
 
 // Errors is every error that can reach the edge and its answer; services bring rows of their own. The first row that is
 // for an error counts.
-func (all Services) Errors() []service.Row {
+func (all Services) Errors() []service.ErrorMapping {
 	const soon, later = time.Second, unavailableRetry
-	rows := []service.Row{
+	rows := []service.ErrorMapping{
 		{Name: "fhir.Issue", Is: is[*fhir.Issue], Issue: ownIssue},
 		{Name: "service.BadOperationError", Is: is[*service.BadOperationError], Issue: badOperationIssue},
 		{Name: "service.ErrNoneOfThatName", Is: service.Equals(service.ErrNoneOfThatName), Issue: always(issues.ResourceNotFound())},
@@ -213,10 +214,11 @@ func (all Services) Errors() []service.Row {
 		{Name: "index.ErrDamaged", Is: service.Equals(index.ErrDamaged), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrNotSealed", Is: service.Equals(index.ErrNotSealed), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrSealed", Is: service.Equals(index.ErrSealed), Code: codes.DataLoss, Fault: true},
+		service.Corrupt("txn.ErrCorrupt", txn.ErrCorrupt),
 		{Name: "api.ErrPanic", Is: service.Equals(ErrPanic), Fault: true},
 	}
 	for _, s := range all {
-		rows = append(rows, s.Errors...)
+		rows = append(rows, s.Errors.Mappings...)
 	}
 	return rows
 }
@@ -238,7 +240,7 @@ func ownIssue(err error) *fhir.Issue {
 
 // failer turns errors into failures.
 type failer struct {
-	table  []service.Row
+	table  []service.ErrorMapping
 	random io.Reader
 }
 
@@ -254,10 +256,10 @@ func (f *failer) fail(err error) *Failure {
 			return f.failure(r, err)
 		}
 	}
-	return f.failure(service.Row{Name: "unknown", Fault: true}, err)
+	return f.failure(service.ErrorMapping{Name: "unknown", Fault: true}, err)
 }
 
-func (f *failer) failure(r service.Row, err error) *Failure {
+func (f *failer) failure(r service.ErrorMapping, err error) *Failure {
 	failure := &Failure{Name: r.Name, Code: r.Code, RetryAfter: r.Retry, Cause: err, Fault: r.Fault}
 	if r.Fault {
 		var id [8]byte

@@ -131,8 +131,8 @@ func lookIn(c carrier, name string) (value string, sent bool) {
 }
 
 // said is what the form of an answer may depend on.
-func (x *Exchange) said() service.Sent {
-	return service.Sent{Header: x.values, Query: x.query, Body: x.sent}
+func (x *Exchange) said() service.RequestInfo {
+	return service.RequestInfo{Header: x.values, Query: x.query, Body: x.sent}
 }
 
 // header returns the first value of a request header, or "".

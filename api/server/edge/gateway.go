@@ -20,6 +20,7 @@ import (
 
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
+	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -43,7 +44,7 @@ type gateway struct {
 func (e *Edge) Handler() (http.Handler, error) {
 	g := &gateway{edge: e, routes: map[string]*runtime.ServeMux{}, bodies: newShares(e.limits.BodiesBytes), nothing: http.Header{}}
 	for _, s := range e.services {
-		if s.Routes == nil || g.routes[s.base] != nil { // it speaks gRPC alone, or this is a further prefix
+		if s.API.Proto.Gateway == nil || g.routes[s.base] != nil { // it speaks gRPC alone, or this is a further prefix
 			continue
 		}
 		mux := runtime.NewServeMux(
@@ -55,10 +56,10 @@ func (e *Edge) Handler() (http.Handler, error) {
 			runtime.WithDisablePathLengthFallback(),
 			runtime.WithDisableHTTPMethodOverride(),
 		)
-		if err := s.Routes(context.Background(), mux); err != nil {
+		if err := s.API.Proto.Gateway(context.Background(), mux); err != nil {
 			return nil, err
 		}
-		g.routes[cmp.Or(s.base, s.Prefix)] = mux
+		g.routes[cmp.Or(s.base, s.API.Prefix)] = mux
 	}
 	return g, nil
 }
@@ -129,7 +130,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		inner.Method, x.method = http.MethodGet, http.MethodGet
 	}
 	defer func() { x.held.end() }()
-	g.routes[cmp.Or(service.base, service.Prefix)].ServeHTTP(w, inner)
+	g.routes[cmp.Or(service.base, service.API.Prefix)].ServeHTTP(w, inner)
 }
 
 // prepare refuses what no operation may see. A path is decoded once, here: an
@@ -159,9 +160,9 @@ func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *
 		g.ping(ctx, w, r, x)
 	case s == nil:
 		g.refuse(ctx, w, x, noSuchPath())
-	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.PlainStatus:
+	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.API.PlainStatus:
 		g.describeService(ctx, w, r, s, rest)
-	case rest == "/_status" && s.Keyed && r.Header.Get("apikey") == "":
+	case rest == "/_status" && s.API.StatusNeedsKey && r.Header.Get("apikey") == "":
 		g.refuse(ctx, w, x, issues.Unauthorised("Missing apikey header")) // contract 1.1
 	case rest == "/_ping" || rest == "/_status":
 		g.ping(ctx, w, r, x)
@@ -187,7 +188,7 @@ func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r 
 	}
 	w.Header().Set(headerContentType, "text/plain")
 	fresh := cluster.Freshness{Level: cluster.Bounded, MaxAge: time.Second}
-	err := g.edge.people(fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
+	err := backend.People(g.edge.cluster, fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
 		_, _, err := r.Get(record.Key{Subject: record.ControlPrefix, Table: record.PointerPermissions})
 		return err
 	})
@@ -237,7 +238,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadC
 	}
 	most := g.edge.limits.BodyBytes
 	if s, rest := g.edge.services.At(r.URL.Path); s != nil {
-		most = max(most, s.Large[rest])
+		most = max(most, s.API.BodyLimits[rest])
 	}
 	data, err := readAnnounced(http.MaxBytesReader(w, arriving, int64(most)), r.ContentLength)
 	var over *http.MaxBytesError

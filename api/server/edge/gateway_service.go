@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
 )
 
 // pathOf returns where a method of gRPC answers over HTTP, "" for one that does not.
@@ -33,27 +34,32 @@ func (e *Edge) inWords(f *Failure, x *Exchange) {
 	if s == nil {
 		return
 	}
-	if s.path.Reword != nil {
-		f.ContentType, f.Issue = s.path.ContentType, s.path.Reword(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
+	if s.path.Translate != nil {
+		f.ContentType, f.Issue = s.path.ContentType, s.path.Translate(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
 		return
 	}
 	// The service says it in its own words, and in the form that the client wants.
 	switch {
-	case s.Service.Plain != nil:
+	case s.Errors.Render != nil:
 		if !errors.As(f.Cause, new(*fhir.Issue)) && !errors.As(f.Cause, new(ownForm)) {
-			f.Body, f.ContentType = s.Service.Plain(x.said(), f.Status, plainText(f), f.MessageID)
+			f.Body, f.ContentType = s.Errors.Render(f.forService(x, f.MessageID))
 		}
-	case s.Service.Say != nil:
-		f.in(&s.Service)
-	case s.Service.Words != (fhir.Words{}):
+	case s.Errors.Translate != nil:
+		f.in(&s.Module)
+	case s.Errors.Codes != (fhir.Words{}):
 		// A failure from before the request was the service's is not in its words.
-		if !errors.As(f.Cause, new(*fhir.Issue)) && f.Issue.Coding.System != s.Words.System {
-			f.Issue = s.Words.InOwnWords(f.Issue, false)
+		if !errors.As(f.Cause, new(*fhir.Issue)) && f.Issue.Coding.System != s.Errors.Codes.System {
+			f.Issue = s.Errors.Codes.InOwnWords(f.Issue, false)
 		}
 	}
-	if _, plain := x.carrier.(httpCarrier); plain && s.Service.Form != nil {
-		if body, contentType := s.Service.Form(x.said(), f.outcome()); contentType != "" {
+	if _, plain := x.carrier.(httpCarrier); plain && s.API.Encode != nil {
+		if body, contentType := s.API.Encode(x.said(), f.outcome()); contentType != "" {
 			f.Body, f.ContentType = body, contentType
 		}
 	}
+}
+
+// forService describes the failure to a service that renders it.
+func (f *Failure) forService(x *Exchange, id string) service.Failure {
+	return service.Failure{Request: x.said(), Err: f.Cause, Status: f.Status, Text: plainText(f), ID: id}
 }

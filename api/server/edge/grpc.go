@@ -76,7 +76,9 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 func (e *Edge) RegisterGRPC(s reflection.GRPCServer, ready func() error) {
 	s = uncompressed{s}
 	for _, service := range e.services {
-		service.Calls(s)
+		if register := service.API.Proto.GRPC; register != nil {
+			register(s)
+		}
 	}
 	healthv1.RegisterHealthServer(s, &healthServer{ready: ready, services: sync.OnceValue(s.GetServiceInfo), watching: map[string]int{}})
 	reflection.Register(s)

@@ -6,7 +6,6 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
-	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -26,23 +25,6 @@ func (e *Edge) open(ctx context.Context, c *call, subject record.Subject) (View,
 	}
 	c.saw(view.Position(), view.Age())
 	return view, view.Close, nil
-}
-
-// glance gives a rule one view.
-func (e *Edge) glance(ctx context.Context, subject record.Subject, f cluster.Freshness, rule func(View) error) error {
-	view, err := e.cluster.View(ctx, subject, f)
-	if err != nil {
-		return err
-	}
-	defer view.Close()
-	return rule(view)
-}
-
-// people finds whose numbers are, on views as fresh as f says.
-func (e *Edge) people(f cluster.Freshness) people.Shards {
-	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		return e.glance(ctx, subject, f, func(v View) error { return look(v) })
-	}
 }
 
 // supersededBy returns the number that a superseded one was merged into.

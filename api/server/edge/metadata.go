@@ -14,8 +14,8 @@ const metadataPath = "/metadata"
 
 // statementOf returns a function that yields the constant parts of a service's CapabilityStatement at one of its
 // prefixes, or nil if it is not a FHIR service. streams is set for a service that declares its routes in Go.
-func statementOf(s service.Service, prefix string, streams *streamed) func() capability.Statement {
-	version := capability.VersionOf(s.Prefix)
+func statementOf(s service.Module, prefix string, streams *streamed) func() capability.Statement {
+	version := capability.VersionOf(s.API.Prefix)
 	if version == "" {
 		return nil
 	}
@@ -28,24 +28,24 @@ func statementOf(s service.Service, prefix string, streams *streamed) func() cap
 				}
 			}
 		}
-		return capability.Statement{Details: s.Capability, Service: s.Name, FHIRVersion: version, Routes: routes, SoftwareVersion: Version()}
+		return capability.Statement{Details: s.API.Capability, Service: s.Name, FHIRVersion: version, Routes: routes, SoftwareVersion: Version()}
 	})
 }
 
 // writeStatement responds with the CapabilityStatement of a service.
 func (e *Edge) writeStatement(w http.ResponseWriter, r *http.Request, x *Exchange, s *Mounted) {
 	statement, origin := s.statement(), e.origin(r)
-	statement.Date, statement.URL, statement.SMART = e.cluster.Now(), origin+s.Prefix, s.SMARTTypes != nil
+	statement.Date, statement.URL, statement.SMART = e.cluster.Now(), origin+s.API.Prefix, s.Access.SMARTTypes != nil
 	tokenPath := tokens.Path
 	if statement.SMART {
-		tokenPath = s.Prefix + tokens.SMARTPath
+		tokenPath = s.API.Prefix + tokens.SMARTPath
 	}
 	if e.pages[tokenPath].Serve != nil { // a node behind a gateway issues no tokens
 		statement.TokenURL = origin + tokenPath
 	}
 	body, contentType := statement.JSON(), contentTypeFHIR
-	if s.Form != nil {
-		if converted, convertedType := s.Form(x.said(), body); convertedType != "" {
+	if s.API.Encode != nil {
+		if converted, convertedType := s.API.Encode(x.said(), body); convertedType != "" {
 			body, contentType = converted, convertedType
 		}
 	}

@@ -7,20 +7,15 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"github.com/prometheus/client_golang/prometheus"
-	"google.golang.org/grpc"
 
 	"vertebra/api/fhir/capability"
+	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
-	"vertebra/storage/record"
 )
 
 // Mounted is a service with its ways in.
 type Mounted struct {
-	service.Service
-	// Calls and routes add the service to a gRPC server and its routes to the gateway.
-	Calls  func(grpc.ServiceRegistrar)
-	Routes func(context.Context, *runtime.ServeMux) error
+	service.Module
 	// Unrouted is why a request within the prefix that no route fits is refused. rest is the path behind the prefix.
 	Unrouted func(ctx context.Context, x *Exchange, rest string) error
 	// streams, where it is not nil, answers all requests within the prefix but those about its health: their bodies are not read
@@ -31,85 +26,39 @@ type Mounted struct {
 	base string
 	// statement returns the parts of its CapabilityStatement that never change. It is nil if the edge serves none.
 	statement func() capability.Statement
-	// Keyed: its /_status is for clients that send an apikey.
-	Keyed bool
-	// Held is how its records about a person are read and loaded.
-	Held []service.Held
-	// Sections are how a search for text reads them.
-	Sections []service.Section
-	// keeper, where it is not nil, keeps records of published messages.
-	keeper service.Keeper
-	// inbox is the mailbox that it reads, tasks are done when records of it come due, and operate are its operators' calls.
-	inbox   service.Inbox
-	Tasks   map[record.Table]service.Task
-	Operate []service.OperatorCall
-	// metrics are its own.
-	metrics []prometheus.Collector
 }
 
-// has notes what the server of a service does beside answering clients.
-func (m Mounted) has(server any) Mounted {
-	if holder, ok := server.(service.Holder); ok {
-		m.Held = holder.Held()
+// Mount constructs a service and registers its access policy.
+func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
+	s := &served{edge: e}
+	s.Module = newModule(&service.Env{
+		Server: s, Store: &store{edge: e}, Cluster: s, Batches: &batches{served: s},
+		Now: func() time.Time { return e.cluster.Now() }, Random: e.random, Log: e.log, Scheduler: e.scheduler,
+	})
+	if e.rules == nil {
+		e.rules = map[string]access.Table{}
 	}
-	if searched, ok := server.(service.Sectioned); ok {
-		m.Sections = searched.Sections()
+	if s.Access.Policy != nil {
+		e.rules[s.Name] = s.Access.Policy
 	}
-	if recipient, ok := server.(service.Recipient); ok {
-		m.inbox = recipient.Inbox()
-	}
-	m.keeper, _ = server.(service.Keeper)
-	if worker, ok := server.(service.Worker); ok {
-		m.Tasks = worker.Tasks()
-	}
-	if measured, ok := server.(service.Measured); ok {
-		m.metrics = measured.Metrics()
-	}
-	if operated, ok := server.(service.Operated); ok {
-		m.Operate = operated.Operate()
+	api := s.API
+	m := Mounted{Module: s.Module, Unrouted: func(ctx context.Context, x *Exchange, rest string) error {
+		// A service with its own routes gets here only for /metadata and /_status.
+		if api.Routes != nil || api.PlainStatus && rest == "/_status" ||
+			rest == metadataPath && capability.VersionOf(api.Prefix) != "" {
+			return s.unrouted(ctx, x, rest, []string{http.MethodGet})
+		}
+		return s.unrouted(ctx, x, rest, methodsAt(api.Prefix+rest))
+	}}
+	if api.Routes != nil {
+		m.streams = &streamed{s, api.Routes, newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
+		m.API.Proto.Gateway = noRoutes
 	}
 	return m
 }
 
-// Mount mounts a service whose gRPC methods and HTTP routes are generated from a .proto file.
-func Mount[S any](e *Edge, s service.Service, serve func(service.Edge) S, calls func(grpc.ServiceRegistrar, S), routes func(context.Context, *runtime.ServeMux, S) error) Mounted {
-	on := e.on(s)
-	server := serve(on)
-	return Mounted{Service: s,
-		Calls:  func(r grpc.ServiceRegistrar) { calls(r, server) },
-		Routes: func(ctx context.Context, mux *runtime.ServeMux) error { return routes(ctx, mux, server) },
-		Unrouted: func(ctx context.Context, x *Exchange, rest string) error {
-			methods := methodsAt(s.Prefix + rest)
-			if s.PlainStatus && rest == "/_status" || rest == metadataPath && capability.VersionOf(s.Prefix) != "" {
-				methods = []string{http.MethodGet}
-			}
-			return on.unrouted(ctx, x, rest, methods)
-		}}.has(server)
-}
-
-// MountBatches is a service over gRPC alone, whose calls bring many operations.
-func MountBatches[S any](e *Edge, s service.Service, serve func(service.Batches) S, calls func(grpc.ServiceRegistrar, S)) Mounted {
-	server := serve(&batches{served: e.on(s)})
-	return Mounted{Service: s, Calls: func(r grpc.ServiceRegistrar) { calls(r, server) }}.has(server)
-}
-
-// MountInbox is a service that has no calls, and is reached through a mailbox.
-func MountInbox(e *Edge, s service.Service, serve func(service.Edge) service.Recipient) Mounted {
-	return Mounted{Service: s, Calls: func(grpc.ServiceRegistrar) {}}.has(serve(e.on(s)))
-}
-
-// MountHTTP mounts a service that handles its HTTP requests itself.
-func MountHTTP(e *Edge, s service.Service, serve func(service.Edge) service.HTTPServer) Mounted {
-	on := e.on(s)
-	server := serve(on)
-	streams := &streamed{on, server, server.Routes(), newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
-	return Mounted{Service: s, streams: streams, Calls: func(grpc.ServiceRegistrar) {},
-		Routes: func(context.Context, *runtime.ServeMux) error { return nil },
-		// Only /metadata and /_status get here, with a method other than GET. All other paths go to streams.
-		Unrouted: func(ctx context.Context, x *Exchange, rest string) error {
-			return on.unrouted(ctx, x, rest, []string{http.MethodGet})
-		}}.has(server)
-}
+// noRoutes is the gateway binding of a prefix that serves HTTP but has no generated routes.
+func noRoutes(context.Context, *runtime.ServeMux) error { return nil }
 
 // Services is the services of a node. It is a value that nobody changes.
 type Services []Mounted
@@ -117,19 +66,18 @@ type Services []Mounted
 // List returns the services, each of them once for each of its prefixes.
 func (e *Edge) List(mounted ...Mounted) (all Services) {
 	for _, m := range mounted {
-		if m.Paths == nil {
-			m.statement = statementOf(m.Service, m.Prefix, m.streams)
+		if m.API.Paths == nil {
+			m.statement = statementOf(m.Module, m.API.Prefix, m.streams)
 			all = append(all, m)
 		}
-		on := &served{m.Service, e}
-		for i, path := range m.Paths {
+		on := &served{m.Module, e}
+		for i, path := range m.API.Paths {
 			if i > 0 { // its routes, calls and declarations stand with the first
-				m = Mounted{Service: service.Service{Prefix: path.Prefix}, Calls: func(grpc.ServiceRegistrar) {},
-					Routes: func(context.Context, *runtime.ServeMux) error { return nil }}
+				m = Mounted{Module: service.Module{API: service.API{Prefix: path.Prefix, Proto: service.Binding{Gateway: noRoutes}}}}
 			}
-			m.path, m.base, m.statement = path, on.Prefix, nil
+			m.path, m.base, m.statement = path, on.API.Prefix, nil
 			if _, own := path.Methods(metadataPath); !own {
-				m.statement = statementOf(on.Service, path.Prefix, nil)
+				m.statement = statementOf(on.Module, path.Prefix, nil)
 			}
 			m.Unrouted = func(ctx context.Context, x *Exchange, rest string) error {
 				methods, _ := path.Methods(strings.TrimSuffix(rest, "/"))
@@ -147,7 +95,7 @@ func (e *Edge) List(mounted ...Mounted) (all Services) {
 // At returns the service within whose prefix a path is, and what follows it; nil outside of all.
 func (all Services) At(path string) (s *Mounted, rest string) {
 	for i := range all {
-		if rest, within := strings.CutPrefix(path, all[i].Prefix); within && all[i].Routes != nil && (rest == "" || rest[0] == '/') {
+		if rest, within := strings.CutPrefix(path, all[i].API.Prefix); within && all[i].API.Proto.Gateway != nil && (rest == "" || rest[0] == '/') {
 			return &all[i], rest
 		}
 	}
@@ -172,18 +120,18 @@ func (all Services) describing(path string) string {
 // Inbox returns the inbox of the service that reads a mailbox.
 func (all Services) Inbox(mailbox string) (service.Inbox, bool) {
 	for _, s := range all {
-		if s.inbox.Mailbox == mailbox && s.inbox.Receive != nil {
-			return s.inbox, true
+		if s.Hooks.Inbox.Mailbox == mailbox && s.Hooks.Inbox.Receive != nil {
+			return s.Hooks.Inbox, true
 		}
 	}
 	return service.Inbox{}, false
 }
 
 // Keepers are the services that keep records of published messages.
-func (all Services) Keepers() (keepers []service.Keeper) {
+func (all Services) Keepers() (keepers []service.PublishHook) {
 	for _, s := range all {
-		if s.keeper != nil {
-			keepers = append(keepers, s.keeper)
+		if s.Hooks.OnPublish != nil {
+			keepers = append(keepers, s.Hooks.OnPublish)
 		}
 	}
 	return keepers
@@ -192,33 +140,9 @@ func (all Services) Keepers() (keepers []service.Keeper) {
 // Notifier names the service that sends notices of a workflow; "" for none.
 func (all Services) Notifier(workflow string) string {
 	for _, s := range all {
-		if s.Notices == workflow && workflow != "" {
+		if s.Hooks.NotifyWorkflow == workflow && workflow != "" {
 			return s.Name
 		}
 	}
 	return ""
-}
-
-// follow adds to a mutation what follows from it in each service.
-func (e *Edge) follow(r record.Reader, m *record.Mutation, now time.Time) error {
-	for i := range e.services {
-		if s := &e.services[i]; s.Follow != nil && e.knows(s.Since) {
-			if err := s.Follow(r, m, now); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// Followed returns the rule with what follows from its mutation in each service.
-func (e *Edge) Followed(rule func(record.Reader) (record.Mutation, error)) func(record.Reader) (record.Mutation, error) {
-	now := e.cluster.Now()
-	return func(r record.Reader) (record.Mutation, error) {
-		m, err := rule(r)
-		if err == nil {
-			err = e.follow(r, &m, now)
-		}
-		return m, err
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -147,7 +148,7 @@ var asHere = cluster.Freshness{Level: cluster.Positioned}
 
 // read reads one record of limits; none leaves the value as it is.
 func (r *rates) read(ctx context.Context, f cluster.Freshness, key record.Key, into any) error {
-	return r.edge.glance(ctx, key.Subject, f, func(v View) error {
+	return backend.Look(ctx, r.edge.cluster, key.Subject, f, func(v View) error {
 		rec, found, err := v.Get(key)
 		if err != nil || !found {
 			return err

@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/genproto/googleapis/api/annotations"
 	"google.golang.org/genproto/googleapis/api/httpbody"
 	"google.golang.org/protobuf/proto"
@@ -20,23 +16,20 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
-	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/background"
-	"vertebra/index"
 	"vertebra/storage/record"
 )
 
 // served is one service of a node.
 type served struct {
-	service.Service
+	service.Module
 	edge *Edge
 }
 
-// Serve implements service.Edge.
+// Serve implements service.Server.
 func (s *served) Serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call) (fhir.Answer, error)) (body *httpbody.HttpBody, failed error) {
 	e, op := s.edge, operation{s.Name, o.Name, reads}
 	if o.Writes {
@@ -45,7 +38,7 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 	c := &call{Exchange: exchangeOf(ctx), edge: e, operation: op}
 	c.mirror()
 	c.sent = o.Body
-	if !s.Uncorrelated && !o.Uncorrelated {
+	if !s.API.NoCorrelationID && !o.NoCorrelationID {
 		e.correlate(c.Exchange)
 	}
 	var failure *Failure
@@ -92,8 +85,8 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 		a, err = c.disclosed(a)
 	}
 	if err == nil {
-		if s.Form != nil && len(a.Body) > 0 {
-			if body, contentType := s.Form(c.said(), a.Body); contentType != "" {
+		if s.API.Encode != nil && len(a.Body) > 0 {
+			if body, contentType := s.API.Encode(c.said(), a.Body); contentType != "" {
 				a.Body, a.ContentType = body, contentType
 			}
 		}
@@ -108,7 +101,7 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 // admit identifies the caller, in the order of the operation's own admission or of the rules that all services have.
 func (s *served) admit(ctx context.Context, c *call, o service.Operation) error {
 	identify := func() (known access.Caller, err error) {
-		if s.OnTrust {
+		if s.Access.TokenOptional {
 			known, err = whoCalls(ctx, s.edge.access, c.lookup)
 		} else {
 			known, err = s.edge.knownCaller(ctx, c.lookup)
@@ -139,29 +132,29 @@ func (s *served) admit(ctx context.Context, c *call, o service.Operation) error 
 func (s *served) admitted(o service.Operation, header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 	for _, name := range [...]string{"X-Request-ID", "X-Correlation-ID"} {
 		if id := header.Get(name); id != "" && !fhir.IsUUID(id) {
-			return access.Caller{}, s.Words.InvalidValue(id, name)
+			return access.Caller{}, s.Errors.Codes.InvalidValue(id, name)
 		}
 	}
 	caller, err := identify()
 	if err != nil {
-		return access.Caller{}, unauthorised(s.Words, err)
+		return access.Caller{}, unauthorised(s.Errors.Codes, err)
 	}
 	role := header.Get(headerSessionURID)
 	if caller.Roleless {
-		return access.Caller{}, s.Words.InvalidValue(role, "NHSD-Session-URID")
+		return access.Caller{}, s.Errors.Codes.InvalidValue(role, "NHSD-Session-URID")
 	}
-	if s.Allow != nil {
-		if err := s.Allow(o.Name, caller); err != nil {
+	if s.Access.Allow != nil {
+		if err := s.Access.Allow(o.Name, caller); err != nil {
 			return access.Caller{}, err
 		}
 	}
 	if caller.Mode == access.HealthcareWorker && strings.Trim(role, "0123456789") != "" {
-		return access.Caller{}, s.Words.InvalidValue(role, "NHSD-Session-URID")
+		return access.Caller{}, s.Errors.Codes.InvalidValue(role, "NHSD-Session-URID")
 	}
 	if o.Body != nil {
 		contentType := cmp.Or(o.Body.GetContentType(), header.Get(headerContentType)) // over gRPC the body says its own
-		if untyped := contentType == "" && s.Untyped; !untyped && !slices.Contains(s.Types, fhir.MediaType(contentType)) {
-			return access.Caller{}, s.Words.UnsupportedType(s.Types[0])
+		if untyped := contentType == "" && s.API.ContentTypeOptional; !untyped && !slices.Contains(s.API.ContentTypes, fhir.MediaType(contentType)) {
+			return access.Caller{}, s.Errors.Codes.UnsupportedType(s.API.ContentTypes[0])
 		}
 	}
 	return caller, nil
@@ -170,25 +163,25 @@ func (s *served) admitted(o service.Operation, header access.Headers, identify f
 // inOwnWords is an error of an operation as the service's clients are told of it.
 func (s *served) inOwnWords(err error) error {
 	var own *fhir.Issue
-	if errors.As(err, &own) || s.Say == nil && s.Words == (fhir.Words{}) {
+	if errors.As(err, &own) || s.Errors.Translate == nil && s.Errors.Codes == (fhir.Words{}) {
 		return err
 	}
 	failure := s.edge.failer.fail(err)
-	failure.in(&s.Service)
+	failure.in(&s.Module)
 	return failure
 }
 
 // in says the failure in a service's words.
-func (f *Failure) in(s *service.Service) {
+func (f *Failure) in(s *service.Module) {
 	var said error
 	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded)
 	switch {
 	case errors.As(f.Cause, new(ownForm)):
 		return
-	case s.Say != nil:
-		said = s.Say(f.Issue, unknown)
+	case s.Errors.Translate != nil:
+		said = s.Errors.Translate(f.Issue, unknown)
 	default:
-		said = s.Words.InOwnWords(f.Issue, unknown)
+		said = s.Errors.Codes.InOwnWords(f.Issue, unknown)
 	}
 	errors.As(said, &f.Issue)
 	f.Status = f.Issue.Status
@@ -205,13 +198,13 @@ type ownForm interface {
 
 // unrouted is why a request that no operation fits is refused: a path that the service does not have, nobody, or a method.
 func (s *served) unrouted(ctx context.Context, x *Exchange, rest string, methods []string) error {
-	if !s.Uncorrelated {
+	if !s.API.NoCorrelationID {
 		s.edge.correlate(x)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
 	defer cancel()
-	if s.Unrouted != nil {
-		err := s.Unrouted(x.method, rest, methods, func() (access.Caller, error) { return s.edge.knownCaller(ctx, x.lookup) })
+	if s.Errors.Unrouted != nil {
+		err := s.Errors.Unrouted(x.method, rest, methods, func() (access.Caller, error) { return s.edge.knownCaller(ctx, x.lookup) })
 		var refusal *fhir.Issue
 		if errors.As(err, &refusal) && refusal.Status == http.StatusMethodNotAllowed {
 			x.answer("Allow", strings.Join(methods, ", "))
@@ -221,115 +214,60 @@ func (s *served) unrouted(ctx context.Context, x *Exchange, rest string, methods
 		}
 	}
 	if len(methods) == 0 {
-		return s.Words.NotFound("The requested resource is not available")
+		return s.Errors.Codes.NotFound("The requested resource is not available")
 	}
-	if _, err := s.edge.spineCaller(ctx, s.Words, x.lookup); err != nil {
+	if _, err := s.edge.spineCaller(ctx, s.Errors.Codes, x.lookup); err != nil {
 		return s.inOwnWords(err)
 	}
 	if slices.Contains(methods, x.method) {
-		return s.Words.NotFound("The requested resource is not available")
+		return s.Errors.Codes.NotFound("The requested resource is not available")
 	}
 	x.answer("Allow", strings.Join(methods, ", "))
-	return s.Words.MethodNotAllowed()
+	return s.Errors.Codes.MethodNotAllowed()
 }
 
-// Now implements service.Cluster.
-func (s *served) Now() time.Time { return s.edge.cluster.Now() }
-
-// Random implements service.Cluster.
-func (s *served) Random() io.Reader { return s.edge.random }
-
-// Together implements service.Cluster.
-func (s *served) Together(a, b record.Subject) bool {
+// SameShard implements service.Cluster.
+func (s *served) SameShard(a, b record.Subject) bool {
 	node, ok := s.edge.unwatched().(interface {
 		Together(a, b record.Subject) bool
 	})
 	return ok && node.Together(a, b)
 }
 
-// Correlate implements service.Edge.
+// Correlate implements service.Server.
 func (s *served) Correlate(ctx context.Context) { s.edge.correlate(exchangeOf(ctx)) }
 
-// Strict implements service.Edge.
+// Strict implements service.Server.
 func (s *served) Strict() bool {
 	_, strict := s.edge.access.(access.Strict)
 	return strict
 }
 
-// Within implements service.Cluster.
-func (s *served) Within(age time.Duration) people.Shards {
-	if age > 0 {
-		return s.edge.people(cluster.Freshness{Level: cluster.Bounded, MaxAge: age})
-	}
-	return s.edge.people(cluster.Freshness{})
-}
+// IsRetryable implements service.Cluster.
+func (s *served) IsRetryable(err error) bool { return service.Is[*cluster.RetryError](err) }
 
-// Since implements service.Cluster.
-func (s *served) Since(r record.Reader) people.Shards {
-	seen, open := r.(View)
-	if !open {
-		return s.Within(0)
-	}
-	return s.edge.people(cluster.Freshness{Level: cluster.Positioned, Position: seen.Position()})
-}
+// IsOutcomeUnknown implements service.Cluster.
+func (s *served) IsOutcomeUnknown(err error) bool { return errors.Is(err, cluster.ErrOutcomeUnknown) }
 
-// Unchanged implements service.Cluster.
-func (s *served) Unchanged(err error) bool { return service.Is[*cluster.RetryError](err) }
-
-// Unknown implements service.Cluster.
-func (s *served) Unknown(err error) bool { return errors.Is(err, cluster.ErrOutcomeUnknown) }
-
-// Change implements service.Cluster.
-func (s *served) Change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-	_, err := s.edge.cluster.Decide(ctx, subject, record.RequestID{}, s.edge.Followed(rule))
-	return err
-}
-
-// ChangeAll implements service.Cluster. The cluster may run a rule in a goroutine of its own, where a panic would end the process.
-func (s *served) ChangeAll(ctx context.Context, changes []service.SubjectRule) error {
-	asks := make([]Ask, len(changes))
-	for i, c := range changes {
-		rule := s.edge.Followed(c.Rule)
-		asks[i] = Ask{Subject: c.Subject, Rule: func(r record.Reader) (m record.Mutation, err error) {
-			err = Caught(func() (err error) { m, err = rule(r); return err })
-			return m, err
-		}}
-	}
-	for _, answer := range s.edge.cluster.DecideAll(ctx, asks) {
-		if answer.Err != nil {
-			return answer.Err
-		}
-	}
-	return nil
-}
-
-// Enabled implements service.Edge.
-func (s *served) Enabled() bool { return s.edge.knows(s.Service.Since) }
+// Enabled implements service.Cluster.
+func (s *served) Enabled() bool { return s.edge.knows(s.Since) }
 
 // knows reports whether every node knows a cluster version.
 func (e *Edge) knows(version int) bool { return version == 0 || !backend.HasOlder(e.cluster, version) }
 
-// Moments implements service.Edge; nil for a cluster that has none.
-func (s *served) Moments() service.Moments {
-	moments, _ := s.edge.unwatched().(service.Moments)
+// Snapshots implements service.Cluster; nil for a cluster that has none.
+func (s *served) Snapshots() service.Snapshots {
+	moments, _ := s.edge.unwatched().(service.Snapshots)
 	return moments
 }
 
-// Scheduler implements service.Edge.
-func (s *served) Scheduler() *background.Scheduler { return s.edge.scheduler }
-
-// Steps implements service.Edge.
-func (s *served) Steps() service.Steps {
-	return &steps{call: &call{Exchange: &Exchange{}, edge: s.edge}}
-}
-
-// Account implements service.Edge.
-func (s *served) Account(operation string, caller access.Caller, people []record.Subject) error {
+// AuditRead implements service.Server.
+func (s *served) AuditRead(operation string, caller access.Caller, people []record.Subject) error {
 	return s.account(operation, reads, caller, people)
 }
 
-// AccountChange implements service.Edge.
-func (s *served) AccountChange(operation string, caller access.Caller, people []record.Subject) error {
+// AuditWrite implements service.Server.
+func (s *served) AuditWrite(operation string, caller access.Caller, people []record.Subject) error {
 	return s.account(operation, writes, caller, people)
 }
 
@@ -338,46 +276,14 @@ func (s *served) account(operation string, does effect, caller access.Caller, pe
 		return nil
 	}
 	return s.edge.audit.Append(audit.Entry{
-		Time: s.Now().UnixMicro(), Service: s.Name, Operation: operation, Changes: does == writes, Status: http.StatusOK,
+		Time: s.edge.cluster.Now().UnixMicro(), Service: s.Name, Operation: operation, Changes: does == writes, Status: http.StatusOK,
 		Mode: string(caller.Mode), Application: caller.Application, Organisation: caller.Organisation,
 		Subjects: slices.Compact(slices.Sorted(slices.Values(people))),
 	})
 }
 
-// Each implements service.Cluster. It runs in goroutines of its own, where a panic would end the process.
-func (s *served) Each(ctx context.Context, n, atOnce int, do func(ctx context.Context, i int) error) error {
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(atOnce)
-	for i := range n {
-		all.Go(func() error { return Caught(func() error { return do(ctx, i) }) })
-	}
-	return all.Wait()
-}
-
-// Links implements service.Cluster.
-func (s *served) Links() string { return s.edge.links() }
-
-// Log implements service.Cluster.
-func (s *served) Log() *slog.Logger { return s.edge.log }
-
-// Search implements service.Cluster.
-func (s *served) Search(ctx context.Context, q *index.Query) (service.Found, error) {
-	found, err := s.edge.cluster.Search(ctx, q, cluster.Freshness{})
-	return foundBy(found), err
-}
-
-// SearchWithin implements service.Cluster.
-func (s *served) SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (service.Found, error) {
-	var freshness cluster.Freshness
-	if age > 0 {
-		freshness = cluster.Freshness{Level: cluster.Bounded, MaxAge: age}
-	}
-	found, err := s.edge.cluster.Search(ctx, q, freshness)
-	if errors.Is(err, cluster.ErrTooBroad) {
-		return service.Found{TooMany: true}, nil
-	}
-	return foundBy(found), err
-}
+// BaseURL implements service.Server.
+func (s *served) BaseURL() string { return s.edge.links() }
 
 // Backfilled implements service.Cluster. A cluster that has no backfills has none left.
 func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
@@ -388,19 +294,6 @@ func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
 		return true, nil
 	}
 	return node.Backfilled(ctx, name)
-}
-
-// foundBy is what a search of the cluster found, for a service.
-func foundBy(found Found) service.Found {
-	look := func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		view, err := found.View(ctx, subject)
-		if err != nil {
-			return err
-		}
-		defer view.Close()
-		return look(view)
-	}
-	return service.Found{Matches: found.Matches, TooMany: found.TooMany, Look: look, Away: found.Away, Age: found.Age}
 }
 
 // correlate returns the request's correlation id. One that has none is answered with one

@@ -13,7 +13,6 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
-	"vertebra/storage/record"
 )
 
 // What transfers may hold of a node. An upload has a piece in memory, and while that is
@@ -33,7 +32,6 @@ const (
 // streamed serves a service that answers HTTP itself, whose bodies are not read whole.
 type streamed struct {
 	*served
-	server service.HTTPServer
 	routes []service.Route
 	// uploads and downloads are shared by callers.
 	uploads, downloads *shares
@@ -56,7 +54,7 @@ func (s *streamed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, span := s.edge.tracing.start(ctx, c.operation)
 	defer func() {
 		if p := recover(); p != nil {
-			c.refuse(ctx, panicked(p))
+			c.refuse(ctx, service.NewPanicError(p))
 		}
 		done(x)
 		s.edge.tracing.end(span, x)
@@ -90,7 +88,7 @@ type streamedCall struct {
 
 // route finds the operation.
 func (c *streamedCall) route(ctx context.Context) (service.Route, error) {
-	rest := strings.TrimPrefix(c.r.URL.Path, c.on.Prefix)
+	rest := strings.TrimPrefix(c.r.URL.Path, c.on.API.Prefix)
 	elements := strings.Split(strings.TrimSuffix(strings.TrimPrefix(rest, "/"), "/"), "/")
 	var allowed []string
 	for _, route := range c.on.routes {
@@ -108,9 +106,9 @@ func (c *streamedCall) route(ctx context.Context) (service.Route, error) {
 		allowed = append(allowed, route.Methods...)
 	}
 	if allowed != nil {
-		c.Set("Allow", strings.Join(allowed, ", "))
+		c.SetHeader("Allow", strings.Join(allowed, ", "))
 	}
-	return service.Route{}, c.on.Unrouted(c.r.Method, rest, allowed, func() (access.Caller, error) { return c.on.edge.knownCaller(ctx, c.lookup) })
+	return service.Route{}, c.on.Errors.Unrouted(c.r.Method, rest, allowed, func() (access.Caller, error) { return c.on.edge.knownCaller(ctx, c.lookup) })
 }
 
 // matchPath fits the elements of a path into a route's.
@@ -192,20 +190,20 @@ func (c *streamedCall) refuse(ctx context.Context, err error) {
 		return
 	}
 	if c.failed.Status == http.StatusTooManyRequests && c.w.Header().Get("Retry-After") == "" {
-		c.Set("Retry-After", ageSeconds(time.Second))
+		c.SetHeader("Retry-After", ageSeconds(time.Second))
 	}
 	if c.Header("Expect") == "" { // else the client waits to be told to send
-		c.Moving()
+		c.ExtendDeadline()
 		_, _ = io.CopyN(io.Discard, c.r.Body, drained) // one that is still sending would not hear the answer
 	}
 	body, contentType := c.refusal()
-	c.Answer(c.failed.Status, contentType, body)
+	c.Send(c.failed.Status, contentType, body)
 }
 
 // refusal is the failure as the service says it.
 func (c *streamedCall) refusal() (body []byte, contentType string) {
 	f := c.failed
-	return c.on.server.Refusal(c.said(), f.Cause, f.Status, plainText(f), cmp.Or(f.MessageID, c.correlation))
+	return c.on.Errors.RenderRoute(f.forService(c.Exchange, cmp.Or(f.MessageID, c.correlation)))
 }
 
 // plainText is what a failure says to a client that is not answered in FHIR.
@@ -216,26 +214,26 @@ func plainText(f *Failure) string {
 	return http.StatusText(f.Status)
 }
 
-// Method implements service.HTTPCall.
+// Method implements service.HTTPRequest.
 func (c *streamedCall) Method() string { return c.r.Method }
 
-// Path implements service.HTTPCall.
+// Path implements service.HTTPRequest.
 func (c *streamedCall) Path() string { return c.r.URL.Path }
 
-// Arguments implements service.HTTPCall.
+// Arguments implements service.HTTPRequest.
 func (c *streamedCall) Arguments() []string { return c.arguments }
 
-// Query implements service.HTTPCall.
+// Query implements service.HTTPRequest.
 func (c *streamedCall) Query() url.Values { return c.r.URL.Query() }
 
-// RawQuery implements service.HTTPCall.
+// RawQuery implements service.HTTPRequest.
 func (c *streamedCall) RawQuery() string { return c.r.URL.RawQuery }
 
-// Origin implements service.HTTPCall.
+// Origin implements service.HTTPRequest.
 func (c *streamedCall) Origin() string { return c.on.edge.origin(c.r) }
 
-// Admitted implements service.HTTPCall.
-func (c *streamedCall) Admitted(ctx context.Context) (caller access.Caller, err error) {
+// Authorise implements service.HTTPCall.
+func (c *streamedCall) Authorise(ctx context.Context) (caller access.Caller, err error) {
 	_, err = c.on.admitted(service.Operation{Name: c.operation.name}, c.lookup, func() (_ access.Caller, err error) {
 		caller, err = c.on.edge.knownCaller(ctx, c.lookup)
 		return caller, err
@@ -249,20 +247,20 @@ func (c *streamedCall) Admitted(ctx context.Context) (caller access.Caller, err 
 	return caller, err
 }
 
-// Explain implements service.HTTPCall.
-func (c *streamedCall) Explain(reason string) { c.reason = reason }
-
-// Header implements service.HTTPCall.
+// Header implements service.HTTPRequest.
 func (c *streamedCall) Header(name string) string { return c.header(name) }
 
-// Headers implements service.HTTPCall.
+// Headers implements service.HTTPRequest.
 func (c *streamedCall) Headers() map[string][]string { return c.r.Header }
 
-// About implements service.HTTPCall.
-func (c *streamedCall) About(subject record.Subject) { c.about(subject) }
+// Request implements service.HTTPCall.
+func (c *streamedCall) Request() service.HTTPRequest { return c }
 
-// Shows implements service.HTTPCall.
-func (c *streamedCall) Shows(service string) { c.operation.service = service }
+// Response implements service.HTTPCall.
+func (c *streamedCall) Response() service.HTTPResponse { return c }
+
+// AuditAs implements service.HTTPCall.
+func (c *streamedCall) AuditAs(service string) { c.operation.service = service }
 
 // Upload implements service.HTTPCall.
 func (c *streamedCall) Upload(most int64, tooLong error) (io.Reader, func(), error) {
@@ -306,33 +304,33 @@ func (b uploadedBody) Read(p []byte) (int, error) {
 	return n, ErrBodyUnread
 }
 
-// Moving implements service.HTTPCall.
-func (c *streamedCall) Moving() {
+// ExtendDeadline implements service.HTTPCall.
+func (c *streamedCall) ExtendDeadline() {
 	until := time.Now().Add(stalledTransfer)
 	_ = c.control.SetReadDeadline(until) // what cannot be set is not a connection, as in a test
 	_ = c.control.SetWriteDeadline(until.Add(stalledTransfer))
 }
 
-// Set implements service.HTTPCall.
-func (c *streamedCall) Set(name, value string) { c.Exchange.answer(name, value) }
+// SetHeader implements service.HTTPResponse.
+func (c *streamedCall) SetHeader(name, value string) { c.Exchange.answer(name, value) }
 
-// Answer implements service.HTTPCall.
-func (c *streamedCall) Answer(status int, contentType string, body []byte) {
+// Send implements service.HTTPResponse.
+func (c *streamedCall) Send(status int, contentType string, body []byte) {
 	c.status = status
 	if len(body) > 0 {
-		c.Set(headerContentType, contentType)
+		c.SetHeader(headerContentType, contentType)
 	}
-	c.Set(headerCacheControl, "private, no-store")
+	c.SetHeader(headerCacheControl, "private, no-store")
 	c.w.WriteHeader(status)
 	if c.r.Method != http.MethodHead {
 		_, _ = c.w.Write(body) // a client that has gone needs no answer
 	}
 }
 
-// Begin implements service.HTTPCall.
-func (c *streamedCall) Begin(status int) io.Writer {
+// Stream implements service.HTTPResponse.
+func (c *streamedCall) Stream(status int) io.Writer {
 	c.status, c.begun = status, true
-	c.Set(headerCacheControl, "private, no-store")
+	c.SetHeader(headerCacheControl, "private, no-store")
 	c.w.WriteHeader(status)
 	return onlyWriter{c.w}
 }

@@ -80,10 +80,10 @@ func TokenPages(e *Edge, t *tokens.Endpoint, services Services) map[string]Page 
 		tokens.Path: at(t.ServeToken, true), tokens.UserPath: at(t.ServeUser, false), tokens.MetadataPath: at(t.ServeMetadata, false),
 	}
 	for _, s := range services {
-		if s.SMARTTypes != nil {
-			smart := tokens.SMART{Endpoint: t, Prefix: s.Prefix, Types: s.SMARTTypes}
-			pages[s.Prefix+tokens.SMARTPath] = at(smart.ServeToken, false)
-			pages[s.Prefix+tokens.SMARTConfigurationPath] = at(smart.ServeConfiguration, false)
+		if s.Access.SMARTTypes != nil {
+			smart := tokens.SMART{Endpoint: t, Prefix: s.API.Prefix, Types: s.Access.SMARTTypes}
+			pages[s.API.Prefix+tokens.SMARTPath] = at(smart.ServeToken, false)
+			pages[s.API.Prefix+tokens.SMARTConfigurationPath] = at(smart.ServeConfiguration, false)
 		}
 	}
 	return pages

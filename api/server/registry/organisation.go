@@ -2,22 +2,23 @@ package registry
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
-	"vertebra/api/server/backend"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
 // Systems reads and sets the organisation that owns an ASID. An empty ODS code means no owner.
 type Systems struct {
 	Organisation func(r record.Reader, asid string) (ods string, err error)
-	Set          func(r record.Reader, asid, ods string) (record.Mutation, error)
+	Set          func(tx *txn.Tx, asid, ods string) error
 }
+
+var organisationTable = txn.Table[access.Organisation]{ID: record.Organisations, KeepHistory: true}
 
 func organisationKey(ods string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "organisation/" + ods), Table: record.Organisations}
@@ -27,42 +28,35 @@ func organisationKey(ods string) record.Key {
 // exactly one owner.
 func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation, remove bool) error {
 	key := organisationKey(o.ODS)
-	_, err := r.Cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, version, found, err := backend.Read[access.Organisation](v, key)
-		if err == nil && remove && !found {
-			err = service.ErrNoneOfThatName
+	_, err := r.Cluster.Decide(ctx, key.Subject, record.RequestID{}, txn.Rule(key.Subject, func(tx *txn.Tx) error {
+		old, version, err := organisationTable.Get(tx, key)
+		switch {
+		case err != nil:
+			return err
+		case remove && version == 0:
+			return service.ErrNoneOfThatName
+		case remove:
+			tx.Delete(key)
+		default:
+			organisationTable.Put(tx, key, o)
 		}
-		if err != nil {
-			return record.Mutation{}, err
-		}
-		m := record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: version}}}
-		write := record.Write{Key: key}
-		if !remove {
-			body, err := json.Marshal(o)
-			if err != nil {
-				return record.Mutation{}, err
-			}
-			write = record.Write{Key: key, Version: version + 1, KeepHistory: true, Body: body}
-		}
-		m.Writes = append(m.Writes, write)
-		gone := slices.DeleteFunc(slices.Clone(old.ASIDs), func(asid string) bool { return slices.Contains(o.ASIDs, asid) })
-		err = errors.Join(r.Systems.give(v, &m, o.ODS, o.ASIDs), r.Systems.take(v, &m, o.ODS, gone))
-		return m, err
-	})
+		gone := slices.DeleteFunc(old.ASIDs, func(asid string) bool { return slices.Contains(o.ASIDs, asid) })
+		return errors.Join(r.Systems.give(tx, o.ODS, o.ASIDs), r.Systems.take(tx, o.ODS, gone))
+	}))
 	return err
 }
 
 // give adds writes to m that assign systems to an organisation. It fails if one has another owner.
-func (s Systems) give(v record.Reader, m *record.Mutation, ods string, asids []string) error {
+func (s Systems) give(tx *txn.Tx, ods string, asids []string) error {
 	for _, asid := range slices.Compact(slices.Sorted(slices.Values(asids))) {
-		owner, err := s.Organisation(v, asid)
+		owner, err := s.Organisation(tx, asid)
 		switch {
 		case err != nil:
 			return err
 		case owner != "" && owner != ods:
 			return fmt.Errorf("%w: the system %s belongs to %s", access.ErrBadOrganisation, asid, owner)
 		}
-		if err := s.set(v, m, asid, ods); err != nil {
+		if err := s.Set(tx, asid, ods); err != nil {
 			return err
 		}
 	}
@@ -70,24 +64,18 @@ func (s Systems) give(v record.Reader, m *record.Mutation, ods string, asids []s
 }
 
 // take adds writes to m that release those of the systems that the organisation owns.
-func (s Systems) take(v record.Reader, m *record.Mutation, ods string, asids []string) error {
+func (s Systems) take(tx *txn.Tx, ods string, asids []string) error {
 	for _, asid := range asids {
-		owner, err := s.Organisation(v, asid)
+		owner, err := s.Organisation(tx, asid)
 		if err != nil {
 			return err
 		}
 		if owner != ods {
 			continue
 		}
-		if err := s.set(v, m, asid, ""); err != nil {
+		if err := s.Set(tx, asid, ""); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (s Systems) set(v record.Reader, m *record.Mutation, asid, ods string) error {
-	change, err := s.Set(v, asid, ods)
-	m.Reads, m.Writes = append(m.Reads, change.Reads...), append(m.Writes, change.Writes...)
-	return err
 }

@@ -5,7 +5,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
-	"vertebra/api/server/backend"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -37,20 +37,19 @@ func narrowIssuer(was, later access.Issuer) (access.Issuer, bool) {
 	return i, keys && audiences && was.Provider == later.Provider
 }
 
-func (s Systems) narrowOrganisation(restored record.Reader, later record.Record) (record.Mutation, error) {
-	was, _, _, err := backend.Read[access.Organisation](restored, later.Key)
+func (s Systems) narrowOrganisation(tx *txn.Tx, later record.Record) error {
+	was, _, err := organisationTable.Get(tx, later.Key)
 	if err != nil {
-		return record.Mutation{}, err
+		return err
 	}
 	var stay []string
-	m, err := service.Narrowed(func(o, later access.Organisation) (access.Organisation, bool) {
+	err = service.Narrowed(func(o, later access.Organisation) (access.Organisation, bool) {
 		o.ASIDs = service.InBoth(o.ASIDs, later.ASIDs)
 		stay = o.ASIDs
 		return o, true
-	})(restored, later)
-	if err != nil || m.IsZero() {
-		return m, err
+	})(tx, later)
+	if err != nil || tx.Pending().IsZero() {
+		return err
 	}
-	err = s.take(restored, &m, was.ODS, slices.DeleteFunc(was.ASIDs, func(asid string) bool { return slices.Contains(stay, asid) }))
-	return m, err
+	return s.take(tx, was.ODS, slices.DeleteFunc(was.ASIDs, func(asid string) bool { return slices.Contains(stay, asid) }))
 }

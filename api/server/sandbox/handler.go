@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/storage/record"
 )
@@ -82,8 +83,8 @@ var ErrFault = errors.New("no such fault here")
 type Config struct {
 	// Cluster is where people are loaded.
 	Cluster backend.Cluster
-	// Followed, where it is not nil, adds to a rule what follows from its mutation in the services.
-	Followed func(Rule) Rule
+	// If set, NewRule replaces txn.Rule for a seed's transactions, so that the services' OnMutation hooks run.
+	NewRule func(record.Subject, txn.Func) Rule
 	// Seeders read the services' parts of a seed.
 	Seeders      []service.Seeder
 	Store        Store

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -102,21 +103,21 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 
 // change makes one change of a seed. It has a request id of its own, so that the cluster
 // finds out what became of it where a leader was lost, and the seed is not left half made.
-func (c Config) change(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+func (c Config) change(ctx context.Context, subject record.Subject, fn txn.Func) error {
 	var request record.RequestID
 	if _, err := io.ReadFull(c.Random, request[:]); err != nil {
 		return fmt.Errorf("request id: %w", err)
 	}
-	remembered := func(v record.Reader) (record.Mutation, error) {
-		m, err := rule(v)
-		if len(m.Writes) > 0 {
-			m.Request, m.Outcome = request, record.Outcome{Status: http.StatusOK, Subject: subject}
+	newRule := c.NewRule
+	if newRule == nil {
+		newRule = txn.Rule
+	}
+	_, err := c.Cluster.Decide(ctx, subject, request, newRule(subject, func(tx *txn.Tx) error {
+		err := fn(tx)
+		if len(tx.Pending().Writes) > 0 {
+			tx.SetOutcome(request, record.Outcome{Status: http.StatusOK, Subject: subject})
 		}
-		return m, err
-	}
-	if c.Followed != nil {
-		remembered = c.Followed(remembered)
-	}
-	_, err := c.Cluster.Decide(ctx, subject, request, remembered)
+		return err
+	}))
 	return err
 }

@@ -64,10 +64,10 @@ func (s *server) save(ctx context.Context, p *progress, with ...record.Write) er
 	if err != nil {
 		return err
 	}
-	with = append(with, record.Write{Key: p.key, Version: p.version + 1, Body: body, Postings: []record.Posting{record.Due(s.edge.Now().Add(holdTime))}})
+	with = append(with, record.Write{Key: p.key, Version: p.version + 1, Body: body, Postings: []record.Posting{record.Due(s.env.Now().Add(holdTime))}})
 	read := record.Read{Key: p.key, Version: p.version}
 	p.version++
-	return s.edge.Change(ctx, p.key.Subject, func(r record.Reader) (record.Mutation, error) {
+	return s.env.Store.OldChange(ctx, p.key.Subject, func(r record.Reader) (record.Mutation, error) {
 		old, _, err := r.Get(read.Key)
 		if err == nil && old.Version != read.Version {
 			err = errOvertaken
@@ -85,7 +85,7 @@ func expire(r record.Reader, key record.Key, _ time.Time) (record.Mutation, erro
 // parts reads the stored parts from next up to end, one at a time.
 type parts struct {
 	ctx       context.Context
-	look      people.Shards
+	look      people.ViewFunc
 	of        progress
 	next, end int
 	held      bytes.Buffer

@@ -39,24 +39,24 @@ const (
 )
 
 // Service declares the batch trace. since is the cluster version that brought it.
-func Service(since int) service.Service {
-	return service.Service{
+func Service(since int) service.OldService {
+	return service.OldService{
 		Name: "batchtrace", Since: since,
-		Timers: map[record.Table]service.Timer{record.Traces: expire},
-		Errors: []service.Row{service.Corrupt("batchtrace.ErrCorrupt", ErrCorrupt)},
+		Timers: map[record.Table]service.OldTimer{record.Traces: expire},
+		Errors: []service.ErrorMapping{service.Corrupt("batchtrace.ErrCorrupt", ErrCorrupt)},
 	}
 }
 
 // Serve returns what reads the service's mailbox.
-func Serve(e service.Edge, index matching.Index) service.Recipient {
+func Serve(e *service.Env, index matching.Index) service.OldRecipient {
 	return &server{
-		edge: e, matcher: matching.Matcher{Cluster: e, Index: index, Age: time.Second},
+		env: e, matcher: matching.Matcher{Store: e.Store, Index: index, Age: time.Second},
 		rows: prometheus.NewCounter(prometheus.CounterOpts{Name: "vertebra_batchtrace_rows_total", Help: "Rows of batch traces that this node has answered."}),
 	}
 }
 
 type server struct {
-	edge    service.Edge
+	env     *service.Env
 	matcher matching.Matcher
 	rows    prometheus.Counter
 }
@@ -64,7 +64,7 @@ type server struct {
 // Metrics implements service.Measured.
 func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.rows} }
 
-// Inbox implements service.Recipient. A message with another workflow, no subject or no local id gets no reply.
+// Inbox implements service.OldRecipient. A message with another workflow, no subject or no local id gets no reply.
 func (s *server) Inbox() service.Inbox {
 	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
 		if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
@@ -83,8 +83,8 @@ func (s *server) Inbox() service.Inbox {
 func (s *server) turn(ctx context.Context, l service.Letter) error {
 	var p progress
 	key := record.Key{Subject: record.Subject("trace/" + l.From.Application), Table: record.Traces}
-	if s.edge.Enabled() {
-		err := s.edge.Within(0)(ctx, key.Subject, func(r record.Reader) (err error) {
+	if s.env.Cluster.Enabled() {
+		err := s.env.Store.View(ctx, key.Subject, func(r record.Reader) (err error) {
 			p, err = readProgress(r, key)
 			return err
 		})
@@ -94,7 +94,7 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	}
 	switch {
 	case p.key != key, p.version != 0 && p.Message != l.ID && !p.Replied: // it waits for an upgrade, or for another file
-		l.Later(min(time.Second/4+s.edge.Now().Sub(l.Arrived).Abs()/8, 30*time.Second))
+		l.Later(min(time.Second/4+s.env.Now().Sub(l.Arrived).Abs()/8, 30*time.Second))
 		return nil
 	case p.Message != l.ID, !p.SkipsEmptyRows && p.Answered < p.Rows: // a new file, or one that an older release has begun
 		dropped := p.dropParts()
@@ -127,7 +127,7 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	}
 	chunks := max(1, (p.Parts+chunkParts-1)/chunkParts)
 	whole, err := l.ReplyInChunks(ctx, replyWorkflow, chunks, func(n int) io.Reader {
-		body := &parts{ctx: ctx, look: s.edge.Within(0), of: p, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
+		body := &parts{ctx: ctx, look: s.env.Store.Within(0), of: p, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
 		if n == 1 {
 			appendRow(&body.held, p.Reference, replyWorkflow, strconv.Itoa(p.Rows), p.Code)
 		}
@@ -157,17 +157,17 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines
 		}
 		lines = append(lines, line{row: row, end: in.Offset()})
 	}
-	err := s.edge.Each(ctx, len(lines), rowsAtOnce, func(ctx context.Context, i int) (err error) {
+	err := service.Parallel(ctx, len(lines), rowsAtOnce, func(ctx context.Context, i int) (err error) {
 		var result matching.Result
 		sent := request{lines[i].row, p.Layout}
 		details, fault := sent.parse()
-		if err := s.edge.Scheduler().Spend(ctx, background.BatchTrace, rowCost); err != nil {
+		if err := s.env.Scheduler.Spend(ctx, background.BatchTrace, rowCost); err != nil {
 			return err
 		}
 		if fault == "" {
 			result, err = s.matcher.Match(ctx, details)
 			searches := max(0, result.Step-matching.Alphanumeric+1)
-			s.edge.Scheduler().Charge(background.BatchTrace, time.Duration(searches)*searchCost)
+			s.env.Scheduler.Charge(background.BatchTrace, time.Duration(searches)*searchCost)
 		}
 		lines[i].row, lines[i].found = sent.reply(fault, result)
 		return err
@@ -185,7 +185,7 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines
 		}
 		p.Answered, p.Offset = p.Answered+1, lines[i].end
 	}
-	if err := s.edge.Account("TraceBatch", l.From, found); err != nil {
+	if err := s.env.Server.AuditRead("TraceBatch", l.From, found); err != nil {
 		return err
 	}
 	p.Parts++

@@ -140,9 +140,9 @@ func (x *extraction) invite(ctx context.Context, last bool) error {
 	if len(x.invitees) == 0 || !last && len(x.invitees) < invitedAtOnce {
 		return nil
 	}
-	lines, now := make([][]byte, len(x.invitees)), x.edge.Now()
-	err := x.edge.Each(ctx, len(lines), invitedAtOnce, func(ctx context.Context, i int) error {
-		return x.edge.Change(ctx, record.Subject(x.invitees[i]), func(r record.Reader) (m record.Mutation, err error) {
+	lines, now := make([][]byte, len(x.invitees)), x.env.Now()
+	err := service.Parallel(ctx, len(lines), invitedAtOnce, func(ctx context.Context, i int) error {
+		return x.env.Store.OldChange(ctx, record.Subject(x.invitees[i]), func(r record.Reader) (m record.Mutation, err error) {
 			m, lines[i], err = x.invitation(r, x.invitees[i], now)
 			return m, err
 		})
@@ -158,7 +158,7 @@ func (x *extraction) invite(ctx context.Context, last bool) error {
 	if err != nil {
 		return err
 	}
-	return x.edge.Account("CallGroup", x.job.caller(), listed)
+	return x.env.Server.AuditRead("CallGroup", x.job.caller(), listed)
 }
 
 // invitation decides with the person's record as it is now, and returns the line of a person called in this round.

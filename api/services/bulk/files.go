@@ -46,7 +46,7 @@ func filesOf(segments []segment) (files []file) {
 
 // result reads the job that a call's path names, and its order and files if it is done.
 func (s *server) result(ctx context.Context, c call) (j job, o order, files []file, err error) {
-	err = s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		if j, err = s.ownJob(r, c); err != nil || j.Expires.IsZero() || j.Failure != "" {
 			return err
 		}
@@ -68,7 +68,7 @@ func (s *server) readJob(ctx context.Context, c call) error {
 	case j.Failure != "":
 		return words.Coded(500, "exception", "JOB_FAILED", "The job has failed", j.Failure)
 	case j.Expires.IsZero():
-		j.answerProgress(c, s.edge.Now())
+		j.answerProgress(c, s.env.Now())
 		return nil
 	}
 	type item struct {
@@ -82,10 +82,10 @@ func (s *server) readJob(ctx context.Context, c call) error {
 		if o.Parquet && f.list == outputList {
 			f.bytes = 0 // not known before it is written
 		}
-		lists[f.list] = append(lists[f.list], item{f.resourceType, fmt.Sprintf("%s%s/files/%s/%d", c.Origin(), prefix, j.ID, n), f.count, f.bytes})
+		lists[f.list] = append(lists[f.list], item{f.resourceType, fmt.Sprintf("%s%s/files/%s/%d", c.Request().Origin(), prefix, j.ID, n), f.count, f.bytes})
 	}
-	c.Set("Expires", j.Expires.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT"))
-	c.Answer(200, "application/json", encoded(struct {
+	c.Response().SetHeader("Expires", j.Expires.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT"))
+	c.Response().Send(200, "application/json", encoded(struct {
 		TransactionTime     string `json:"transactionTime"`
 		Request             string `json:"request"`
 		RequiresAccessToken bool   `json:"requiresAccessToken"`
@@ -104,7 +104,7 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	looking, cancel := context.WithTimeout(ctx, pieceTime)
 	defer cancel()
 	j, o, files, err := s.result(looking, c)
-	n, malformed := strconv.Atoi(c.Arguments()[1])
+	n, malformed := strconv.Atoi(c.Request().Arguments()[1])
 	switch {
 	case err != nil:
 		return err
@@ -121,7 +121,7 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	}
 	defer done()
 	f := files[n]
-	c.Explain(fmt.Sprintf("file %d with %d %s of %s", n, f.count, f.resourceType, o.explained(j.ID)))
+	c.Audit().SetReason(fmt.Sprintf("file %d with %d %s of %s", n, f.count, f.resourceType, o.explained(j.ID)))
 	frames, err := zstd.NewReader(&pieceReader{ctx: ctx, look: s.patiently, segments: f.segments}, zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return err
@@ -131,22 +131,22 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	if _, err := lines.Peek(1); err != nil { // while it can still be said
 		return err
 	}
-	out := &paced{ctx: ctx, call: c, scheduler: s.edge.Scheduler(), since: time.Now()}
+	out := &paced{ctx: ctx, call: c, scheduler: s.env.Scheduler, since: time.Now()}
 	if o.Parquet && f.list == outputList {
-		c.Set("Content-Type", parquetType)
-		out.to = c.Begin(200)
+		c.Response().SetHeader("Content-Type", parquetType)
+		out.to = c.Response().Stream(200)
 		return writeParquet(out, lines, columnsOf(files, f.resourceType))
 	}
-	c.Set("Content-Type", ndjsonType)
-	c.Set("Vary", "Accept-Encoding")
-	if !acceptsGzip(c.Header("Accept-Encoding")) {
-		c.Set("Content-Length", strconv.FormatInt(f.bytes, 10))
-		out.to = c.Begin(200)
+	c.Response().SetHeader("Content-Type", ndjsonType)
+	c.Response().SetHeader("Vary", "Accept-Encoding")
+	if !acceptsGzip(c.Request().Header("Accept-Encoding")) {
+		c.Response().SetHeader("Content-Length", strconv.FormatInt(f.bytes, 10))
+		out.to = c.Response().Stream(200)
 		_, err = io.Copy(out, struct{ io.Reader }{lines})
 		return err
 	}
-	c.Set("Content-Encoding", "gzip")
-	out.to = c.Begin(200)
+	c.Response().SetHeader("Content-Encoding", "gzip")
+	out.to = c.Response().Stream(200)
 	buffered := bufio.NewWriterSize(out, 32<<10)
 	packed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
 	if _, err = io.Copy(packed, struct{ io.Reader }{lines}); err != nil {
@@ -171,7 +171,7 @@ func (s *server) patiently(ctx context.Context, subject record.Subject, look fun
 	ctx, cancel := context.WithTimeout(ctx, pieceTime)
 	defer cancel()
 	for {
-		if err := s.edge.Within(0)(ctx, subject, look); !s.edge.Unchanged(err) || service.Pause(ctx, 200*time.Millisecond) != nil {
+		if err := s.env.Store.View(ctx, subject, look); !s.env.Cluster.IsRetryable(err) || service.Pause(ctx, 200*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -200,7 +200,7 @@ func (p *paced) Write(b []byte) (int, error) {
 	if err := p.scheduler.Spend(p.ctx, background.Export, time.Since(p.since)); err != nil {
 		return 0, err
 	}
-	p.call.Moving()
+	p.call.ExtendDeadline()
 	n, err := p.to.Write(b)
 	p.since = time.Now()
 	return n, err

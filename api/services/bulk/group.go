@@ -144,7 +144,7 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 		return err
 	}
 	key := groupKey(c.caller.Application, g.ID)
-	err = s.edge.Change(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
+	err = s.env.Store.OldChange(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
 		if _, again, err := r.Get(key); again || err != nil {
 			return record.Mutation{}, err
 		}
@@ -156,8 +156,8 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 		return changeGroups(r, c.caller.Application, g, +1)
 	})
 	if err == nil {
-		c.Set("Location", c.Origin()+prefix+"/Group/"+g.ID)
-		c.Answer(201, fhirJSON, g.resource().JSON())
+		c.Response().SetHeader("Location", c.Request().Origin()+prefix+"/Group/"+g.ID)
+		c.Response().Send(201, fhirJSON, g.resource().JSON())
 	}
 	return err
 }
@@ -177,8 +177,8 @@ func loadGroup(r record.Reader, application, id string) (g group, err error) {
 
 // groupOf returns the group that a call's path names.
 func (s *server) groupOf(ctx context.Context, c call) (g group, err error) {
-	err = s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
-		g, err = loadGroup(r, c.caller.Application, c.Arguments()[0])
+	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
+		g, err = loadGroup(r, c.caller.Application, c.Request().Arguments()[0])
 		return err
 	})
 	return g, err
@@ -187,14 +187,14 @@ func (s *server) groupOf(ctx context.Context, c call) (g group, err error) {
 func (s *server) readGroup(ctx context.Context, c call) error {
 	g, err := s.groupOf(ctx, c)
 	if err == nil {
-		c.Answer(200, fhirJSON, g.resource().JSON())
+		c.Response().Send(200, fhirJSON, g.resource().JSON())
 	}
 	return err
 }
 
 // searchGroups answers with the group of a name. Without a name it lists all, and leaves their members out.
 func (s *server) searchGroups(ctx context.Context, c call) error {
-	query, application, entries := c.Query(), c.caller.Application, fhir.Array()
+	query, application, entries := c.Request().Query(), c.caller.Application, fhir.Array()
 	for name := range query {
 		if name != "name" && name != "name:exact" && name != "_format" {
 			return unsupported("The parameter '%s' is not supported: groups are found by name", quoted(name))
@@ -202,9 +202,9 @@ func (s *server) searchGroups(ctx context.Context, c call) error {
 	}
 	name := query.Get("name") + query.Get("name:exact")
 	add := func(g group) {
-		entries.Items = append(entries.Items, fhir.Object("fullUrl", c.Origin()+prefix+"/Group/"+g.ID, "resource", g.resource(), "search", fhir.Object("mode", "match")))
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", c.Request().Origin()+prefix+"/Group/"+g.ID, "resource", g.resource(), "search", fhir.Object("mode", "match")))
 	}
-	err := s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+	err := s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		if name != "" {
 			var id string
 			if found, err := read(r, nameKey(application, name), &id); found == 0 {
@@ -231,21 +231,21 @@ func (s *server) searchGroups(ctx context.Context, c call) error {
 		bundle.Set("entry", entries)
 	}
 	if err == nil {
-		c.Answer(200, fhirJSON, bundle.JSON())
+		c.Response().Send(200, fhirJSON, bundle.JSON())
 	}
 	return err
 }
 
 func (s *server) deleteGroup(ctx context.Context, c call) error {
-	err := s.edge.Change(ctx, groupKey(c.caller.Application, "").Subject, func(r record.Reader) (record.Mutation, error) {
-		g, err := loadGroup(r, c.caller.Application, c.Arguments()[0])
+	err := s.env.Store.OldChange(ctx, groupKey(c.caller.Application, "").Subject, func(r record.Reader) (record.Mutation, error) {
+		g, err := loadGroup(r, c.caller.Application, c.Request().Arguments()[0])
 		if err != nil {
 			return record.Mutation{}, err
 		}
 		return changeGroups(r, c.caller.Application, g, -1)
 	})
 	if err == nil {
-		c.Answer(204, "", nil)
+		c.Response().Send(204, "", nil)
 	}
 	return err
 }

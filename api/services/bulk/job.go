@@ -14,6 +14,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/storage/record"
 )
 
@@ -76,10 +77,10 @@ func loadJob(r record.Reader, id string) (j job, err error) {
 
 // ownJob returns the job that a call's path names, if it is the caller's and still there.
 func (s *server) ownJob(r record.Reader, c call) (j job, err error) {
-	if isID(c.Arguments()[0]) {
-		j, err = loadJob(r, c.Arguments()[0])
+	if isID(c.Request().Arguments()[0]) {
+		j, err = loadJob(r, c.Request().Arguments()[0])
 	}
-	if err == nil && (j.version == 0 || j.Application != c.caller.Application || !j.Expires.IsZero() && !s.edge.Now().Before(j.Expires)) {
+	if err == nil && (j.version == 0 || j.Application != c.caller.Application || !j.Expires.IsZero() && !s.env.Now().Before(j.Expires)) {
 		err = notFound("job")
 	}
 	return j, err
@@ -107,21 +108,21 @@ func (j job) ended(r record.Reader, expires time.Time, with ...record.Write) (re
 func (s *server) export(ctx context.Context, c call) (err error) {
 	var body *fhir.Value
 	var raw []byte
-	if c.Method() == "POST" {
+	if c.Request().Method() == "POST" {
 		if body, raw, err = c.resource("Parameters"); err != nil {
 			return err
 		}
 	}
-	prefer := strings.ToLower(strings.ReplaceAll(strings.Join(c.Headers()["Prefer"], ","), " ", ""))
-	o, err := parseExport(c.Query(), body, strings.Contains(prefer, "handling=lenient"))
+	prefer := strings.ToLower(strings.ReplaceAll(strings.Join(c.Request().Headers()["Prefer"], ","), " ", ""))
+	o, err := parseExport(c.Request().Query(), body, strings.Contains(prefer, "handling=lenient"))
 	if err != nil {
 		return err
 	}
-	if o.People != nil && strings.TrimRight(c.Path(), "/") == prefix+"/$export" {
+	if o.People != nil && strings.TrimRight(c.Request().Path(), "/") == prefix+"/$export" {
 		return unsupported("The parameter 'patient' is for /Patient/$export and /Group/{id}/$export")
 	}
 	var g group
-	if len(c.Arguments()) > 0 {
+	if len(c.Request().Arguments()) > 0 {
 		if g, err = s.groupOf(ctx, c); err != nil {
 			return err
 		}
@@ -134,7 +135,7 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 		return err
 	}
 	if o.Domain != "" { // before the moment, which then has the keys of a domain that is made at its first use
-		if _, err := s.others.Domain(ctx, s.edge, o.Domain, nil); err != nil {
+		if _, err := s.others.Domain(ctx, s.env, o.Domain, nil); err != nil {
 			return err
 		}
 	}
@@ -149,28 +150,28 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 	}
 	// First without a moment, which holds all writes up for a round trip: a refused client may ask again and again.
 	again := false
-	err = s.edge.Within(0)(ctx, registerKey.Subject, func(r record.Reader) (err error) {
+	err = s.env.Store.View(ctx, registerKey.Subject, func(r record.Reader) (err error) {
 		_, _, again, err = j.room(r)
 		return err
 	})
 	if err == nil && !again {
-		if o.Request = c.Origin() + c.Path(); c.RawQuery() != "" {
-			o.Request += "?" + c.RawQuery()
+		if o.Request = c.Request().Origin() + c.Request().Path(); c.Request().RawQuery() != "" {
+			o.Request += "?" + c.Request().RawQuery()
 		}
-		if o.Moment, err = s.edge.Moments().Moment(ctx); err == nil {
+		if o.Moment, err = s.env.Cluster.Snapshots().Moment(ctx); err == nil {
 			err = s.resolve(ctx, &o, j.Application, group)
 		}
 	}
 	if err == nil && !again {
-		err = s.edge.Change(ctx, registerKey.Subject, func(r record.Reader) (record.Mutation, error) { return j.begun(r, o, s.edge.Now()) })
-		c.Explain(o.explained(j.ID))
+		err = s.env.Store.OldChange(ctx, registerKey.Subject, func(r record.Reader) (record.Mutation, error) { return j.begun(r, o, s.env.Now()) })
+		c.Audit().SetReason(o.explained(j.ID))
 	}
 	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == 429 {
-		c.Set("Retry-After", "10")
+		c.Response().SetHeader("Retry-After", "10")
 	}
 	if err == nil {
-		c.Set("Content-Location", c.Origin()+prefix+"/jobs/"+j.ID)
-		c.Answer(202, "", nil)
+		c.Response().SetHeader("Content-Location", c.Request().Origin()+prefix+"/jobs/"+j.ID)
+		c.Response().Send(202, "", nil)
 	}
 	return err
 }
@@ -236,7 +237,7 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 			return err
 		}
 		members := make([]bool, len(found))
-		err = s.edge.Each(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
+		err = service.Parallel(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
 			return x.at(ctx, record.Subject(found[i]), func(r record.Reader) error {
 				p, err := x.judge(ctx, r, found[i])
 				members[i] = p.member && p.known
@@ -267,7 +268,7 @@ const lookedAtOnce = 32
 // retained returns the numbers that count at a moment, in the order of the given ones.
 func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.Number) ([]fhir.Number, error) {
 	found := slices.Clone(numbers)
-	return found, s.edge.Each(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
+	return found, service.Parallel(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
 		holder, err := s.at(m).Retained(ctx, numbers[i])
 		if err == nil {
 			found[i] = holder.Number
@@ -279,9 +280,9 @@ func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.N
 }
 
 // at reads as of a moment.
-func (s *server) at(m record.Moment) people.Shards {
+func (s *server) at(m record.Moment) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		return s.edge.Moments().LookAt(ctx, m, subject, look)
+		return s.env.Cluster.Snapshots().LookAt(ctx, m, subject, look)
 	}
 }
 
@@ -305,13 +306,13 @@ func (j job) answerProgress(c call, now time.Time) {
 		left = time.Duration(float64(now.Sub(j.Began)) * (1 - done) / done).Round(time.Second)
 		progress += ", about " + left.String() + " left"
 	}
-	c.Set("X-Progress", progress)
-	c.Set("Retry-After", strconv.Itoa(min(max(int(left.Seconds()/4), 1), 60)))
-	c.Answer(202, "", nil)
+	c.Response().SetHeader("X-Progress", progress)
+	c.Response().SetHeader("Retry-After", strconv.Itoa(min(max(int(left.Seconds()/4), 1), 60)))
+	c.Response().Send(202, "", nil)
 }
 
 func (s *server) deleteJob(ctx context.Context, c call) error {
-	err := s.edge.Change(ctx, jobKey(c.Arguments()[0][:min(len(c.Arguments()[0]), 32)]).Subject, func(r record.Reader) (record.Mutation, error) {
+	err := s.env.Store.OldChange(ctx, jobKey(c.Request().Arguments()[0][:min(len(c.Request().Arguments()[0]), 32)]).Subject, func(r record.Reader) (record.Mutation, error) {
 		j, err := s.ownJob(r, c)
 		if err != nil {
 			return record.Mutation{}, err
@@ -319,8 +320,8 @@ func (s *server) deleteJob(ctx context.Context, c call) error {
 		return j.ended(r, time.UnixMicro(1)) // and not now: the next node's clock may be behind
 	})
 	if err == nil {
-		c.Explain("job " + c.Arguments()[0])
-		c.Answer(202, "", nil)
+		c.Audit().SetReason("job " + c.Request().Arguments()[0])
+		c.Response().Send(202, "", nil)
 	}
 	return err
 }

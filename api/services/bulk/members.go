@@ -46,7 +46,7 @@ func (e extract) written() record.Write {
 
 // extractAt returns an application's extract of a time; nil if there is none.
 func (s *server) extractAt(ctx context.Context, application string, at time.Time) (found *extract, err error) {
-	err = s.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		var e extract
 		if _, err = read(r, extractKey(at), &e); e.ID != "" && e.Application == application {
 			found = &e
@@ -86,13 +86,13 @@ func (w *memberWriter) add(n fhir.Number, given bool) {
 }
 
 // store stores the members up to a cursor, if they fill a block or are the last of a turn.
-func (w *memberWriter) store(ctx context.Context, c service.Cluster, end record.Cursor, last bool) error {
+func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.Cursor, last bool) error {
 	if w.of.ID == "" || !last && len(w.block) < blockBytes {
 		return nil
 	}
 	write := record.Write{Key: w.of.blockKey(end), Version: 1, Body: w.block, Postings: []record.Posting{record.Due(w.of.Moment.Time.Add(rememberTime))}}
 	w.block, w.last = nil, 0
-	return c.Change(ctx, write.Key.Subject, func(r record.Reader) (record.Mutation, error) {
+	return env.Store.OldChange(ctx, write.Key.Subject, func(r record.Reader) (record.Mutation, error) {
 		// Of two blocks with one end the first stays: the blocks before it are there, and those before the other may not be.
 		if _, there, err := r.Get(write.Key); there || err != nil {
 			return record.Mutation{}, err
@@ -104,7 +104,7 @@ func (w *memberWriter) store(ctx context.Context, c service.Cluster, end record.
 // memberReader answers for people in the order of the walk, a block at a time.
 type memberReader struct {
 	of   extract
-	look people.Shards
+	look people.ViewFunc
 	end  string
 	// given says of each member of the block whether the extract had a resource of it.
 	given map[int64]bool
@@ -138,9 +138,9 @@ func (m *memberReader) has(ctx context.Context, n fhir.Number) (member, given bo
 const maxExtractsTold = 400
 
 // ExtractsOf implements service.Extracts.
-func ExtractsOf(ctx context.Context, c service.Cluster, numbers []record.Subject, from, to time.Time) (found []service.Extracted, since time.Time, err error) {
+func ExtractsOf(ctx context.Context, env *service.Env, numbers []record.Subject, from, to time.Time) (found []service.Extracted, since time.Time, err error) {
 	var all []extract
-	err = c.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) error {
+	err = env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		for rec, err := range r.ScanFrom(extractKey(to).Subject, record.BulkNotes, extractKey(to).Rest) {
 			var e extract
 			if err != nil || json.Unmarshal(rec.Body, &e) != nil {
@@ -161,9 +161,9 @@ func ExtractsOf(ctx context.Context, c service.Cluster, numbers []record.Subject
 		return nil, since, err
 	}
 	found = make([]service.Extracted, len(all))
-	err = c.Each(ctx, len(all), lookedAtOnce, func(ctx context.Context, i int) error {
+	err = service.Parallel(ctx, len(all), lookedAtOnce, func(ctx context.Context, i int) error {
 		for _, number := range numbers {
-			reader := memberReader{of: all[i], look: c.Within(0)}
+			reader := memberReader{of: all[i], look: env.Store.Within(0)}
 			if _, given, err := reader.has(ctx, fhir.Number(number)); err != nil {
 				return err
 			} else if given {

@@ -18,7 +18,7 @@ type extraction struct {
 	order
 	*server
 	job job
-	at  people.Shards
+	at  people.ViewFunc
 	// tables are those that make a subject worth a visit.
 	tables                    []record.Table
 	filters, include, exclude []filter
@@ -63,11 +63,11 @@ func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extracti
 		x.members = memberWriter{of: extractOf(j, o)}
 	}
 	if o.Last != nil && o.Last.Audience == o.Audience {
-		x.before = &memberReader{of: *o.Last, look: s.edge.Within(0)}
+		x.before = &memberReader{of: *o.Last, look: s.env.Store.Within(0)}
 	}
 	if o.Domain != "" && err == nil {
 		x.tables = append(x.tables, record.Preferences)
-		x.pseudonyms, err = s.others.Domain(ctx, s.edge, o.Domain, x.at)
+		x.pseudonyms, err = s.others.Domain(ctx, s.env, o.Domain, x.at)
 	}
 	return x, err
 }
@@ -81,7 +81,7 @@ func (x *extraction) wants(resourceType string) bool {
 type person struct {
 	number fhir.Number
 	// look has a reader of the number's own shard at hand.
-	look people.Shards
+	look people.ViewFunc
 	own  record.Record
 	// known: there is a Patient. Services may hold something of people without one.
 	known    bool

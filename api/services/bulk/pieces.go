@@ -44,12 +44,12 @@ func (s segment) pieceKey(n int) record.Key {
 	return record.Key{Subject: record.Subject(s.Subject), Table: record.BulkPieces, Rest: fmt.Sprintf("%06d", n)}
 }
 
-func (s segment) remove(ctx context.Context, c service.Cluster) error {
+func (s segment) remove(ctx context.Context, env *service.Env) error {
 	m := record.Mutation{Subject: record.Subject(s.Subject)}
 	for n := range s.Pieces {
 		m.Writes = append(m.Writes, record.Write{Key: s.pieceKey(n)})
 	}
-	return c.Change(ctx, m.Subject, func(record.Reader) (record.Mutation, error) { return m, nil })
+	return env.Store.OldChange(ctx, m.Subject, func(record.Reader) (record.Mutation, error) { return m, nil })
 }
 
 var encoder = sync.OnceValue(func() *zstd.Encoder {
@@ -59,7 +59,7 @@ var encoder = sync.OnceValue(func() *zstd.Encoder {
 
 // writer makes the segments of one turn. No other turn has its subjects, so that two nodes at the same turn cannot mix their pieces.
 type writer struct {
-	cluster  service.Cluster
+	env      *service.Env
 	name     string
 	parquet  bool
 	expires  time.Time
@@ -73,9 +73,9 @@ type openSegment struct {
 	lines, frames []byte
 }
 
-func newWriter(c service.Cluster, j job, o order) (*writer, error) {
-	name, err := service.NewUUID(c.Random())
-	return &writer{cluster: c, name: "bulk/" + name, parquet: o.Parquet, expires: j.Began.Add(runTime + keepTime + time.Hour)}, err
+func newWriter(env *service.Env, j job, o order) (*writer, error) {
+	name, err := service.NewUUID(env.Random)
+	return &writer{env: env, name: "bulk/" + name, parquet: o.Parquet, expires: j.Began.Add(runTime + keepTime + time.Hour)}, err
 }
 
 // add adds a line.
@@ -116,7 +116,7 @@ func (w *writer) store(ctx context.Context, all bool) error {
 		for len(s.frames) >= pieceBytes || all && len(s.frames) > 0 {
 			n := min(len(s.frames), pieceBytes)
 			write := record.Write{Key: s.pieceKey(s.Pieces), Version: 1, Body: s.frames[:n:n], Postings: []record.Posting{record.Due(w.expires)}}
-			err := w.cluster.Change(ctx, write.Key.Subject, func(record.Reader) (record.Mutation, error) {
+			err := w.env.Store.OldChange(ctx, write.Key.Subject, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Subject: write.Key.Subject, Writes: []record.Write{write}}, nil
 			})
 			if err != nil {
@@ -131,7 +131,7 @@ func (w *writer) store(ctx context.Context, all bool) error {
 // pieceReader reads the pieces of some segments, one at a time.
 type pieceReader struct {
 	ctx      context.Context
-	look     people.Shards
+	look     people.ViewFunc
 	segments []segment
 	next     int
 	held     []byte

@@ -56,7 +56,7 @@ type Others struct {
 	// OptedOut reads whether a number has a national data opt-out, which is in the table record.Preferences.
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
 	// Domain returns a domain with the keys that it has in some views, or now where they are nil. It refuses one that there is not.
-	Domain func(ctx context.Context, c service.Cluster, name string, at people.Shards) (Pseudonyms, error)
+	Domain func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (Pseudonyms, error)
 }
 
 // sources are all tables that extracts read, those of this package too.
@@ -65,7 +65,7 @@ func (o Others) sources() []service.Exported {
 }
 
 // Service declares the service. since is the cluster version that brought it.
-func (o Others) Service(since int) service.Service {
+func (o Others) Service(since int) service.OldService {
 	line := func(operation string, needs ...string) access.Line {
 		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs}
 	}
@@ -75,7 +75,7 @@ func (o Others) Service(since int) service.Service {
 		line("ReadJob", jobs...), line("DeleteJob", jobs...), line("ReadFile", jobs...),
 		line("CreateGroup", groupScope), line("ReadGroup", groupScope), line("SearchGroups", groupScope), line("DeleteGroup", groupScope),
 	}
-	return service.Service{
+	return service.OldService{
 		Name: "bulk", Since: since, Prefix: prefix, Words: words, Types: []string{fhirJSON, "application/json"}, Access: table,
 		Capability: capabilities(), PlainStatus: true, SMARTTypes: slices.Sorted(maps.Keys(parameters)),
 		Allow: func(operation string, caller access.Caller) error {
@@ -90,9 +90,9 @@ func (o Others) Service(since int) service.Service {
 			}
 			return words.MethodNotAllowed()
 		},
-		Timers: map[record.Table]service.Timer{record.BulkPieces: forget, record.BulkMembers: forget, record.BulkNotes: forget, record.Removals: forget},
+		Timers: map[record.Table]service.OldTimer{record.BulkPieces: forget, record.BulkMembers: forget, record.BulkNotes: forget, record.Removals: forget},
 		Follow: noteRemovals(o.sources()),
-		Errors: []service.Row{
+		Errors: []service.ErrorMapping{
 			service.Corrupt("bulk.ErrCorrupt", ErrCorrupt),
 			service.Contended("record.ErrMomentGone", service.Equals(record.ErrMomentGone), words.Coded(503, "transient", "SERVICE_UNAVAILABLE", "Service unavailable", "Try again")),
 		},
@@ -100,13 +100,13 @@ func (o Others) Service(since int) service.Service {
 }
 
 // Serve returns the service's routes and its work.
-func (o Others) Serve(e service.Edge) service.HTTPServer {
-	return &server{edge: e, others: o, sources: o.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
+func (o Others) Serve(e *service.Env) service.OldHTTPServer {
+	return &server{env: e, others: o, sources: o.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has put into the files of extracts and calls."})}
 }
 
 type server struct {
-	edge    service.Edge
+	env     *service.Env
 	others  Others
 	sources []service.Exported
 	written prometheus.Counter
@@ -116,8 +116,8 @@ type server struct {
 func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.written} }
 
 // Tasks implements service.Worker.
-func (s *server) Tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{record.BulkJobs: s.due}
+func (s *server) Tasks() map[record.Table]service.OldTask {
+	return map[record.Table]service.OldTask{record.BulkJobs: s.due}
 }
 
 // call is one call of an admitted application.
@@ -126,12 +126,12 @@ type call struct {
 	caller access.Caller
 }
 
-// Routes implements service.HTTPServer.
+// Routes implements service.OldHTTPServer.
 func (s *server) Routes() []service.Route {
 	route := func(name, path string, writes bool, answer func(context.Context, call) error, methods ...string) service.Route {
 		return service.Route{Name: name, Path: path, Writes: writes, Methods: methods, Streams: name == "ReadFile",
 			Admit: func(ctx context.Context, c service.HTTPCall) (access.Caller, func(context.Context) error, error) {
-				caller, err := c.Admitted(ctx)
+				caller, err := c.Authorise(ctx)
 				return caller, func(ctx context.Context) error { return answer(ctx, call{c, caller}) }, err
 			}}
 	}
@@ -151,8 +151,8 @@ func (s *server) Routes() []service.Route {
 	}
 }
 
-// Refusal implements service.HTTPServer.
-func (s *server) Refusal(_ service.Sent, err error, status int, text, _ string) ([]byte, string) {
+// Refusal implements service.OldHTTPServer.
+func (s *server) Refusal(_ service.RequestInfo, err error, status int, text, _ string) ([]byte, string) {
 	var issue *fhir.Issue
 	if !errors.As(err, &issue) {
 		kinds := map[int]string{401: "login", 403: "forbidden", 413: "too-long", 429: "throttled", 500: "exception", 503: "transient", 504: "timeout"}
@@ -186,7 +186,7 @@ func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 	if len(raw) == 0 && resourceType == "Parameters" {
 		return fhir.Object(), nil, nil
 	}
-	if sent := fhir.MediaType(c.Header("Content-Type")); sent != fhirJSON && sent != "application/json" {
+	if sent := fhir.MediaType(c.Request().Header("Content-Type")); sent != fhirJSON && sent != "application/json" {
 		return nil, nil, words.UnsupportedType(fhirJSON)
 	}
 	v, err := fhir.ParseJSON(raw)
@@ -202,11 +202,11 @@ func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 // newID returns the id of what a call makes. A request that is sent again gets the same.
 func (s *server) newID(c call, body []byte) (string, error) {
 	var id [16]byte
-	if request := c.Header("X-Request-ID"); request != "" {
-		sum := service.NewRequestID(c.caller.Application, c.Method(), c.Path()+"?"+c.Query().Encode(), request, body)
+	if request := c.Request().Header("X-Request-ID"); request != "" {
+		sum := service.NewRequestID(c.caller.Application, c.Request().Method(), c.Request().Path()+"?"+c.Request().Query().Encode(), request, body)
 		return fmt.Sprintf("%x", sum[:len(id)]), nil
 	}
-	_, err := io.ReadFull(s.edge.Random(), id[:])
+	_, err := io.ReadFull(s.env.Random, id[:])
 	return fmt.Sprintf("%x", id), err
 }
 

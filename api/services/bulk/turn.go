@@ -25,7 +25,7 @@ const (
 )
 
 // due is the task of a job's record.
-func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.OldJob, error) {
 	var j job
 	var o order
 	version, err := read(r, key, &j)
@@ -35,10 +35,10 @@ func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Jo
 	if err == nil {
 		_, err = read(r, j.orderKey(), &o)
 	}
-	return func(ctx context.Context) service.Timer {
+	return func(ctx context.Context) service.OldTimer {
 		made, next, err := s.turn(ctx, j, o, now)
 		if err != nil && !errors.Is(err, record.ErrMomentGone) && !s.passes(err) {
-			s.edge.Log().Error("a turn of an extract has failed", "job", j.ID, "error", err)
+			s.env.Log.Error("a turn of an extract has failed", "job", j.ID, "error", err)
 		}
 		return func(r record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
 			if err != nil {
@@ -51,7 +51,7 @@ func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Jo
 
 // passes reports whether an error is of the kind that a lost node causes.
 func (s *server) passes(err error) bool {
-	return s.edge.Unchanged(err) || s.edge.Unknown(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // errLate: the job has run for as long as it may.
@@ -64,7 +64,7 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 	}
 	x, err := s.newExtraction(ctx, j, o)
 	if err == nil {
-		x.files, err = newWriter(s.edge, j, o)
+		x.files, err = newWriter(s.env, j, o)
 	}
 	if err != nil {
 		return nil, next, err
@@ -79,13 +79,13 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 		if next, err = x.page(ctx, next); err != nil {
 			break
 		}
-		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.edge, next, false), ctx.Err())
+		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.env, next, false), ctx.Err())
 	}
 	if err == nil && next.Ended() && o.Parquet {
 		err = x.warnOfOmittedColumns(ctx)
 	}
 	if err == nil {
-		err = errors.Join(x.invite(ctx, true), x.files.store(ctx, true), x.members.store(ctx, s.edge, next, true))
+		err = errors.Join(x.invite(ctx, true), x.files.store(ctx, true), x.members.store(ctx, s.env, next, true))
 	}
 	for _, one := range x.files.segments {
 		if made = append(made, one.segment); err == nil && one.List == outputList {
@@ -104,7 +104,7 @@ func (x *extraction) warn(issueType, text string) {
 // warnOfOmittedColumns runs in a job's last turn, because only then are all columns of a Parquet table known.
 func (x *extraction) warnOfOmittedColumns(ctx context.Context) error {
 	var segments []segment
-	err := x.edge.Within(0)(ctx, record.ControlPrefix, func(r record.Reader) (err error) {
+	err := x.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) (err error) {
 		segments, err = segmentsOf(r, x.job)
 		return err
 	})
@@ -119,9 +119,9 @@ func (x *extraction) warnOfOmittedColumns(ctx context.Context) error {
 
 // page visits the next few people.
 func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.Cursor, err error) {
-	worker := x.edge.Scheduler().Worker(background.Export)
+	worker := x.env.Scheduler.Worker(background.Export)
 	if x.People == nil {
-		return x.edge.Moments().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
+		return x.env.Cluster.Snapshots().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
 			if err := worker.Pace(ctx); err != nil {
 				return err
 			}
@@ -180,7 +180,7 @@ func (j job) failed(r record.Reader, err error, passes bool, now time.Time) (rec
 }
 
 // sweep is the task of a job that has expired or was deleted. It removes the files of some turns, and with the last the job.
-func (s *server) sweep(r record.Reader, j job) (service.Job, error) {
+func (s *server) sweep(r record.Reader, j job) (service.OldJob, error) {
 	var gone []record.Write
 	var segments []segment
 	for ; j.Turns > 0 && len(gone) < sweptAtOnce; j.Turns-- {
@@ -190,9 +190,9 @@ func (s *server) sweep(r record.Reader, j job) (service.Job, error) {
 		}
 		gone, segments = append(gone, record.Write{Key: j.turnKey(j.Turns - 1)}), append(segments, made...)
 	}
-	return func(ctx context.Context) service.Timer {
+	return func(ctx context.Context) service.OldTimer {
 		// A piece that stays is removed by its own timer.
-		_ = s.edge.Each(ctx, len(segments), 4, func(ctx context.Context, i int) error { return segments[i].remove(ctx, s.edge) })
+		_ = service.Parallel(ctx, len(segments), 4, func(ctx context.Context, i int) error { return segments[i].remove(ctx, s.env) })
 		return func(_ record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 			if j.Turns > 0 {
 				return j.saved(now.Add(time.Microsecond), slices.Clone(gone)...), nil

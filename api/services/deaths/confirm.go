@@ -86,7 +86,7 @@ func (s *server) dateDoubts(ctx context.Context, g registration, n fhir.Number) 
 	var current people.Death
 	var own []link
 	alive := false
-	err = s.edge.Within(0).Each(ctx, n, func(r record.Reader, of people.Holder) (err error) {
+	err = s.env.Store.Within(0).Each(ctx, n, func(r record.Reader, of people.Holder) (err error) {
 		var l link
 		if _, err = load(r, linkKey(of.Number), &l); err != nil {
 			return err

@@ -29,7 +29,7 @@ const maxAttempts = 16
 // Any number of procedures may work on one plan at once, and each may be cut off anywhere.
 type procedure struct {
 	*server
-	steps service.Steps
+	steps service.Store
 	key   record.Key
 }
 
@@ -45,11 +45,11 @@ func (p procedure) change(ctx context.Context, request record.RequestID, next fu
 		if refusal != nil && !service.Is[*fhir.Issue](refusal) {
 			return g, 0, refusal
 		}
-		status, now := 200, p.edge.Now()
+		status, now := 200, p.env.Now()
 		if g.version == 0 {
 			status = 201
 		}
-		before, err := p.steps.Decide(ctx, p.key.Subject, request, func(r record.Reader) (record.Mutation, error) {
+		before, err := p.steps.OldDecide(ctx, p.key.Subject, request, func(r record.Reader) (record.Mutation, error) {
 			if changed == nil {
 				return record.Mutation{}, refusal
 			}
@@ -74,7 +74,7 @@ func (p procedure) change(ctx context.Context, request record.RequestID, next fu
 // settle returns the registration once it has no plan.
 func (p procedure) settle(ctx context.Context) (g registration, err error) {
 	for range maxAttempts + 2*people.MaxHops {
-		err = p.steps.Look(ctx, p.key.Subject, func(r record.Reader) (err error) {
+		err = p.steps.View(ctx, p.key.Subject, func(r record.Reader) (err error) {
 			g, err = readRegistration(r, p.key)
 			return err
 		})
@@ -82,8 +82,8 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 			return g, err
 		}
 		var came result
-		now := p.edge.Now()
-		_, err = p.steps.Decide(ctx, record.Subject(g.Plan[0].Person), record.RequestID{}, func(r record.Reader) (m record.Mutation, err error) {
+		now := p.env.Now()
+		_, err = p.steps.OldDecide(ctx, record.Subject(g.Plan[0].Person), record.RequestID{}, func(r record.Reader) (m record.Mutation, err error) {
 			m, came, err = p.people.take(r, g, now)
 			return m, err
 		})
@@ -92,7 +92,7 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 		}
 		// Where the result is of a later step, the registration has a later version too, and this write is refused.
 		g.advance(came)
-		_, err = p.steps.Decide(ctx, p.key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) { return g.write(r, now) })
+		_, err = p.steps.OldDecide(ctx, p.key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) { return g.write(r, now) })
 		if g.version++; !errors.Is(err, errOvertaken) && (err != nil || len(g.Plan) == 0) {
 			return g, err
 		}
@@ -176,7 +176,7 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 
 // linksOf reports whether a person, under any of their numbers, has this registration, and whether another.
 func (p procedure) linksOf(ctx context.Context, n fhir.Number, g registration) (same, other bool, err error) {
-	err = people.Shards(p.steps.Look).Each(ctx, n, func(r record.Reader, of people.Holder) error {
+	err = people.ViewFunc(p.steps.View).Each(ctx, n, func(r record.Reader, of people.Holder) error {
 		var l link
 		_, err := load(r, linkKey(of.Number), &l)
 		same, other = same || of.Number == g.Person, other || l.Registration != "" && l.Registration != g.Number
@@ -198,7 +198,7 @@ func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*reg
 		g.become(dismissed, "", "")
 		return &g, nil
 	}
-	person, err := people.Shards(p.steps.Look).Retained(ctx, v.Person)
+	person, err := people.ViewFunc(p.steps.View).Retained(ctx, v.Person)
 	if errors.Is(err, people.ErrCircle) || err == nil && (!person.Known || person.Invalidated) {
 		return nil, words.NotFound("No person has this NHS number")
 	}
@@ -206,7 +206,7 @@ func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*reg
 		return nil, err
 	}
 	var birth string
-	err = p.steps.Look(ctx, record.Subject(person.Number), func(r record.Reader) error {
+	err = p.steps.View(ctx, record.Subject(person.Number), func(r record.Reader) error {
 		patient, _, err := r.Get(people.Key(person.Number))
 		birth = fhir.MemberText(patient.Body, "birthDate")
 		return err
@@ -230,11 +230,11 @@ func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*reg
 }
 
 // Tasks implements service.Worker. A registration comes due to have its plan finished, to be matched again, or to lose its details.
-func (s *server) Tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{record.DeathRegistrations: func(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+func (s *server) Tasks() map[record.Table]service.OldTask {
+	return map[record.Table]service.OldTask{record.DeathRegistrations: func(r record.Reader, key record.Key, now time.Time) (service.OldJob, error) {
 		due, err := readRegistration(r, key)
-		p := procedure{s, s.edge.Steps(), key}
-		return func(ctx context.Context) service.Timer {
+		p := procedure{s, s.env.Store, key}
+		return func(ctx context.Context) service.OldTimer {
 			_, _, err := p.change(ctx, record.RequestID{}, func(g registration) (*registration, error) {
 				switch {
 				case g.version != due.version: // the plan is finished, or a call came first

@@ -59,14 +59,14 @@ func (s *server) review(ctx context.Context, parameters url.Values, _ io.Reader)
 	}
 	deadline, bounded := ctx.Deadline()
 	reserve := time.Until(deadline) / 2
-	places, err := selection{status: matched}.places(ctx, s.edge, query["after"], limit+1)
+	places, err := selection{status: matched}.places(ctx, s.env, query["after"], limit+1)
 	if err != nil {
 		return nil, err
 	}
 	page := reviewPage{Deaths: []finding{}}
 	for batch := range slices.Chunk(places[:min(len(places), limit)], entriesAtOnce) {
 		findings := make([]finding, len(batch))
-		err := s.edge.Each(ctx, len(batch), entriesAtOnce, func(ctx context.Context, i int) (err error) {
+		err := service.Parallel(ctx, len(batch), entriesAtOnce, func(ctx context.Context, i int) (err error) {
 			_, number, _ := strings.Cut(batch[i], "-")
 			findings[i], err = s.examine(ctx, registrationKey(number))
 			return err
@@ -89,7 +89,7 @@ func (s *server) review(ctx context.Context, parameters url.Values, _ io.Reader)
 // longer matched, or was resolved by the back office.
 func (s *server) examine(ctx context.Context, key record.Key) (f finding, err error) {
 	var g registration
-	err = s.edge.Within(0)(ctx, key.Subject, func(r record.Reader) (err error) {
+	err = s.env.Store.View(ctx, key.Subject, func(r record.Reader) (err error) {
 		g, err = readRegistration(r, key)
 		return err
 	})
@@ -125,7 +125,7 @@ func (s *server) examine(ctx context.Context, key record.Key) (f finding, err er
 // replacedDeath returns what the person's record said just before the registration was recorded, if that version is
 // still kept. The registration has overwritten any date of death in it.
 func (s *server) replacedDeath(ctx context.Context, g registration) (before people.Death, err error) {
-	err = s.edge.Within(0)(ctx, record.Subject(g.Person), func(r record.Reader) error {
+	err = s.env.Store.View(ctx, record.Subject(g.Person), func(r record.Reader) error {
 		var l link
 		if _, err := load(r, linkKey(g.Person), &l); err != nil || l.Caused != nil {
 			return err // the person was alive until the registration

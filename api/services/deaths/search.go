@@ -94,8 +94,8 @@ func makeQuery(args []byte) (*index.Query, error) {
 }
 
 // count returns how many are selected, and stops at maxTotal.
-func (s selection) count(ctx context.Context, c service.Cluster, age time.Duration) (total int, err error) {
-	err = service.Sweep(ctx, c, age, 0, lastStamp, s.query, func(found []index.Match, _ int64) bool {
+func (s selection) count(ctx context.Context, env *service.Env, age time.Duration) (total int, err error) {
+	err = service.Sweep(ctx, env.Store, age, 0, lastStamp, s.query, func(found []index.Match, _ int64) bool {
 		total += len(found)
 		return total < maxTotal
 	})
@@ -103,7 +103,7 @@ func (s selection) count(ctx context.Context, c service.Cluster, age time.Durati
 }
 
 // places returns the first places of the selected registrations behind one, which may be empty.
-func (s selection) places(ctx context.Context, c service.Cluster, after string, most int) (places []string, err error) {
+func (s selection) places(ctx context.Context, env *service.Env, after string, most int) (places []string, err error) {
 	var from int64
 	if after != "" {
 		received, number, _ := strings.Cut(after, "-")
@@ -111,7 +111,7 @@ func (s selection) places(ctx context.Context, c service.Cluster, after string, 
 			return nil, service.BadField("after", "must be what an earlier answer had as next")
 		}
 	}
-	err = service.Sweep(ctx, c, 0, from, lastStamp, s.query, func(found []index.Match, _ int64) bool {
+	err = service.Sweep(ctx, env.Store, 0, from, lastStamp, s.query, func(found []index.Match, _ int64) bool {
 		for _, match := range found {
 			if place, _, _ := strings.Cut(match.Of, " "); place > after {
 				places = append(places, place)
@@ -135,12 +135,12 @@ type figures struct {
 }
 
 // figuresOf counts the registrations that were received from the first day to the last, as days are in Britain.
-func figuresOf(ctx context.Context, c service.Cluster, first, last time.Time) (f figures, err error) {
+func figuresOf(ctx context.Context, env *service.Env, first, last time.Time) (f figures, err error) {
 	begins := func(date time.Time) int64 { // clocks change at one in the morning, never at midnight
 		return max(0, date.Add(date.Sub(fhir.BritishTime(date))).UnixMicro())
 	}
 	counts, byDays, dated := map[string]int{}, map[int]int{}, 0
-	err = service.Sweep(ctx, c, 0, begins(first), min(begins(last.Add(day))-1, lastStamp), selection{}.query, func(found []index.Match, _ int64) bool {
+	err = service.Sweep(ctx, env.Store, 0, begins(first), min(begins(last.Add(day))-1, lastStamp), selection{}.query, func(found []index.Match, _ int64) bool {
 		for _, match := range found {
 			_, tally, _ := strings.Cut(match.Of, " ")
 			way, text, _ := strings.Cut(tally, " ")

@@ -20,12 +20,12 @@ import (
 )
 
 // Service declares the registration of deaths. since is the cluster version that brought it.
-func Service(since int) service.Service {
-	return service.Service{
+func Service(since int) service.OldService {
+	return service.OldService{
 		Name: "deaths", Prefix: "/civil-registration/v1", Since: since, Words: words, Form: service.ErrorList, Types: []string{service.PlainJSON},
 		Access: table, Allow: allow, PerSecond: 100,
-		Stored: service.Stored{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
-		Errors: []service.Row{
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
+		Errors: []service.ErrorMapping{
 			service.Corrupt("deaths.ErrCorrupt", ErrCorrupt),
 			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
 		},
@@ -64,8 +64,8 @@ func noRegistration() error { return words.NotFound("There is no registration wi
 func conflict(why string) error { return words.Coded(409, "conflict", "CONFLICT", "Conflict", why) }
 
 // Serve returns the service's operations.
-func Serve(e service.Edge, p People) vertebrav1.DeathsServer {
-	s := &server{edge: e, people: p, matcher: matching.Matcher{Cluster: e, Index: p.Index}}
+func Serve(e *service.Env, p People) vertebrav1.DeathsServer {
+	s := &server{env: e, people: p, matcher: matching.Matcher{Store: e.Store, Index: p.Index}}
 	s.events = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "vertebra_deaths_registrations_total",
 		Help: "Registrars' events, by the status that the registration had afterwards; ignored for those that changed nothing.",
@@ -81,7 +81,7 @@ const ignored = "ignored"
 
 type server struct {
 	vertebrav1.UnsafeDeathsServer
-	edge    service.Edge
+	env     *service.Env
 	people  People
 	matcher matching.Matcher
 	events  *prometheus.CounterVec
@@ -95,13 +95,13 @@ type server struct {
 func (s *server) Metrics() []prometheus.Collector {
 	waiting := prometheus.GaugeOpts{Name: "vertebra_deaths_unresolved", Help: "Registrations in the work list, in the whole cluster."}
 	return []prometheus.Collector{s.events, prometheus.NewGaugeFunc(waiting, func() float64 {
-		if !s.edge.Enabled() || s.counting.Swap(true) {
+		if !s.env.Cluster.Enabled() || s.counting.Swap(true) {
 			return float64(s.waiting.Load())
 		}
 		defer s.counting.Store(false)
 		ctx, cancel := context.WithTimeout(context.Background(), 250*time.Millisecond)
 		defer cancel()
-		if n, err := (selection{status: unresolved}).count(ctx, s.edge, 10*time.Second); err == nil {
+		if n, err := (selection{status: unresolved}).count(ctx, s.env, 10*time.Second); err == nil {
 			s.waiting.Store(int64(n))
 		}
 		return float64(s.waiting.Load())
@@ -111,15 +111,15 @@ func (s *server) Metrics() []prometheus.Collector {
 // RegisterDeath implements vertebrav1.DeathsServer.
 func (s *server) RegisterDeath(ctx context.Context, r *vertebrav1.RegisterDeathRequest) (*httpbody.HttpBody, error) {
 	register := service.Operation{Name: "RegisterDeath", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, register, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		now := s.edge.Now().UTC()
+	return s.env.Server.Serve(ctx, register, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		now := s.env.Now().UTC()
 		e, err := parseEvent(r.GetBody().GetData(), now)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		p := procedure{s, c.Steps(), registrationKey(e.number)}
+		p := procedure{s, c.Store(), registrationKey(e.number)}
 		status, applied := 200, false
-		g, first, err := p.change(ctx, c.Request(r.GetBody().GetData()), func(g registration) (*registration, error) {
+		g, first, err := p.change(ctx, c.Request().ID(r.GetBody().GetData()), func(g registration) (*registration, error) {
 			if status, applied = 200, !g.hasApplied(e); !applied {
 				return nil, nil
 			}

@@ -79,7 +79,7 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 		}
 	}
 	for _, one := range found {
-		c.About(record.Subject(one.Number))
+		c.Audit().AddPatient(record.Subject(one.Number))
 		shown := candidate{Number: one.Number, Score: one.Score}
 		if of, dead := people.ParticularsOf(one.Patient), people.DeathOf(one.Patient).Dead; one.Security != people.VeryRestricted {
 			shown.Name, shown.BirthDate, shown.Deceased = strings.TrimSpace(strings.Join(append(of.Given, of.Family), " ")), of.Birth, &dead
@@ -94,7 +94,7 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 		if n == "" {
 			continue
 		}
-		person, err := s.edge.Within(0).Retained(ctx, n)
+		person, err := s.env.Store.Within(0).Retained(ctx, n)
 		if err != nil && !errors.Is(err, people.ErrCircle) {
 			return e, err
 		}
@@ -120,7 +120,7 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 
 // ListDeaths implements vertebrav1.DeathsServer.
 func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ListDeaths"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ListDeaths"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		query, err := service.Query(service.Parameters(r), "status", "reason", "limit", "after")
 		if err != nil {
 			return fhir.Answer{}, err
@@ -137,7 +137,7 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		places, err := asked.places(ctx, s.edge, query["after"], limit+1)
+		places, err := asked.places(ctx, s.env, query["after"], limit+1)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -150,12 +150,12 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 		if len(places) > limit {
 			places, page.Next = places[:limit], places[limit-1]
 		}
-		if page.Total, err = asked.count(ctx, s.edge, 0); err != nil {
+		if page.Total, err = asked.count(ctx, s.env, 0); err != nil {
 			return fhir.Answer{}, err
 		}
 		page.TotalCapped, page.Registrations = page.Total == maxTotal, make([]entry, len(places))
-		steps := c.Steps()
-		err = s.edge.Each(ctx, len(places), entriesAtOnce, func(ctx context.Context, i int) error {
+		steps := c.Store()
+		err = service.Parallel(ctx, len(places), entriesAtOnce, func(ctx context.Context, i int) error {
 			_, number, _ := strings.Cut(places[i], "-")
 			g, err := procedure{s, steps, registrationKey(number)}.settle(ctx)
 			if err == nil && g.Status == asked.status { // it may have changed since it was found
@@ -173,11 +173,11 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 
 // ReadDeath implements vertebrav1.DeathsServer.
 func (s *server) ReadDeath(ctx context.Context, r *vertebrav1.ReadDeathRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ReadDeath"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadDeath"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		if !isNumber(r.GetRegistration()) {
 			return fhir.Answer{}, noRegistration()
 		}
-		g, err := procedure{s, c.Steps(), registrationKey(r.GetRegistration())}.settle(ctx)
+		g, err := procedure{s, c.Store(), registrationKey(r.GetRegistration())}.settle(ctx)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -195,7 +195,7 @@ func (s *server) ReadDeath(ctx context.Context, r *vertebrav1.ReadDeathRequest) 
 // ResolveDeath implements vertebrav1.DeathsServer.
 func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathRequest) (*httpbody.HttpBody, error) {
 	resolve := service.Operation{Name: "ResolveDeath", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, resolve, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, resolve, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		if !isNumber(r.GetRegistration()) {
 			return fhir.Answer{}, noRegistration()
 		}
@@ -203,9 +203,9 @@ func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		v.User, v.Organisation, v.At = c.Caller().User, c.Caller().Organisation, s.edge.Now().UTC()
-		p := procedure{s, c.Steps(), registrationKey(r.GetRegistration())}
-		g, _, err := p.change(ctx, c.RequestOn(r.GetRegistration(), r.GetBody().GetData()), func(g registration) (*registration, error) {
+		v.User, v.Organisation, v.At = c.Caller().User, c.Caller().Organisation, s.env.Now().UTC()
+		p := procedure{s, c.Store(), registrationKey(r.GetRegistration())}
+		g, _, err := p.change(ctx, c.Request().ResourceID(r.GetRegistration(), r.GetBody().GetData()), func(g registration) (*registration, error) {
 			return p.resolve(ctx, g, v)
 		})
 		if err != nil {
@@ -220,7 +220,7 @@ func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathReq
 
 // ReadDeathFigures implements vertebrav1.DeathsServer.
 func (s *server) ReadDeathFigures(ctx context.Context, r *vertebrav1.ReadDeathFiguresRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ReadDeathFigures"}, func(ctx context.Context, _ service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadDeathFigures"}, func(ctx context.Context, _ service.Call) (fhir.Answer, error) {
 		query, err := service.Query(service.Parameters(r), "from", "to")
 		if err != nil {
 			return fhir.Answer{}, err
@@ -233,7 +233,7 @@ func (s *server) ReadDeathFigures(ctx context.Context, r *vertebrav1.ReadDeathFi
 		if !ok || last.Before(first) {
 			return fhir.Answer{}, service.BadField("to", "must be a day, yyyy-mm-dd, and not before from")
 		}
-		f, err := figuresOf(ctx, s.edge, first, last)
+		f, err := figuresOf(ctx, s.env, first, last)
 		if err != nil {
 			return fhir.Answer{}, err
 		}

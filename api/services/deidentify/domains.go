@@ -20,7 +20,7 @@ const keysAge = time.Second
 // domains holds the domains whose keys were read, since a cipher's key schedule costs more than a pseudonym. It is safe for
 // concurrent use.
 type domains struct {
-	cluster service.Cluster
+	env *service.Env
 	// named are made at first use; all others by an operator.
 	named []string
 	mu    sync.Mutex
@@ -36,7 +36,7 @@ type versioned struct {
 func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
 	domain, err := d.readWithin(ctx, name, keysAge)
 	if err == nil && domain == nil && slices.Contains(d.named, name) {
-		if err = makeKey(ctx, d.cluster, name, false); err == nil {
+		if err = makeKey(ctx, d.env, name, false); err == nil {
 			domain, err = d.readWithin(ctx, name, 0)
 		}
 	}
@@ -48,9 +48,9 @@ func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
 
 // DomainAt returns a domain with the keys that it has in some views, or now where they are nil. One of the named domains is made
 // at its first use.
-func DomainAt(ctx context.Context, c service.Cluster, named []string, name string, at people.Shards) (domain *Domain, err error) {
+func DomainAt(ctx context.Context, env *service.Env, named []string, name string, at people.ViewFunc) (domain *Domain, err error) {
 	if at == nil {
-		return (&domains{cluster: c, named: named}).domain(ctx, name)
+		return (&domains{env: env, named: named}).domain(ctx, name)
 	}
 	err = at(ctx, KeysKey(name).Subject, func(r record.Reader) error {
 		rec, _, err := r.Get(KeysKey(name))
@@ -65,7 +65,7 @@ func DomainAt(ctx context.Context, c service.Cluster, named []string, name strin
 // readWithin returns the domain as it was at most so long ago; nil if there was none.
 func (d *domains) readWithin(ctx context.Context, name string, age time.Duration) (domain *Domain, err error) {
 	key := KeysKey(name)
-	err = d.cluster.Within(age)(ctx, key.Subject, func(r record.Reader) error {
+	err = d.env.Store.Within(age)(ctx, key.Subject, func(r record.Reader) error {
 		rec, found, err := r.Get(key)
 		if err != nil || !found {
 			return err
@@ -90,12 +90,12 @@ func (d *domains) readWithin(ctx context.Context, name string, age time.Duration
 
 // makeKey gives a domain of pseudonyms a key: its first, or with rotate one more, which new pseudonyms are made with. The
 // key is drawn here and goes to the control group and nowhere else. Errors: those of this package and of the cluster.
-func makeKey(ctx context.Context, c service.Cluster, name string, rotate bool) error {
+func makeKey(ctx context.Context, env *service.Env, name string, rotate bool) error {
 	var key [KeyBytes]byte
-	if _, err := io.ReadFull(c.Random(), key[:]); err != nil {
+	if _, err := io.ReadFull(env.Random, key[:]); err != nil {
 		return fmt.Errorf("deidentify: draw a key: %w", err)
 	}
-	return c.Change(ctx, KeysKey(name).Subject, func(r record.Reader) (record.Mutation, error) {
-		return AddKey(r, name, key[:], c.Now(), rotate)
+	return env.Store.OldChange(ctx, KeysKey(name).Subject, func(r record.Reader) (record.Mutation, error) {
+		return AddKey(r, name, key[:], env.Now(), rotate)
 	})
 }

@@ -23,6 +23,6 @@ func (s *server) addKey(ctx context.Context, _ url.Values, body io.Reader) (any,
 	if err := service.DecodeOperation(body, &request); err != nil {
 		return nil, err
 	}
-	err := makeKey(ctx, s.edge, request.Domain, request.Rotate)
+	err := makeKey(ctx, s.env, request.Domain, request.Rotate)
 	return struct{}{}, service.RefusedBy(err, ErrBadDomain, ErrUnknownDomain, ErrTooManyKeys)
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // Service declares pseudonyms. Permissions depend on the domain, which the body names.
-func Service() service.Service {
-	return service.Service{
+func Service() service.OldService {
+	return service.OldService{
 		Name: "deidentify", Prefix: "/de-id/v1", Words: words, Types: []string{contentType}, Access: table,
-		Errors: []service.Row{
+		Errors: []service.ErrorMapping{
 			service.Corrupt("deidentify.ErrCorruptKeys", ErrCorruptKeys),
 			service.Fault("deidentify.ErrBadDomain", ErrBadDomain),
 			service.Fault("deidentify.ErrUnknownDomain", ErrUnknownDomain),
@@ -27,16 +27,16 @@ func Service() service.Service {
 
 // Serve returns the service's operations. The domains that are named are made at first use, all others by an operator.
 // optedOut reports of each number whether the person had opted out of research and planning before a time.
-func Serve(e service.Edge, named []string, optedOut OptedOut) vertebrav1.DeidentifyServer {
-	return &server{edge: e, domains: domains{cluster: e, named: named}, optedOut: optedOut}
+func Serve(e *service.Env, named []string, optedOut OptedOut) vertebrav1.DeidentifyServer {
+	return &server{env: e, domains: domains{env: e, named: named}, optedOut: optedOut}
 }
 
 // OptedOut says of each number whether its person had opted out of research and planning before a time.
-type OptedOut func(ctx context.Context, c service.Cluster, before time.Time, numbers []fhir.Number) ([]bool, error)
+type OptedOut func(ctx context.Context, env *service.Env, before time.Time, numbers []fhir.Number) ([]bool, error)
 
 type server struct {
 	vertebrav1.UnsafeDeidentifyServer
-	edge     service.Edge
+	env      *service.Env
 	domains  domains
 	optedOut OptedOut
 }
@@ -58,7 +58,7 @@ func (s *server) parse(ctx context.Context, op Operation, body []byte, c service
 // Pseudonymise implements vertebrav1.DeidentifyServer.
 func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseRequest) (*httpbody.HttpBody, error) {
 	pseudonymise := service.Operation{Name: "Pseudonymise", Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, pseudonymise, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, pseudonymise, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		q, domain, err := s.parse(ctx, OpPseudonymise, r.GetBody().GetData(), c)
 		if err != nil {
 			return fhir.Answer{}, err
@@ -68,10 +68,10 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 			return fhir.Answer{}, err
 		}
 		for _, number := range numbers { // a call for a person's pseudonym is one about the person
-			c.About(record.Subject(number))
+			c.Audit().AddPatient(record.Subject(number))
 		}
 		if q.IsRelease() && numbers != nil {
-			gone, err := s.optedOut(ctx, s.edge, s.edge.Now(), numbers)
+			gone, err := s.optedOut(ctx, s.env, s.env.Now(), numbers)
 			if err != nil {
 				return fhir.Answer{}, err
 			}
@@ -84,7 +84,7 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 // Reidentify implements vertebrav1.DeidentifyServer. The caller is written down before anything is answered.
 func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest) (*httpbody.HttpBody, error) {
 	reidentify := service.Operation{Name: "Reidentify", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, reidentify, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, reidentify, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		q, domain, err := s.parse(ctx, OpReidentify, r.GetBody().GetData(), c)
 		if err != nil {
 			return fhir.Answer{}, err
@@ -94,12 +94,12 @@ func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest
 			return fhir.Answer{}, err
 		}
 		for _, number := range domain.People(q) {
-			c.About(record.Subject(number))
+			c.Audit().AddPatient(record.Subject(number))
 		}
-		request := c.Request(r.GetBody().GetData())
-		return c.Decide(ctx, AuditSubject(q.Domain), request,
+		request := c.Request().ID(r.GetBody().GetData())
+		return c.OldDecide(ctx, AuditSubject(q.Domain), request,
 			func(record.Reader) (fhir.Decision, error) {
-				m, err := Audit(q, c.Caller(), request, s.edge.Now())
+				m, err := Audit(q, c.Caller(), request, s.env.Now())
 				return fhir.Decision{Mutation: m, Answer: answer}, err
 			},
 			func(record.Reader, record.Outcome) (fhir.Answer, error) { return answer, nil })

@@ -16,34 +16,34 @@ type owedRule = func(record.Reader) (record.Mutation, error)
 // unusual ones have their posting.
 func Backfills(merges, restrictions, tidy, unusual int) []service.Backfill {
 	return []service.Backfill{
-		{Name: "merges", Since: merges, Table: record.Demographics, Owed: func(rec record.Record) (record.Subject, owedRule) {
+		{Name: "merges", Since: merges, Table: record.Demographics, Update: service.OldOwed(func(rec record.Record) (record.Subject, owedRule) {
 			old := fhir.Number(rec.Key.Subject)
 			retained, merged := people.SupersededBy(rec)
 			if !merged {
 				return "", nil
 			}
 			return record.Subject(retained), func(r record.Reader) (record.Mutation, error) { return NoteMerge(r, old, retained) }
-		}},
-		{Name: "restrictions", Since: restrictions, Table: record.Demographics, Owed: func(rec record.Record) (record.Subject, owedRule) {
+		})},
+		{Name: "restrictions", Since: restrictions, Table: record.Demographics, Update: service.OldOwed(func(rec record.Record) (record.Subject, owedRule) {
 			retained, merged := people.SupersededBy(rec)
 			standing, err := people.StandingOf(rec)
 			if !merged || err != nil || standing.Security == people.Unrestricted {
 				return "", nil
 			}
 			return record.Subject(retained), func(r record.Reader) (record.Mutation, error) { return Restrict(r, retained, standing.Security) }
-		}},
-		{Name: "people", Since: tidy, Table: record.Demographics, Owed: func(rec record.Record) (record.Subject, owedRule) {
+		})},
+		{Name: "people", Since: tidy, Table: record.Demographics, Update: service.OldOwed(func(rec record.Record) (record.Subject, owedRule) {
 			if IsWhole(rec) {
 				return "", nil
 			}
 			return rec.Key.Subject, func(r record.Reader) (record.Mutation, error) { return Repair(r, fhir.Number(rec.Key.Subject)) }
-		}},
-		{Name: people.UnusualBackfill, Since: unusual, Table: record.Demographics, Owed: func(rec record.Record) (record.Subject, owedRule) {
+		})},
+		{Name: people.UnusualBackfill, Since: unusual, Table: record.Demographics, Update: service.OldOwed(func(rec record.Record) (record.Subject, owedRule) {
 			if standing, err := people.StandingOf(rec); err != nil || !standing.IsUnusual() {
 				return "", nil
 			}
 			return rec.Key.Subject, func(r record.Reader) (record.Mutation, error) { return reindex(r, rec.Key) }
-		}},
+		})},
 	}
 }
 

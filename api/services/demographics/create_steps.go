@@ -39,7 +39,7 @@ type creation struct {
 
 // create makes a person.
 func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, body []byte) (fhir.Answer, error) {
-	n := &creation{server: s, call: c, newcomer: newcomer, request: c.Request(body)}
+	n := &creation{server: s, call: c, newcomer: newcomer, request: c.Request().ID(body)}
 	// Claim the identity, make sure that no person has it, create under the claim, release it (DESIGN.md, Records found by
 	// another id). The claim keeps two requests from creating one person twice.
 	for range createTries {
@@ -70,20 +70,20 @@ func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Answer, e
 	if err := n.unique(ctx, claim); err != nil {
 		return fhir.Answer{}, err
 	}
-	notification, err := service.NewUUID(n.edge.Random())
+	notification, err := service.NewUUID(n.env.Random)
 	if err != nil {
 		return fhir.Answer{}, err
 	}
 	if mother, born := n.newcomer.Mother(); born {
-		holder, err := n.edge.Within(0).Retained(ctx, mother)
+		holder, err := n.env.Store.Within(0).Retained(ctx, mother)
 		if err != nil && !errors.Is(err, people.ErrCircle) { // a circle stands for nobody
 			return fhir.Answer{}, err
 		}
 		n.newcomer = n.newcomer.As(holder.Security)
 	}
-	return n.call.Decide(ctx, record.Subject(claim.Number), n.request, func(r record.Reader) (fhir.Decision, error) {
+	return n.call.OldDecide(ctx, record.Subject(claim.Number), n.request, func(r record.Reader) (fhir.Decision, error) {
 		return Create(r, n.newcomer, Creation{Claim: claim, Request: n.request, Caller: n.call.Caller(),
-			Now: n.edge.Now(), NewID: newIDs(n.edge.Random()), NotificationID: notification})
+			Now: n.env.Now(), NewID: newIDs(n.env.Random), NotificationID: notification})
 	}, ReplayPatient(n.call.Caller()))
 }
 
@@ -99,7 +99,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 	for {
 		var claim Claim
 		err := n.change(ctx, n.newcomer.Claim(), func(r record.Reader) (d fhir.Decision, err error) {
-			claim, d, err = TakeClaim(r, n.newcomer, number, n.request, n.edge.Now(), n.taken...)
+			claim, d, err = TakeClaim(r, n.newcomer, number, n.request, n.env.Now(), n.taken...)
 			return d, err
 		})
 		var held *ClaimHeldError
@@ -127,7 +127,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 // newcomer may be.
 func (n *creation) unique(ctx context.Context, claim Claim) error {
 	query := n.newcomer.DuplicateQuery()
-	found, err := n.edge.Search(ctx, &query)
+	found, err := n.env.Store.Search(ctx, &query)
 	switch {
 	case err != nil:
 		return err
@@ -154,7 +154,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 		}
 	}
 	for _, match := range matches {
-		n.call.About(record.Subject(match.Of)) // the answer tells of them, as that of a search does
+		n.call.Audit().AddPatient(record.Subject(match.Of)) // the answer tells of them, as that of a search does
 	}
 	return Duplicates(matches, claim)
 }
@@ -173,7 +173,7 @@ func (n *creation) release(ctx context.Context, claim Claim) {
 // change makes a step that is not remembered by its request: repeating it is
 // harmless.
 func (n *creation) change(ctx context.Context, subject record.Subject, rule func(record.Reader) (fhir.Decision, error)) error {
-	return n.edge.Change(ctx, subject, func(r record.Reader) (record.Mutation, error) {
+	return n.env.Store.OldChange(ctx, subject, func(r record.Reader) (record.Mutation, error) {
 		decision, err := rule(r)
 		return decision.Mutation, err
 	})

@@ -27,13 +27,13 @@ func (s *server) Held() []service.Held {
 		{
 			Kind: vertebrav1.Kind_KIND_RELATED_PERSONS, Operation: "ReadRelatedPersons", Person: &service.Person{Asked: asked(OpRelatedPersons)},
 			Answer: func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
-				return RetainedRelatedPersons(r, caller, n, s.edge.Links(), s.edge.Now())
+				return RetainedRelatedPersons(r, caller, n, s.env.Server.BaseURL(), s.env.Now())
 			},
 		},
 		{
 			Kind: vertebrav1.Kind_KIND_COVERAGE, Operation: "ReadCoverage", Person: &service.Person{Asked: asked(OpReadCoverage)},
 			Answer: func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
-				return RetainedCoverage(r, n, s.edge.Links(), s.edge.Now())
+				return RetainedCoverage(r, n, s.env.Server.BaseURL(), s.env.Now())
 			},
 		},
 	}
@@ -41,21 +41,21 @@ func (s *server) Held() []service.Held {
 
 // load loads a person. The last of several numbers that are merged is not loaded together with others.
 func (s *server) load(resource []byte) (service.Loading, error) {
-	seed, err := ParseSeedAt(resource, s.edge.Now())
+	seed, err := ParseSeedAt(resource, s.env.Now())
 	if err != nil {
 		return service.Loading{}, err
 	}
 	_, merges := seed.Merges()
 	return service.Loading{
 		Subject: seed.Subject(), Alone: merges,
-		Rule: func(r record.Reader) (fhir.Decision, error) {
+		Rule: service.OldWrite(func(r record.Reader) (fhir.Decision, error) {
 			decision, err := Merge(r, seed)
 			decision.Answer.Body = nil // the client that loads has it
 			return decision, err
-		},
+		}),
 		Around: func(ctx context.Context, once func() error) error {
 			return seed.LoadMerged(once, func(at record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-				return s.edge.Change(ctx, at, rule)
+				return s.env.Store.OldChange(ctx, at, rule)
 			})
 		},
 	}, nil
@@ -67,15 +67,15 @@ func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.Pa
 	if !fhir.IsUUID(patch.GetRequestId()) {
 		return fhir.Answer{}, issues.InvalidHeader(patch.GetRequestId(), "X-Request-ID")
 	}
-	if s.edge.Strict() && !table.Line("PatchPatient").Within(caller) {
+	if s.env.Server.Strict() && !table.Line("PatchPatient").Within(caller) {
 		return fhir.Answer{}, service.ErrNoAccess
 	}
 	r, asked, err := PatchRequest{
 		Caller: caller, Number: number, IfMatch: fhir.ETag(patch.GetVersion()), ContentType: "application/json-patch+json", Body: patch.GetJson(),
 		RequestID: service.NewRequestID(caller.Application, "PATCH", basePath+"/Patient/"+number, patch.GetRequestId(), patch.GetJson()),
-	}.Begin(s.edge)
+	}.Begin(s.env)
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	return c.DecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(caller))
+	return c.OldDecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(caller))
 }

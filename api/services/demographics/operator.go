@@ -41,8 +41,8 @@ func (s *server) history(_ context.Context, _ url.Values, body io.Reader) (any, 
 	}
 	key := record.Key{Subject: record.Subject(number), Table: record.Demographics}
 	return service.Stream{ContentType: "application/fhir+json", Pause: versionPause, Write: func(ctx context.Context, out io.Writer) error {
-		return s.edge.Within(0)(ctx, key.Subject, func(r record.Reader) error {
-			bundle, found := NewHistoryWriter(out, s.edge.Links()), false
+		return s.env.Store.View(ctx, key.Subject, func(r record.Reader) error {
+			bundle, found := NewHistoryWriter(out, s.env.Server.BaseURL()), false
 			for version, err := range r.History(key) {
 				if err == nil {
 					found, err = true, bundle.Write(&version)

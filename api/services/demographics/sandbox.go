@@ -17,7 +17,7 @@ import (
 const seedsAtATime = 64
 
 // seedPeople takes a seed's patients, and its relatedPersons: RelatedPerson resources by the NHS number whose relatives they are.
-func seedPeople(seed service.Seed) (service.Seeding, error) {
+func seedPeople(seed service.Seed) (service.OldSeeding, error) {
 	persons := make([]Seed, len(seed.Patients))
 	for i, patient := range seed.Patients {
 		var err error
@@ -49,7 +49,7 @@ func seedPeople(seed service.Seed) (service.Seeding, error) {
 			return nil, service.SeedAt("seed.relatedPersons", err)
 		}
 	}
-	return func(ctx context.Context, change service.Change) error {
+	return func(ctx context.Context, change service.OldChange) error {
 		loads, loading := errgroup.WithContext(ctx)
 		loads.SetLimit(seedsAtATime)
 		for i, person := range persons {

@@ -23,7 +23,7 @@ const searchReads = 16
 // number stands for may be in another shard, which is read at its own visible index.
 func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "SearchPatients", Admit: admitting(OpSearch, "", nil)}
-	return s.edge.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		search, err := ParseSearch(service.Parameters(r), c.Caller())
 		if err != nil {
 			return fhir.Answer{}, err
@@ -41,12 +41,12 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 			return fhir.Answer{}, err
 		}
 		hits = slices.DeleteFunc(hits, func(h Hit) bool { return h.Record.Version == 0 })
-		answer, err := search.Bundle(hits, s.edge.Links(), s.edge.Now())
+		answer, err := search.Bundle(hits, s.env.Server.BaseURL(), s.env.Now())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
 		for _, h := range hits {
-			c.About(record.Subject(h.Match.Of))
+			c.Audit().AddPatient(record.Subject(h.Match.Of))
 		}
 		return answer, nil
 	})
@@ -54,14 +54,14 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 
 // hits reads the records of all matches: where they are all on this node one after the
 // other, since to start a goroutine costs more than to read one.
-func (s *server) hits(ctx context.Context, found service.Found) (hits []Hit, err error) {
+func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []Hit, err error) {
 	hits = make([]Hit, len(found.Matches))
 	read := func(ctx context.Context, i int) (err error) {
 		hits[i], err = matched(ctx, found, found.Matches[i])
 		return err
 	}
-	if found.Away {
-		return hits, s.edge.Each(ctx, len(hits), searchReads, read)
+	if found.Remote {
+		return hits, service.Parallel(ctx, len(hits), searchReads, read)
 	}
 	for i := range hits {
 		if err := read(ctx, i); err != nil {
@@ -74,10 +74,10 @@ func (s *server) hits(ctx context.Context, found service.Found) (hits []Hit, err
 // matched reads the record that a match stands for, whose bytes outlive the view; a hit without a
 // record when there is none. A person who was merged twice was found under a number that is
 // superseded itself, and is answered under the last.
-func matched(ctx context.Context, found service.Found, match index.Match) (Hit, error) {
+func matched(ctx context.Context, found service.SearchResult, match index.Match) (Hit, error) {
 	for range people.MaxHops {
 		var rec record.Record
-		err := found.Look(ctx, record.Subject(match.Of), func(r record.Reader) (err error) {
+		err := found.View(ctx, record.Subject(match.Of), func(r record.Reader) (err error) {
 			rec, _, err = r.Get(people.Key(fhir.Number(match.Of)))
 			return err
 		})

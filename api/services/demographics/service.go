@@ -16,16 +16,16 @@ import (
 )
 
 // Service declares the people's own records.
-func Service() service.Service {
-	return service.Service{
-		Name: "demographics", Prefix: basePath, Uncorrelated: true, OnTrust: true, Access: table, Seed: seedPeople,
-		Stored: service.Stored{
+func Service() service.OldService {
+	return service.OldService{
+		Name: "demographics", Prefix: basePath, NoCorrelationID: true, OnTrust: true, Access: table, Seed: seedPeople,
+		Storage: service.Storage{
 			Queries:     map[string]index.QueryMaker{QueryName: DecodeQuery},
 			Profiles:    map[record.Table]*index.Profile{record.Demographics: Profile()},
 			Documents:   map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
-			Protections: map[record.Table]service.Protection{record.Demographics: restrictAgain},
+			Protections: map[record.Table]service.Protection{record.Demographics: service.OldProtection(restrictAgain)},
 		},
-		Errors: []service.Row{
+		Errors: []service.ErrorMapping{
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
@@ -40,13 +40,13 @@ func Service() service.Service {
 
 // Serve returns the service's operations. numbers allocates the NHS number of a new person. sandbox: a call about Coverage
 // without a token is the covered person's own, as the public sandbox has it.
-func Serve(e service.Edge, numbers func() (fhir.Number, error), sandbox bool) vertebrav1.DemographicsServer {
-	return &server{edge: e, numbers: numbers, sandbox: sandbox}
+func Serve(e *service.Env, numbers func() (fhir.Number, error), sandbox bool) vertebrav1.DemographicsServer {
+	return &server{env: e, numbers: numbers, sandbox: sandbox}
 }
 
 type server struct {
 	vertebrav1.UnsafeDemographicsServer
-	edge    service.Edge
+	env     *service.Env
 	numbers func() (fhir.Number, error)
 	sandbox bool
 }
@@ -73,18 +73,18 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 // ReadPatient implements vertebrav1.DemographicsServer.
 func (s *server) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientRequest) (*httpbody.HttpBody, error) {
 	read := service.Operation{Name: "ReadPatient", Admit: admitting(OpRetrieve, r.GetNhsNumber(), nil)}
-	return s.edge.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return c.ReadPerson(ctx, fhir.Number(r.GetNhsNumber()), ReadRetained)
+	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), ReadRetained)
 	})
 }
 
 // ReadRelatedPersons implements vertebrav1.DemographicsServer.
 func (s *server) ReadRelatedPersons(ctx context.Context, r *vertebrav1.ReadRelatedPersonsRequest) (*httpbody.HttpBody, error) {
 	read := service.Operation{Name: "ReadRelatedPersons", Admit: admitting(OpRelatedPersons, r.GetNhsNumber(), nil)}
-	return s.edge.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		now := s.edge.Now()
-		return c.ReadPerson(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
-			return RetainedRelatedPersons(r, caller, n, s.edge.Links(), now)
+	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		now := s.env.Now()
+		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+			return RetainedRelatedPersons(r, caller, n, s.env.Server.BaseURL(), now)
 		})
 	})
 }
@@ -113,7 +113,7 @@ func (s *server) asCovered(admit service.Admission, about func() (string, error)
 func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageRequest) (*httpbody.HttpBody, error) {
 	about := func() (string, error) { return CoverageNumber(service.Parameters(r)) }
 	read := service.Operation{Name: "ReadCoverage", Admit: s.asCovered(admitting(OpReadCoverage, "", nil), about)}
-	return s.edge.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		number, err := about()
 		if err != nil {
 			return fhir.Answer{}, err
@@ -122,9 +122,9 @@ func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		now := s.edge.Now()
-		return c.ReadPerson(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
-			return RetainedCoverage(r, n, s.edge.Links(), now)
+		now := s.env.Now()
+		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+			return RetainedCoverage(r, n, s.env.Server.BaseURL(), now)
 		})
 	})
 }
@@ -134,7 +134,7 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 	body := r.GetBody()
 	about := func() (string, error) { return CoverageSubscriber(body.GetData()) }
 	replace := service.Operation{Name: "ReplaceCoverage", Writes: true, Admit: s.asCovered(admitting(OpReplaceCoverage, "", body), about)}
-	return s.edge.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		number, err := about()
 		if err != nil {
 			return fhir.Answer{}, err
@@ -143,9 +143,9 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		request := CoverageRequest{Caller: c.Caller(), IfMatch: c.Header("If-Match"), Body: body.GetData(), Links: s.edge.Links(),
-			Now: s.edge.Now(), RequestID: c.Request(body.GetData())}
-		return c.DecidePerson(ctx, asked, request.RequestID,
+		request := CoverageRequest{Caller: c.Caller(), IfMatch: c.Request().Header("If-Match"), Body: body.GetData(), Links: s.env.Server.BaseURL(),
+			Now: s.env.Now(), RequestID: c.Request().ID(body.GetData())}
+		return c.OldDecidePerson(ctx, asked, request.RequestID,
 			func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
 				request := request
 				request.Retained = n

@@ -20,22 +20,22 @@ import (
 func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientRequest) (*httpbody.HttpBody, error) {
 	number, body := r.GetNhsNumber(), r.GetBody()
 	patch := service.Operation{Name: "PatchPatient", Writes: true, Admit: admitting(OpUpdate, number, body)}
-	return s.edge.Serve(ctx, patch, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, patch, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		r, asked, err := PatchRequest{
-			Caller: c.Caller(), Number: number, IfMatch: c.Header("If-Match"), ContentType: typeOf(body, c.Header), Body: body.GetData(),
-			RequestID: c.Request(body.GetData()),
-		}.Begin(s.edge)
+			Caller: c.Caller(), Number: number, IfMatch: c.Request().Header("If-Match"), ContentType: typeOf(body, c.Request().Header), Body: body.GetData(),
+			RequestID: c.Request().ID(body.GetData()),
+		}.Begin(s.env)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return c.DecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(r.Caller))
+		return c.OldDecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(r.Caller))
 	})
 }
 
 // Begin returns the request with the time and the ids that its rule needs, and the number that it asks for, if the caller may.
-func (req PatchRequest) Begin(from service.Cluster) (PatchRequest, fhir.Number, error) {
+func (req PatchRequest) Begin(env *service.Env) (PatchRequest, fhir.Number, error) {
 	asked, err := Asked(OpUpdate, req.Caller, req.Number)
-	req.Requested, req.Now, req.NewID = req.Number, from.Now(), newIDs(from.Random())
+	req.Requested, req.Now, req.NewID = req.Number, env.Now(), newIDs(env.Random)
 	return req, asked, err
 }
 
@@ -54,8 +54,8 @@ func newIDs(random io.Reader) func() string {
 func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	create := service.Operation{Name: "CreatePatient", Writes: true, Admit: admitting(OpCreate, "", body)}
-	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		newcomer, err := ParseCreate(body.GetData(), s.edge.Now())
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		newcomer, err := ParseCreate(body.GetData(), s.env.Now())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -67,13 +67,13 @@ func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientR
 func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessBirthDetailsRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	create := service.Operation{Name: "ProcessBirthDetails", Writes: true, Admit: admitting(OpCreateAtBirth, "", body)}
-	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		ignore, err := IgnoresPotential(r.GetIgnorePotentialMatches())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		newcomer, err := ParseBirth(body.GetData(), ignore, s.edge.Now())
-		c.AboutNamed() // the mother too, though nothing of hers need be read
+		newcomer, err := ParseBirth(body.GetData(), ignore, s.env.Now())
+		c.Audit().AddNamedPatients() // the mother too, though nothing of hers need be read
 		if err != nil {
 			return fhir.Answer{}, err
 		}

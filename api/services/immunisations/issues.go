@@ -52,7 +52,7 @@ func (o outcome) JSON() []byte {
 	return append([]byte(start+`"id":"`+o.id+`",`+meta), fhir.OutcomeJSON(o.Issue)[len(start):]...)
 }
 
-// say is service.Service.Say: it puts the edge's issues into the service's codes.
+// say is service.OldService.Say: it puts the edge's issues into the service's codes.
 func say(issue *fhir.Issue, unknown bool) error {
 	switch {
 	case issue.Coding.System == errorSystem:

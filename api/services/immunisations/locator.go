@@ -24,7 +24,7 @@ func (s *server) Held() []service.Held {
 		}
 		return service.Reading{Answer: func(r record.Reader, n fhir.Number) (fhir.Answer, error) {
 			q := query{person: n, maxBytes: maxHeldBytes, wants: func(vaccine string) bool { return may.allow("S", vaccine) }}
-			answer, err := s.searchPerson(ctx, c, people.Shards(c.Look).Having(r, n), q)
+			answer, err := s.searchPerson(ctx, c, people.ViewFunc(c.View).Having(r, n), q)
 			if gjson.GetBytes(answer.Body, "total").Int() == 0 {
 				answer.Status = service.NothingHeld
 			}

@@ -17,10 +17,10 @@ import (
 // errNotKept ends the keeping of a message that must not change the stored record.
 var errNotKept = errors.New("immunisations: the message is only forwarded")
 
-// Keep implements service.Keeper: a message of vaccinations-1 that holds all that a record needs creates,
+// Keep implements service.PublishHook: a message of vaccinations-1 that holds all that a record needs creates,
 // replaces or deletes the record of its identifier. Any other is only forwarded (contract 9).
 func (s *server) Keep(ctx context.Context, c service.Call, message service.Published) error {
-	if message.Event != "vaccinations-1" || !s.edge.Enabled() {
+	if message.Event != "vaccinations-1" || !s.env.Cluster.Enabled() {
 		return nil
 	}
 	bundle := message.Bundle.Clone()

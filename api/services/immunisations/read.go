@@ -25,7 +25,7 @@ type audience struct {
 }
 
 // visit calls look under each number of the person of n, and returns what the caller may see of what it has read.
-func visit(ctx context.Context, in people.Shards, caller access.Caller, n fhir.Number, look func(record.Reader, record.Subject) error) (audience, error) {
+func visit(ctx context.Context, in people.ViewFunc, caller access.Caller, n fhir.Number, look func(record.Reader, record.Subject) error) (audience, error) {
 	a := audience{stranger: caller.Mode == access.Patient}
 	err := in.Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		if string(holder.Number) == caller.Patient {
@@ -70,11 +70,11 @@ func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, l
 		}
 		return err
 	}
-	to, err := visit(ctx, c.Look, c.Caller(), n, look)
+	to, err := visit(ctx, c.View, c.Caller(), n, look)
 	if err == nil && found.owner != "" { // the patient's shard has the record now, but a stale view may not
-		if _, err = s.follow(ctx, c.Steps(), found.record.Key); err == nil {
+		if _, err = s.follow(ctx, c.Store(), found.record.Key); err == nil {
 			n = fhir.Number(found.owner)
-			to, err = visit(ctx, c.Steps().Look, c.Caller(), n, look)
+			to, err = visit(ctx, c.Store().View, c.Caller(), n, look)
 		}
 	}
 	switch {

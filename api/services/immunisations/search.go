@@ -22,14 +22,14 @@ import (
 
 // SearchImmunizations implements vertebrav1.ImmunisationsServer.
 func (s *server) SearchImmunizations(ctx context.Context, r *vertebrav1.SearchImmunizationsRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "SearchImmunizations"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchImmunizations"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		return s.search(ctx, c, service.Parameters(r))
 	})
 }
 
 // SearchImmunizationsByForm implements vertebrav1.ImmunisationsServer.
 func (s *server) SearchImmunizationsByForm(ctx context.Context, r *vertebrav1.SearchImmunizationsByFormRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "SearchImmunizationsByForm"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchImmunizationsByForm"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		const form = "application/x-www-form-urlencoded"
 		body := r.GetBody().GetData()
 		if kind, _, _ := mime.ParseMediaType(r.GetBody().GetContentType()); len(body) > 0 && kind != form {
@@ -51,7 +51,7 @@ func (s *server) SearchImmunizationsByForm(ctx context.Context, r *vertebrav1.Se
 
 func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (fhir.Answer, error) {
 	if n, ok := fhir.ReadNumber(strings.TrimPrefix(sent.Get("patient.identifier"), people.NumberSystem+"|")); ok {
-		c.About(record.Subject(n)) // a refused search is in the person's log too
+		c.Audit().AddPatient(record.Subject(n)) // a refused search is in the person's log too
 	}
 	types, err := s.types(ctx, typesAge)
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (f
 	case err != nil:
 		return fhir.Answer{}, err
 	case q.person != "":
-		return s.searchPerson(ctx, c, c.Look, q)
+		return s.searchPerson(ctx, c, c.View, q)
 	}
 	name := q.identifier.name()
 	found, to, err := s.readOne(ctx, c, name, "S", func(r record.Reader, person record.Subject) (stored, error) {
@@ -82,7 +82,7 @@ func tooMany() error {
 }
 
 // searchPerson answers with the records under all of a person's numbers.
-func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Shards, q query) (fhir.Answer, error) {
+func (s *server) searchPerson(ctx context.Context, c service.Call, in people.ViewFunc, q query) (fhir.Answer, error) {
 	var found []stored
 	size := 0
 	// An entry lacks the contained resources, so somewhat more is read than can be answered with.
@@ -165,7 +165,7 @@ func (s *server) searchset(q query, to audience, found []stored) (fhir.Answer, e
 	}
 	var link *fhir.Value
 	if q.self != "" {
-		link = fhir.Array(fhir.Object("relation", "self", "url", s.edge.Links()+prefix+"/Immunization?"+q.self))
+		link = fhir.Array(fhir.Object("relation", "self", "url", s.env.Server.BaseURL()+prefix+"/Immunization?"+q.self))
 	}
 	body := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", len(found), "link", link, "entry", entries).JSON()
 	if len(body) > q.maxBytes {

@@ -20,35 +20,37 @@ import (
 const prefix = "/immunisation-fhir-api/FHIR/R4"
 
 // Service declares vaccination records. since is the cluster version that brought them.
-func Service(since int) service.Service {
-	return service.Service{
+func Service(since int) service.OldService {
+	return service.OldService{
 		Name: "immunisations", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{"application/fhir+json", "application/json"},
 		Access: table(),
-		Errors: []service.Row{service.Corrupt("immunisations.ErrCorrupt", ErrCorrupt)},
+		Errors: []service.ErrorMapping{service.Corrupt("immunisations.ErrCorrupt", ErrCorrupt)},
 	}
 }
 
 // Serve returns the service's operations. acceptsUnidentified reports whether every node can handle records without an
 // NHS number.
-func Serve(e service.Edge, acceptsUnidentified func() bool) vertebrav1.ImmunisationsServer {
-	return &server{edge: e, acceptsUnidentified: acceptsUnidentified}
+func Serve(e *service.Env, acceptsUnidentified func() bool) vertebrav1.ImmunisationsServer {
+	return &server{env: e, acceptsUnidentified: acceptsUnidentified}
 }
 
 type server struct {
 	vertebrav1.UnsafeImmunisationsServer
-	edge                service.Edge
+	env                 *service.Env
 	acceptsUnidentified func() bool
 }
 
 // available is the refusal, until every node knows the service, of what reaches it by another way than its own calls.
 func (s *server) available() error {
-	if s.edge.Enabled() {
+	if s.env.Cluster.Enabled() {
 		return nil
 	}
 	return refuse(503, "transient", "Vaccination records are available once every node of the cluster has been upgraded")
 }
 
-func (s *server) url(id string) string { return s.edge.Links() + prefix + "/Immunization/" + id }
+func (s *server) url(id string) string {
+	return s.env.Server.BaseURL() + prefix + "/Immunization/" + id
+}
 
 var idForm = regexp.MustCompile(`^[A-Za-z0-9\-.]{1,64}$`)
 
@@ -61,7 +63,7 @@ func checkID(id string) error {
 
 // locate returns the number that an id or an identifier leads to; "" for none.
 func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n fhir.Number, err error) {
-	err = c.Look(ctx, name.Subject(), func(r record.Reader) error {
+	err = c.View(ctx, name.Subject(), func(r record.Reader) error {
 		found, _, err := alias.Locate(r, name)
 		n = fhir.Number(found.Person)
 		return err
@@ -93,11 +95,11 @@ func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []
 	case n == "":
 		return nil, notFound(id)
 	}
-	subject, err := s.follow(ctx, c.Steps(), recordKey(record.Subject(n), id))
+	subject, err := s.follow(ctx, c.Store(), recordKey(record.Subject(n), id))
 	if err != nil {
 		return nil, err
 	}
-	ch, err := s.begin(ctx, c, fhir.Number(subject), c.RequestOn(id, body))
+	ch, err := s.begin(ctx, c, fhir.Number(subject), c.Request().ResourceID(id, body))
 	if err == nil && ch.holder.Security == people.VeryRestricted {
 		err = notFound(id)
 	}
@@ -110,13 +112,13 @@ func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, er
 	if err != nil {
 		return draft{}, err
 	}
-	return validate(resource, types, s.edge.Now())
+	return validate(resource, types, s.env.Now())
 }
 
 // CreateImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImmunizationRequest) (*httpbody.HttpBody, error) {
 	create := service.Operation{Name: "CreateImmunization", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		may, body := permissionsOf(c.Caller(), true), r.GetBody().GetData()
 		if len(may) == 0 {
 			return fhir.Answer{}, forbidden()
@@ -138,7 +140,7 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 		if err := s.checkUpgraded(d); err != nil {
 			return fhir.Answer{}, err
 		}
-		ch, err := s.begin(ctx, c, d.subject(), c.Request(body))
+		ch, err := s.begin(ctx, c, d.subject(), c.Request().ID(body))
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -148,7 +150,7 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 
 // ReadImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.ImmunizationRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ReadImmunization"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadImmunization"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		id, may := r.GetId(), permissionsOf(c.Caller(), false)
 		if err := checkID(id); err != nil {
 			return fhir.Answer{}, err
@@ -178,11 +180,11 @@ func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.Immunizatio
 // UpdateImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImmunizationRequest) (*httpbody.HttpBody, error) {
 	update := service.Operation{Name: "UpdateImmunization", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, update, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, update, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		id, may, body := r.GetId(), permissionsOf(c.Caller(), true), r.GetBody().GetData()
-		tag := c.Header("E-Tag")
+		tag := c.Request().Header("E-Tag")
 		if tag == "" {
-			tag = strings.Trim(strings.TrimPrefix(c.Header("If-Match"), "W/"), `"`)
+			tag = strings.Trim(strings.TrimPrefix(c.Request().Header("If-Match"), "W/"), `"`)
 		}
 		version, unreadable := strconv.ParseUint(tag, 10, 64)
 		resource, malformed := parse(body)
@@ -214,7 +216,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 			}
 			answer, err := ch.update(ctx, id, d, check)
 			if err == nil {
-				_, err = s.follow(ctx, c.Steps(), recordKey(ch.person, id))
+				_, err = s.follow(ctx, c.Store(), recordKey(ch.person, id))
 			}
 			return answer, err
 		})
@@ -281,7 +283,7 @@ func checkUpdate(old stored, d draft, version uint64, may permissions) error {
 
 // DeleteImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.ImmunizationRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "DeleteImmunization", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "DeleteImmunization", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		id, may := r.GetId(), permissionsOf(c.Caller(), true)
 		if err := checkID(id); err != nil {
 			return fhir.Answer{}, err

@@ -74,7 +74,7 @@ func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes
 	if err := s.available(); err != nil {
 		return nil, err
 	}
-	err = s.edge.Within(age)(ctx, typesKey.Subject, func(r record.Reader) error {
+	err = s.env.Store.Within(age)(ctx, typesKey.Subject, func(r record.Reader) error {
 		all, _, err = readTypes(r)
 		return err
 	})
@@ -117,7 +117,7 @@ func (s *server) addType(ctx context.Context, _ url.Values, body io.Reader) (any
 		return nil, bad("vaccine types can be added once every node has been upgraded")
 	}
 	service.LineOf(ctx).Concerns(name)
-	err := s.edge.Change(ctx, typesKey.Subject, func(r record.Reader) (record.Mutation, error) {
+	err := s.env.Store.OldChange(ctx, typesKey.Subject, func(r record.Reader) (record.Mutation, error) {
 		all, version, err := readTypes(r)
 		switch same := all.against(diseases); {
 		case err != nil || same == name:

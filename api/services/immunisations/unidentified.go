@@ -69,7 +69,7 @@ func (ch *change) prepareMove(ctx context.Context, to fhir.Number) error {
 	}
 	// The outcome of the request is stored with the patient, where a retry looks for it.
 	ch.move, ch.request = move{patient.person, ch.request}, service.RequestFor(ch.request, patient.person)
-	return ch.call.Steps().Look(ctx, patient.person, func(r record.Reader) error {
+	return ch.call.Store().View(ctx, patient.person, func(r record.Reader) error {
 		count, _, err := r.Get(identifierKey(patient.person, alias.Name{}))
 		if err == nil && count.Version >= maxRecords {
 			return tooManyRecords()
@@ -79,12 +79,12 @@ func (ch *change) prepareMove(ctx context.Context, to fhir.Number) error {
 }
 
 // follow returns the subject that has the record of a key now, and completes a move to it if necessary.
-func (s *server) follow(ctx context.Context, steps service.Steps, key record.Key) (record.Subject, error) {
+func (s *server) follow(ctx context.Context, steps service.Store, key record.Key) (record.Subject, error) {
 	if !isPlaceholder(key.Subject) {
 		return key.Subject, nil
 	}
 	var left stored
-	err := steps.Look(ctx, key.Subject, func(r record.Reader) (err error) {
+	err := steps.View(ctx, key.Subject, func(r record.Reader) (err error) {
 		left, err = load(r, key, &record.Mutation{})
 		left.record.Key, left.record.Body = key, bytes.Clone(left.record.Body) // it outlives the view
 		return err
@@ -99,7 +99,7 @@ func (s *server) follow(ctx context.Context, steps service.Steps, key record.Key
 }
 
 // finishMove takes steps 2 and 3 for a record that has an owner.
-func (s *server) finishMove(ctx context.Context, steps service.Steps, left stored) error {
+func (s *server) finishMove(ctx context.Context, steps service.Store, left stored) error {
 	ch, err := s.changeOf(ctx, fhir.Number(left.owner), left.request)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Steps, left store
 	next := left
 	next.move, next.attempt = move{}, alias.Attempt(seed[:len(left.attempt)])
 	next.record = record.Record{Key: recordKey(left.owner, left.id()), Body: left.record.Body}
-	_, err = steps.Decide(ctx, left.owner, left.request, func(r record.Reader) (m record.Mutation, err error) {
+	_, err = steps.OldDecide(ctx, left.owner, left.request, func(r record.Reader) (m record.Mutation, err error) {
 		if there, err := load(r, next.record.Key, &m); err != nil || there.record.Version != 0 {
 			return record.Mutation{}, err
 		}
@@ -126,7 +126,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Steps, left store
 		return err
 	}
 	key := left.record.Key
-	_, err = steps.Decide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err = steps.OldDecide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		m := record.Mutation{Subject: key.Subject}
 		retired, err := load(r, key, &m)
 		if err != nil || !retired.current() {
@@ -134,14 +134,14 @@ func (s *server) finishMove(ctx context.Context, steps service.Steps, left store
 		}
 		retired.deleted = true
 		m.Writes = append(m.Writes, retired.write())
-		err = alias.Redirect(r, &m, name, alias.Alias{Attempt: next.attempt, Person: left.owner})
+		err = alias.OldRedirect(r, &m, name, alias.Alias{Attempt: next.attempt, Person: left.owner})
 		return m, err
 	})
 	return err
 }
 
 // Tasks implements service.Worker. A record is due only while its move is unfinished.
-func (s *server) Tasks() map[record.Table]service.Task {
+func (s *server) Tasks() map[record.Table]service.OldTask {
 	postpone := func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 		m := record.Mutation{Subject: key.Subject}
 		left, err := load(r, key, &m)
@@ -153,9 +153,9 @@ func (s *server) Tasks() map[record.Table]service.Task {
 		m.Writes = append(m.Writes, write)
 		return m, nil
 	}
-	return map[record.Table]service.Task{record.Immunisations: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-		return func(ctx context.Context) service.Timer {
-			_, _ = s.follow(ctx, s.edge.Steps(), key) // after a failure the record is still current, and is postponed
+	return map[record.Table]service.OldTask{record.Immunisations: func(_ record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
+		return func(ctx context.Context) service.OldTimer {
+			_, _ = s.follow(ctx, s.env.Store, key) // after a failure the record is still current, and is postponed
 			return postpone
 		}, nil
 	}}

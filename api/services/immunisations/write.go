@@ -43,7 +43,7 @@ type change struct {
 
 // begin prepares a call's change to the vaccinations under an NHS number or a placeholder.
 func (s *server) begin(ctx context.Context, c service.Call, n fhir.Number, request record.RequestID) (*change, error) {
-	c.About(record.Subject(n))
+	c.Audit().AddPatient(record.Subject(n))
 	ch, err := s.changeOf(ctx, n, request)
 	if err != nil {
 		return nil, err
@@ -57,13 +57,13 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 	if isPlaceholder(record.Subject(n)) {
 		return &change{server: s, request: request, person: record.Subject(n)}, nil
 	}
-	signalID, err := service.NewUUID(s.edge.Random())
+	signalID, err := service.NewUUID(s.env.Random)
 	if err != nil {
 		return nil, err
 	}
 	ch := &change{server: s, request: request, person: record.Subject(n), signalID: signalID}
-	today := fhir.BritishTime(s.edge.Now()).Format(time.DateOnly)
-	return ch, s.edge.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+	today := fhir.BritishTime(s.env.Now()).Format(time.DateOnly)
+	return ch, s.env.Store.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		if holder.Into != "" {
 			return nil
 		}
@@ -99,7 +99,7 @@ func (ch *change) store(m *record.Mutation, next stored, action string, status i
 	m.Outcome = record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())}
 	write := next.write()
 	if next.owner != "" {
-		write.Postings = []record.Posting{record.Due(ch.edge.Now().Add(moveRetry))}
+		write.Postings = []record.Posting{record.Due(ch.env.Now().Add(moveRetry))}
 	}
 	m.Writes = append(m.Writes, write)
 	if ch.signalID == "" {
@@ -160,7 +160,7 @@ func (s *server) answer(o record.Outcome) fhir.Answer {
 
 // decide has one decision taken about the person. The rule adds to the mutation.
 func (ch *change) decide(ctx context.Context, rule func(record.Reader, *record.Mutation) error) (fhir.Answer, error) {
-	return ch.call.Decide(ctx, ch.person, ch.request, func(r record.Reader) (fhir.Decision, error) {
+	return ch.call.OldDecide(ctx, ch.person, ch.request, func(r record.Reader) (fhir.Decision, error) {
 		var m record.Mutation
 		if err := rule(r, &m); err != nil || m.IsZero() {
 			return fhir.Decision{Answer: fhir.Answer{Status: 200}}, err
@@ -189,18 +189,18 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 	id := idName(d.resource.Get("id").Str())
 	if !fhir.IsUUID(id.ID) || !id.AtHome(ch.person) {
 		var err error
-		if id, err = alias.DrawAtHome(ch.edge.Random(), id.Kind, "", ch.person); err != nil {
+		if id, err = alias.DrawAtHome(ch.env.Random, id.Kind, "", ch.person); err != nil {
 			return fhir.Answer{}, err
 		}
 	}
 	var outcome record.Outcome
 	identifier := identifierOf(d.resource)
 	making := alias.Making{Name: identifier.name(), Person: ch.person, Request: ch.request}
-	making.Exists = func(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
+	making.Exists = alias.OldExists(func(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
 		s, err := loadByIdentifier(r, person, n, m)
 		return s.current(), err
-	}
-	making.Make = func(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
+	})
+	making.Make = alias.OldMake(func(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
 		old, err := loadByIdentifier(r, ch.person, n, &record.Mutation{}) // Exists adds the conditions
 		if restored := d.resource.Get("id").Str(); err == nil && status == 200 && old.deleted && old.id() != restored {
 			// A record that moved here from a placeholder has taken over the identifier since.
@@ -223,13 +223,13 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 		}
 		outcome = m.Outcome
 		return m, err
-	}
-	placement, err := alias.NewPlacement(making, ch.edge.Random(), ch.edge.Now())
+	})
+	placement, err := alias.NewPlacement(making, ch.env.Random, ch.env.Now())
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	placement.Join(ch.edge.Together)
-	if err := ch.call.Walk(ctx, placement); err != nil && !placement.Ended() {
+	placement.Join(ch.env.Cluster.SameShard)
+	if err := ch.call.Store().RunProcedure(ctx, placement); err != nil && !placement.Ended() {
 		return fhir.Answer{}, err
 	}
 	replay, err := placement.Result()
@@ -277,7 +277,7 @@ func (ch *change) register(r record.Reader, m *record.Mutation, id, identifier a
 		return err
 	}
 	m.Reads = append(m.Reads, record.Read{Key: recordKey(ch.person, id.ID)})
-	err = alias.Add(r, m, id, ch.person)
+	err = alias.OldAdd(r, m, id, ch.person)
 	if errors.Is(err, alias.ErrContended) { // only a load brings an id that is in use
 		return refuse(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
 	}
@@ -323,7 +323,7 @@ func (ch *change) remove(ctx context.Context, find func(record.Reader, *record.M
 		name := identifier{}.name()
 		name.ID = gone.identifier
 		// An alias that is left behind is taken over by the next record with that identifier.
-		_ = ch.call.Walk(ctx, alias.NewForgetting(name, alias.Alias{Attempt: gone.attempt, Person: ch.person}))
+		_ = ch.call.Store().RunProcedure(ctx, alias.NewForgetting(name, alias.Alias{Attempt: gone.attempt, Person: ch.person}))
 	}
 	return answer, err
 }

@@ -82,7 +82,7 @@ func (s *server) allowed(k *Kind, caller access.Caller, number string) error {
 	if err := person.Asked(caller, number); err != nil {
 		return err
 	}
-	if slices.Contains(caller.Scopes, access.LoadScope) || !s.edge.Strict() || k.Line.Within(caller) {
+	if slices.Contains(caller.Scopes, access.LoadScope) || !s.env.Server.Strict() || k.Line.Within(caller) {
 		return nil
 	}
 	return service.ErrNoAccess
@@ -113,7 +113,7 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 		ready = append(ready, k)
 	}
 	kinds = ready
-	_, err = c.ReadPerson(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+	_, err = c.ReadPatient(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
 			answer, err := s.answer(&kinds[i], r, caller, n)

@@ -9,7 +9,7 @@ import (
 )
 
 // Service declares the locator.
-func Service() service.Service { return service.Service{Name: "locator", Access: table} }
+func Service() service.OldService { return service.OldService{Name: "locator", Access: table} }
 
 // table: what is read by a batch its kind's service says, and what is written too. To put records as they are takes a permission
 // of its own.
@@ -24,8 +24,8 @@ func batched(operation string) access.Line {
 }
 
 // Serve returns the service's operations on what other services hold.
-func Serve(e service.Batches, kinds []Kind) vertebrav1.LocatorServer {
-	s := &server{edge: e, kinds: kinds}
+func Serve(e *service.Env, kinds []Kind) vertebrav1.LocatorServer {
+	s := &server{env: e, kinds: kinds}
 	for i := range kinds {
 		if kinds[i].Kind == vertebrav1.Kind_KIND_PATIENT {
 			s.patients = &kinds[i]
@@ -36,7 +36,7 @@ func Serve(e service.Batches, kinds []Kind) vertebrav1.LocatorServer {
 
 type server struct {
 	vertebrav1.UnsafeLocatorServer
-	edge  service.Batches
+	env   *service.Env
 	kinds []Kind
 	// patients are the people's own records.
 	patients *Kind
@@ -44,7 +44,7 @@ type server struct {
 
 // Get implements vertebrav1.LocatorServer.
 func (s *server) Get(ctx context.Context, r *vertebrav1.GetRequest) (*vertebrav1.GetResponse, error) {
-	held, err := s.edge.One(ctx, "Get", false, r.GetFreshness(), func(caller access.Caller) service.BatchTask { return s.get(caller, r.GetSelection()) })
+	held, err := s.env.Batches.One(ctx, "Get", false, r.GetFreshness(), func(caller access.Caller) service.BatchTask { return s.get(caller, r.GetSelection()) })
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (s *server) Get(ctx context.Context, r *vertebrav1.GetRequest) (*vertebrav1
 
 // GetMany implements vertebrav1.LocatorServer.
 func (s *server) GetMany(ctx context.Context, r *vertebrav1.GetManyRequest) (*vertebrav1.GetManyResponse, error) {
-	results, err := s.edge.All(ctx, "GetMany", service.Batch{
+	results, err := s.env.Batches.All(ctx, "GetMany", service.Batch{
 		Freshness: r.GetFreshness(), Size: len(r.GetSelections()),
 		Task: func(caller access.Caller, i int) service.BatchTask { return s.get(caller, r.GetSelections()[i]) },
 	})
@@ -72,7 +72,7 @@ func (s *server) Write(ctx context.Context, r *vertebrav1.WriteRequest) (*verteb
 	case *vertebrav1.WriteRequest_PatchPerson:
 		name, task = "PatchPerson", func(access.Caller) service.BatchTask { return s.patch(w.PatchPerson) }
 	}
-	held, err := s.edge.One(ctx, name, true, nil, task)
+	held, err := s.env.Batches.One(ctx, name, true, nil, task)
 	if err != nil {
 		return nil, err
 	}
@@ -91,12 +91,12 @@ func (s *server) Stream(stream vertebrav1.Locator_StreamServer) error {
 			},
 		}, err
 	}
-	return s.edge.Stream(stream.Context(), next, stream.SendMsg)
+	return s.env.Batches.Stream(stream.Context(), next, stream.SendMsg)
 }
 
 // Leaders implements vertebrav1.LocatorServer.
 func (s *server) Leaders(ctx context.Context, _ *vertebrav1.LeadersRequest) (*vertebrav1.LeadersResponse, error) {
-	leaders, err := s.edge.Leaders(ctx)
+	leaders, err := s.env.Batches.Leaders(ctx)
 	if err != nil {
 		return nil, err
 	}

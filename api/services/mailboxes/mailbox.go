@@ -141,7 +141,7 @@ func Find(v record.Reader, id string) (m Mailbox, found bool, err error) {
 }
 
 // Owner returns the ODS code of a mailbox's owner, "" where no mailbox has that id.
-func Owner(ctx context.Context, in people.Shards, id string) (ods string, err error) {
+func Owner(ctx context.Context, in people.ViewFunc, id string) (ods string, err error) {
 	err = in(ctx, RegistrySubject(id), func(r record.Reader) error {
 		m, _, err := Find(r, id)
 		ods = m.ODS

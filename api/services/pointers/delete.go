@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -37,9 +38,9 @@ func (d *Deletion) Next(now time.Time) (Step, bool) {
 	case d.done:
 		return d.after.Next(now)
 	case d.looked:
-		return Step{Subject: d.found.Person, Request: d.request, Rule: d.remove}, true
+		return Step{Subject: d.found.Person, Request: d.request, Func: txn.OldRule(d.remove)}, true
 	}
-	return Step{Subject: AliasSubject(d.id), Request: d.request, Rule: d.look}, true
+	return Step{Subject: AliasSubject(d.id), Request: d.request, Func: txn.OldRule(d.look)}, true
 }
 
 // look reads the alias, and deletes it with its pointer where both are in one shard.
@@ -90,14 +91,14 @@ func (d *Deletion) Heard(replay *record.Outcome, err error) {
 		d.end(replayed(replay))
 		if d.looked {
 			// Its alias may have been left behind, or be another's that has its pointer.
-			d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists).Remembering(d.request, d.outcome()))
+			d.after.Add(alias.NewAbandonment(d.id.name(), d.found, alias.OldExists(exists)).Remembering(d.request, d.outcome()))
 		}
 	case err != nil:
 		d.end(deleted.answer(d.id), err)
 	case d.absent:
 		// A half-made id: refused and forgotten, unless its pointer may still come.
 		d.end(deleted.answer(d.id), notFound())
-		d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists))
+		d.after.Add(alias.NewAbandonment(d.id.name(), d.found, alias.OldExists(exists)))
 	case d.looked || atHome:
 		d.end(deleted.answer(d.id), nil)
 		if !atHome {

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -52,7 +53,7 @@ func (l *Load) Next(now time.Time) (Step, bool) {
 	case l.done:
 		return l.after.Next(now)
 	case l.there:
-		return Step{Subject: l.person, Rule: l.replace}, true
+		return Step{Subject: l.person, Func: txn.OldRule(l.replace)}, true
 	}
 	return l.making.Next(now)
 }

@@ -23,7 +23,7 @@ func (s *producer) grant(ctx context.Context, _ url.Values, body io.Reader) (any
 		return nil, err
 	}
 	service.LineOf(ctx).Concerns(append([]string{p.Application, "for", p.Organisation}, p.Types...)...)
-	err := s.edge.Change(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(r record.Reader) (record.Mutation, error) {
+	err := s.env.Store.OldChange(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(r record.Reader) (record.Mutation, error) {
 		d, err := Grant(r, p)
 		return d.Mutation, err
 	})

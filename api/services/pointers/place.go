@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -47,7 +48,7 @@ const (
 // call.
 func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Reader, now time.Time) (*Placement, error) {
 	p := &Placement{draft: d, requester: q, request: request, begun: now, known: map[ID]bool{}}
-	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: exists, Make: p.place}
+	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: alias.OldExists(exists), Make: alias.OldMake(p.place)}
 	if d.ID == "" {
 		making.Draw = func() (alias.Name, error) {
 			id, err := NewID(random, q.Organisation(), d.Person)
@@ -77,11 +78,11 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 	case p.done:
 		return p.after.Next(now)
 	case p.phase == phaseCheck:
-		return Step{Subject: p.draft.Person, Request: p.request, Rule: p.check}, true
+		return Step{Subject: p.draft.Person, Request: p.request, Func: txn.OldRule(p.check)}, true
 	case p.phase == phaseLook:
-		return Step{Subject: AliasSubject(p.looking), Rule: p.look}, true
+		return Step{Subject: AliasSubject(p.looking), Func: txn.OldRule(p.look)}, true
 	case p.phase == phaseFind:
-		return Step{Subject: p.found, Rule: p.find}, true
+		return Step{Subject: p.found, Func: txn.OldRule(p.find)}, true
 	}
 	return p.making.Next(now)
 }

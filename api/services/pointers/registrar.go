@@ -42,7 +42,7 @@ func (Registrar) Add(r record.Reader, m *record.Mutation, p service.Pointer, now
 	a := attributes{created: now, organisation: d.custodian, category: d.category, kind: d.kind}
 	write := record.Write{Key: pointerKey(d.Person, ID(p.ID)), Version: a.attempt.Version(), Attributes: a.encode(), Body: d.stamped(ID(p.ID), now, false).JSON()}
 	m.Reads, m.Writes = append(m.Reads, record.Read{Key: write.Key}), append(m.Writes, write)
-	return alias.Add(r, m, ID(p.ID).name(), d.Person)
+	return alias.OldAdd(r, m, ID(p.ID).name(), d.Person)
 }
 
 // Remove implements service.Pointers.

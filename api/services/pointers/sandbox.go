@@ -11,7 +11,7 @@ import (
 
 // seedPermissions takes a seed's nrlPermissions: what organisations may see of pointers. The sandbox's own organisation may see
 // all types through the applications of its personas, unless a seed or an operator has said otherwise.
-func seedPermissions(seed service.Seed) (service.Seeding, error) {
+func seedPermissions(seed service.Seed) (service.OldSeeding, error) {
 	var permissions []Permission
 	if err := seed.Take("nrlPermissions", &permissions); err != nil {
 		return nil, err
@@ -21,7 +21,7 @@ func seedPermissions(seed service.Seed) (service.Seeding, error) {
 			return nil, &service.SeedError{Field: fmt.Sprintf("seed.nrlPermissions[%d]", i), Reason: err.Error()}
 		}
 	}
-	return func(ctx context.Context, change service.Change) error {
+	return func(ctx context.Context, change service.OldChange) error {
 		for _, p := range permissions {
 			err := change(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(r record.Reader) (record.Mutation, error) {
 				d, err := Grant(r, p)

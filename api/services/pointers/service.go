@@ -21,9 +21,9 @@ import (
 )
 
 // Service declares the interface of one audience.
-func Service(a Audience) service.Service {
-	s := service.Service{
-		Name: "pointers", Prefix: "/record-locator/consumer/FHIR/R4", Uncorrelated: true, Access: table, PlainStatus: true,
+func Service(a Audience) service.OldService {
+	s := service.OldService{
+		Name: "pointers", Prefix: "/record-locator/consumer/FHIR/R4", NoCorrelationID: true, Access: table, PlainStatus: true,
 		Capability: capability.Details{Description: "Record locator, consumer"},
 		Say:        func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
 		Unrouted: func(_, path string, allowed []string, _ func() (access.Caller, error)) error {
@@ -37,7 +37,7 @@ func Service(a Audience) service.Service {
 		s.Capability.Description = "Record locator, producer"
 		s.Prefix, s.Seed = "/record-locator/producer/FHIR/R4", seedPermissions
 		s.Protections = map[record.Table]service.Protection{record.PointerPermissions: service.Narrowed(narrowPermission)}
-		s.Errors = []service.Row{
+		s.Errors = []service.ErrorMapping{
 			service.Refusal[*Refusal]("pointers.Refusal"),
 			service.Fault("pointers.ErrNoID", ErrNoID),
 			service.Fault("pointers.ErrBadPermission", ErrBadPermission),
@@ -49,14 +49,14 @@ func Service(a Audience) service.Service {
 }
 
 // server is what both interfaces have.
-type server struct{ edge service.Edge }
+type server struct{ env *service.Env }
 
 // serve has a call answered with what its organisation may see through its application.
 func (s server) serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call, Requester) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	var q Requester
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (known access.Caller, err error) {
 		// Where tokens identify callers, headers that a gateway would set say nothing.
-		if s.edge.Strict() || IsExternal(header) {
+		if s.env.Server.Strict() || IsExternal(header) {
 			q, err = ParseExternal(header, func() (access.Caller, error) {
 				known, err = identify()
 				return known, err
@@ -66,8 +66,8 @@ func (s server) serve(ctx context.Context, o service.Operation, answer func(cont
 		q, err = ParseRequester(header)
 		return access.Caller{Mode: access.Application, Application: q.Application, Organisation: q.ODS}, err // as the gateway has found
 	}
-	return s.edge.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		c.OnBehalfOf(q.Organisation())
+	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		c.Request().OnBehalfOf(q.Organisation())
 		q, err := s.permitted(ctx, c, q)
 		if err != nil {
 			return fhir.Answer{}, err
@@ -83,12 +83,12 @@ const permissionAge = time.Second
 // permitted looks up what the requester may do. The access log has the organisation that an application names only once the
 // application is known to act for it: a refused call identifies no organisation.
 func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Requester, error) {
-	err := s.edge.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
+	err := s.env.Store.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
 		q, err = Permitted(r, q)
 		return err
 	})
 	if err == nil {
-		c.ActFor(q.ODS)
+		c.Request().ActFor(q.ODS)
 	}
 	return q, err
 }
@@ -99,15 +99,15 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 		return fhir.Answer{}, err
 	}
 	var found Found
-	err = people.Shards(c.Look).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
-		c.Conceal(pointerRule, of)
+	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
+		c.Redact(pointerRule, of)
 		found, err = search.Collect(r, record.Subject(of.Number), found)
 		return err
 	})
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	return search.Answer(found, s.edge.Links()), nil
+	return search.Answer(found, s.env.Server.BaseURL()), nil
 }
 
 // searchBody answers a search whose parameters are a body.
@@ -130,15 +130,15 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 		a, err := rule(r, person)
 		if err == nil {
 			var holder people.Holder
-			holder, err = people.Shards(c.Look).Having(r, fhir.Number(person)).Retained(ctx, fhir.Number(person))
-			c.Conceal(pointerRule, holder)
+			holder, err = people.ViewFunc(c.View).Having(r, fhir.Number(person)).Retained(ctx, fhir.Number(person))
+			c.Redact(pointerRule, holder)
 		}
 		return a, err
 	}
 	var half bool // the alias is there, and has been for longer than making a pointer takes
 	var tidy alias.Procedure
 	answer, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Answer, err error) {
-		tidy, half = Repair(r, id, s.edge.Now())
+		tidy, half = Repair(r, id, s.env.Now())
 		if person, err = Locate(r, id); err == nil && person.Slot() == home.Slot() {
 			a, err = read(r)
 		}
@@ -149,14 +149,14 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 	}
 	var refusal *Refusal
 	if half && errors.As(err, &refusal) && refusal.Status() == 404 {
-		_ = c.Walk(ctx, tidy) // what fails is tried by the next reader
+		_ = c.Store().RunProcedure(ctx, tidy) // what fails is tried by the next reader
 	}
 	return answer, err
 }
 
 // carryOut runs a procedure to its end.
 func carryOut(ctx context.Context, c service.Call, p Procedure) (fhir.Answer, error) {
-	if err := c.Walk(ctx, p); err != nil {
+	if err := c.Store().RunProcedure(ctx, p); err != nil {
 		return fhir.Answer{}, err
 	}
 	return p.Answer()
@@ -167,11 +167,11 @@ func sentJSON(c service.Call, body *httpbody.HttpBody) error {
 	if len(body.GetData()) == 0 {
 		return nil
 	}
-	return CheckContentType(cmp.Or(body.GetContentType(), c.Header("Content-Type")))
+	return CheckContentType(cmp.Or(body.GetContentType(), c.Request().Header("Content-Type")))
 }
 
 // ServeConsumer returns the operations of the consumer's interface.
-func ServeConsumer(e service.Edge) vertebrav1.PointerConsumerServer {
+func ServeConsumer(e *service.Env) vertebrav1.PointerConsumerServer {
 	return &consumer{server: server{e}}
 }
 
@@ -230,7 +230,7 @@ func (s *consumer) Held() []service.Held {
 				return err
 			}
 			return service.Reading{Collect: collect, Answer: func(r record.Reader, n fhir.Number) (fhir.Answer, error) {
-				err := people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
+				err := people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
 					if slices.Contains(under, of.Number) {
 						return nil
 					}
@@ -239,18 +239,18 @@ func (s *consumer) Held() []service.Held {
 				if err != nil {
 					return fhir.Answer{}, err
 				}
-				return About(n, q).Answer(found, s.edge.Links()), nil
+				return About(n, q).Answer(found, s.env.Server.BaseURL()), nil
 			}}, nil
 		},
 		Load: func(resource []byte) (service.Loading, error) {
 			draft, q, err := ParseLoad(resource)
 			return service.Loading{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-				now := s.edge.Now()
-				making, err := NewPlacement(draft, q, c.Request(nil), s.edge.Random(), now)
+				now := s.env.Now()
+				making, err := NewPlacement(draft, q, c.Request().ID(nil), s.env.Random, now)
 				if err != nil {
 					return fhir.Answer{}, err
 				}
-				making.Join(s.edge.Together)
+				making.Join(s.env.Cluster.SameShard)
 				return carryOut(ctx, c, NewLoad(draft, making, now))
 			}}, err
 		},
@@ -260,7 +260,7 @@ func (s *consumer) Held() []service.Held {
 // requester is the organisation for which a locator's caller asks for pointers: the one that the call's headers name, as over
 // HTTP (contract 2.2), since applications serve many. Without one it is the caller's own.
 func (s *consumer) requester(ctx context.Context, c service.Call) (Requester, error) {
-	ods, extension := c.Header(headerOrganisation), c.Header(headerExtension)
+	ods, extension := c.Request().Header(headerOrganisation), c.Request().Header(headerExtension)
 	if ods == "" {
 		ods, extension = c.Caller().Organisation, ""
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // ServeProducer returns the operations of the producer's interface.
-func ServeProducer(e service.Edge) vertebrav1.PointerProducerServer {
+func ServeProducer(e *service.Env) vertebrav1.PointerProducerServer {
 	return &producer{server: server{e}}
 }
 
@@ -41,14 +41,14 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if err := c.Assigned(ctx, fhir.Number(draft.Person), NumberInvalidated()); err != nil {
+		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), NumberInvalidated()); err != nil {
 			return fhir.Answer{}, err
 		}
-		p, err := NewPlacement(draft, q, c.Request(body.GetData()), s.edge.Random(), s.edge.Now())
+		p, err := NewPlacement(draft, q, c.Request().ID(body.GetData()), s.env.Random, s.env.Now())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		p.Join(s.edge.Together)
+		p.Join(s.env.Cluster.SameShard)
 		return carryOut(ctx, c, p)
 	})
 }
@@ -64,7 +64,7 @@ func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointe
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return carryOut(ctx, c, NewUpdate(draft, c.Request(body), s.edge.Now()))
+		return carryOut(ctx, c, NewUpdate(draft, c.Request().ID(body), s.env.Now()))
 	})
 }
 
@@ -75,7 +75,7 @@ func (s *producer) DeletePointer(ctx context.Context, r *vertebrav1.DeletePointe
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return carryOut(ctx, c, NewDeletion(id, c.RequestOn(r.GetId(), nil)))
+		return carryOut(ctx, c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
 	})
 }
 

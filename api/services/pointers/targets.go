@@ -98,5 +98,5 @@ func remove(r record.Reader, m *record.Mutation, p stored) error {
 	if !id.name().AtHome(p.record.Key.Subject) {
 		return nil
 	}
-	return alias.Remove(r, m, id.name(), p.attempt)
+	return alias.OldRemove(r, m, id.name(), p.attempt)
 }

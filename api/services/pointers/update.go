@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -30,9 +31,9 @@ func (u *Update) Next(time.Time) (Step, bool) {
 	case u.done:
 		return Step{}, false
 	case u.person == "":
-		return Step{Subject: AliasSubject(u.draft.ID), Rule: u.look}, true
+		return Step{Subject: AliasSubject(u.draft.ID), Func: txn.OldRule(u.look)}, true
 	}
-	return Step{Subject: u.person, Request: u.request, Rule: u.replace}, true
+	return Step{Subject: u.person, Request: u.request, Func: txn.OldRule(u.replace)}, true
 }
 
 func (u *Update) look(r record.Reader) (m record.Mutation, err error) {

@@ -13,7 +13,7 @@ import (
 // upholdTooLong is the reply to a file that is over the limits.
 const upholdTooLong = "The file contains more than 500000 NHS Numbers."
 
-// Inbox implements service.Recipient.
+// Inbox implements service.OldRecipient.
 func (s *server) Inbox() service.Inbox {
 	return service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts}
 }
@@ -29,7 +29,7 @@ func (s *server) checkOptOuts(ctx context.Context, l service.Letter) error {
 	}
 	var reply bytes.Buffer
 	err := Uphold(ctx, l.Body, &reply, func(ctx context.Context, numbers []fhir.Number) ([]bool, error) {
-		return AllOptedOut(ctx, s.edge, l.Arrived, numbers)
+		return AllOptedOut(ctx, s.env, l.Arrived, numbers)
 	})
 	switch {
 	case errors.Is(err, textlines.ErrTooLarge):

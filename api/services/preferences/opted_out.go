@@ -22,11 +22,11 @@ const (
 
 // AllOptedOut says of each number whether its person had opted out before a time: what a bulk check and a research release
 // ask. Each is a read of its own.
-func AllOptedOut(ctx context.Context, c service.Cluster, before time.Time, numbers []fhir.Number) ([]bool, error) {
-	since := c.Now().Sub(before) - clockSlack
-	views := c.Within(min(max(since, 0), localAge)) // they show all that was acknowledged before the time
+func AllOptedOut(ctx context.Context, env *service.Env, before time.Time, numbers []fhir.Number) ([]bool, error) {
+	since := env.Now().Sub(before) - clockSlack
+	views := env.Store.Within(min(max(since, 0), localAge)) // they show all that was acknowledged before the time
 	gone := make([]bool, len(numbers))
-	err := c.Each(ctx, len(numbers), askedAtOnce, func(ctx context.Context, i int) (err error) {
+	err := service.Parallel(ctx, len(numbers), askedAtOnce, func(ctx context.Context, i int) (err error) {
 		gone[i], err = hasOptedOut(ctx, views, numbers[i])
 		return err
 	})
@@ -34,7 +34,7 @@ func AllOptedOut(ctx context.Context, c service.Cluster, before time.Time, numbe
 }
 
 // hasOptedOut asks under every number that the person has or had: a list may be older than a merge, and so may an opt-out.
-func hasOptedOut(ctx context.Context, views people.Shards, n fhir.Number) (gone bool, err error) {
+func hasOptedOut(ctx context.Context, views people.ViewFunc, n fhir.Number) (gone bool, err error) {
 	err = views.Each(ctx, n, func(r record.Reader, of people.Holder) (err error) {
 		if !gone {
 			gone, err = OptedOut(r, of.Number)

@@ -1,7 +1,6 @@
 package preferences_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -12,18 +11,12 @@ import (
 
 // askedCluster notes how old the views were allowed to be.
 type askedCluster struct {
-	service.Cluster
+	service.Store
 	age time.Duration
 }
 
-func (*askedCluster) Now() time.Time { return at }
-
-func (c *askedCluster) Within(age time.Duration) people.Shards {
+func (c *askedCluster) Within(age time.Duration) people.ViewFunc {
 	c.age = age
-	return nil
-}
-
-func (*askedCluster) Each(context.Context, int, int, func(context.Context, int) error) error {
 	return nil
 }
 
@@ -34,7 +27,7 @@ func TestAllOptedOutIsFresh(t *testing.T) {
 		-time.Hour: 0, 0: 0, slack: 0, slack + time.Millisecond: time.Millisecond, time.Hour: most,
 	} {
 		c := &askedCluster{age: -1}
-		if _, err := preferences.AllOptedOut(t.Context(), c, at.Add(-ago), nil); err != nil || c.age != want {
+		if _, err := preferences.AllOptedOut(t.Context(), &service.Env{Store: c, Now: func() time.Time { return at }}, at.Add(-ago), nil); err != nil || c.age != want {
 			t.Errorf("%v ago: %v %v", ago, c.age, err)
 		}
 	}

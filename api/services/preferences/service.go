@@ -15,12 +15,12 @@ import (
 )
 
 // Service declares the national data opt-out.
-func Service() service.Service {
-	return service.Service{
+func Service() service.OldService {
+	return service.OldService{
 		Name: "preferences", Prefix: prefix, Words: words, Access: table, Allow: Allow,
-		Types:  []string{"application/fhir+json", "application/json+fhir"}, // the second is what STU3 servers of the time took
-		Stored: service.Stored{Protections: map[record.Table]service.Protection{record.Preferences: optOutAgain}},
-		Errors: []service.Row{
+		Types:   []string{"application/fhir+json", "application/json+fhir"}, // the second is what STU3 servers of the time took
+		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: service.OldProtection(optOutAgain)}},
+		Errors: []service.ErrorMapping{
 			service.Corrupt("preferences.ErrCorruptConsent", ErrCorruptConsent),
 			service.Fault("preferences.ErrInvalidRows", ErrInvalidRows),
 		},
@@ -28,22 +28,22 @@ func Service() service.Service {
 }
 
 // Serve returns the service's operations.
-func Serve(e service.Edge) vertebrav1.PreferencesServer { return &server{edge: e} }
+func Serve(e *service.Env) vertebrav1.PreferencesServer { return &server{env: e} }
 
 type server struct {
 	vertebrav1.UnsafePreferencesServer
-	edge service.Edge
+	env *service.Env
 }
 
 // FindConsent implements vertebrav1.PreferencesServer. It answers with the preference that counts: what is recorded under the
 // number that was asked for, unless the person has opted out under another only.
 func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Answer, err error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Answer, err error) {
 		search, err := ParseSearch(service.Parameters(r))
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		bundleID, err := service.NewUUID(s.edge.Random())
+		bundleID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -51,8 +51,8 @@ func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentReque
 			return read(ctx, c, search.Subject(), func(r record.Reader) (fhir.Answer, error) { return Find(r, search, bundleID) })
 		}
 		optedOut := false
-		err = people.Shards(c.Look).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
-			c.Conceal(consentRule, of)
+		err = people.ViewFunc(c.View).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
+			c.Redact(consentRule, of)
 			gone, err := OptedOut(r, of.Number)
 			if err != nil || optedOut || of.Number != search.person && !gone {
 				return err
@@ -73,7 +73,7 @@ func (s *server) ReadConsent(ctx context.Context, r *vertebrav1.ReadConsentReque
 // ReadConsentHistory implements vertebrav1.PreferencesServer.
 func (s *server) ReadConsentHistory(ctx context.Context, r *vertebrav1.ReadConsentRequest) (*httpbody.HttpBody, error) {
 	return s.readID(ctx, "ReadConsentHistory", r.GetId(), func(r record.Reader, id ID) (fhir.Answer, error) {
-		bundleID, err := service.NewUUID(s.edge.Random())
+		bundleID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -88,7 +88,7 @@ func (s *server) ReadConsentVersion(ctx context.Context, r *vertebrav1.ReadConse
 
 // readID answers what is asked for by id.
 func (s *server) readID(ctx context.Context, name, path string, rule func(record.Reader, ID) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		id, err := ParseID(path)
 		if err != nil {
 			return fhir.Answer{}, err
@@ -119,32 +119,32 @@ func conceal(ctx context.Context, c service.Call, r record.Reader, subject recor
 	if person == "" {
 		return nil
 	}
-	holder, err := people.Shards(c.Look).Having(r, person).Retained(ctx, person)
-	c.Conceal(consentRule, holder)
+	holder, err := people.ViewFunc(c.View).Having(r, person).Retained(ctx, person)
+	c.Redact(consentRule, holder)
 	return err
 }
 
 // CreateConsent implements vertebrav1.PreferencesServer.
 func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentRequest) (*httpbody.HttpBody, error) {
 	create := service.Operation{Name: "CreateConsent", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		creation, err := ParseCreate(r.GetBody().GetData())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		id, err := NewID(s.edge.Random(), creation.Subject())
+		id, err := NewID(s.env.Random, creation.Subject())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
 		elsewhere := false
 		if creation.Shares() {
-			if elsewhere, err = hasOptedOut(ctx, s.edge.Within(0), creation.person); err != nil {
+			if elsewhere, err = hasOptedOut(ctx, s.env.Store.Within(0), creation.person); err != nil {
 				return fhir.Answer{}, err
 			}
 		}
-		request := c.Request(r.GetBody().GetData())
+		request := c.Request().ID(r.GetBody().GetData())
 		return s.change(ctx, c, creation.form, creation.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
-			return Create(r, creation, elsewhere, id, request, s.edge.Now())
+			return Create(r, creation, elsewhere, id, request, s.env.Now())
 		})
 	})
 }
@@ -152,21 +152,21 @@ func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentR
 // UpdateConsent implements vertebrav1.PreferencesServer.
 func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentRequest) (*httpbody.HttpBody, error) {
 	replace := service.Operation{Name: "UpdateConsent", Writes: true, Body: service.Body(r.GetBody())}
-	return s.edge.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		update, err := ParseUpdate(r.GetId(), c.Header("If-Match"), r.GetBody().GetData())
+	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		update, err := ParseUpdate(r.GetId(), c.Request().Header("If-Match"), r.GetBody().GetData())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		request := c.Request(r.GetBody().GetData())
+		request := c.Request().ID(r.GetBody().GetData())
 		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
-			return Change(r, update, request, s.edge.Now())
+			return Change(r, update, request, s.env.Now())
 		})
 		if err == nil && update.Shares() {
 			// Opt-outs under the person's other numbers would count whatever the person says now, so they are ended. If this is cut
 			// off they still count, and a retry goes on.
 			var others []fhir.Number
 			var made int64
-			err = s.edge.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
+			err = s.env.Store.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
 				if of.Number == update.person {
 					made, err = update.Made(r, answer.Version)
 					return err
@@ -175,8 +175,8 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 				return nil
 			})
 			for i := 0; i < len(others) && err == nil; i++ {
-				_, err = c.Decide(ctx, record.Subject(others[i]), record.RequestID{}, func(r record.Reader) (fhir.Decision, error) {
-					m, err := Lift(r, update, others[i], made, s.edge.Now())
+				_, err = c.OldDecide(ctx, record.Subject(others[i]), record.RequestID{}, func(r record.Reader) (fhir.Decision, error) {
+					m, err := Lift(r, update, others[i], made, s.env.Now())
 					return fhir.Decision{Mutation: m}, err
 				}, nil)
 			}
@@ -188,9 +188,9 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 // change decides about a person's preference, and answers with it.
 func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
 	person := record.Subject(f.person)
-	err := s.edge.Within(time.Second)(ctx, person, func(r record.Reader) error { return conceal(ctx, c, r, person) })
+	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return conceal(ctx, c, r, person) })
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	return c.Decide(ctx, subject, request, rule, Replay)
+	return c.OldDecide(ctx, subject, request, rule, Replay)
 }

@@ -376,15 +376,15 @@ func (s Service) place(ctx context.Context, id ID, person record.Subject, reques
 		return decision, err
 	}
 	placement, err := alias.NewPlacement(alias.Making{
-		Name: id.name(), Person: person, Request: request, Exists: exists,
-		Make: func(r record.Reader, _ alias.Name, attempt alias.Attempt) (record.Mutation, error) {
+		Name: id.name(), Person: person, Request: request, Exists: alias.OldExists(exists),
+		Make: alias.OldMake(func(r record.Reader, _ alias.Name, attempt alias.Attempt) (record.Mutation, error) {
 			if _, found, err := load(r, id.key(person)); err != nil || found {
 				return record.Mutation{}, err // the placement finds that it exists
 			}
 			decision, err := rule(r, attempt.Version())
 			decision.remember(person, request)
 			return decision.Mutation, err
-		},
+		}),
 	}, s.Shards.Random(), s.Shards.Now())
 	if err != nil {
 		return Result{}, err

@@ -30,14 +30,14 @@ const (
 )
 
 // Tasks implements service.Worker.
-func (s *server) Tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{
-		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-			return func(ctx context.Context) service.Timer { return ended(s.check(ctx, fhir.Number(key.Subject))) }, nil
+func (s *server) Tasks() map[record.Table]service.OldTask {
+	return map[record.Table]service.OldTask{
+		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
+			return func(ctx context.Context) service.OldTimer { return ended(s.check(ctx, fhir.Number(key.Subject))) }, nil
 		},
 		record.QualityQueues: s.workOff,
-		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.Job, error) {
-			return func(ctx context.Context) service.Timer {
+		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.OldJob, error) {
+			return func(ctx context.Context) service.OldTimer {
 				_, err := s.count(ctx, true)
 				return ended(err)
 			}, nil
@@ -46,7 +46,7 @@ func (s *server) Tasks() map[record.Table]service.Task {
 }
 
 // ended is the timer of a job that has written its record itself, or has failed and is to be done again.
-func ended(err error) service.Timer {
+func ended(err error) service.OldTimer {
 	return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }
 }
 
@@ -58,12 +58,12 @@ func detailsOf(patient []byte) matching.Details {
 
 // check brings a person's possible duplicates up to date, and has those check theirs that are added or removed.
 func (s *server) check(ctx context.Context, n fhir.Number) error {
-	if err := s.edge.Scheduler().Spend(ctx, background.Quality, checkCost); err != nil {
+	if err := s.env.Scheduler.Spend(ctx, background.Quality, checkCost); err != nil {
 		return err
 	}
 	var read state
 	var own matching.Details // none for a number that is no person's own
-	err := s.edge.Within(0)(ctx, record.Subject(n), func(r record.Reader) error {
+	err := s.env.Store.View(ctx, record.Subject(n), func(r record.Reader) error {
 		holder, err := people.HolderOf(r, n)
 		if err != nil {
 			return err
@@ -111,7 +111,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 				rest = append(rest, n)
 			}
 			if len(rest) != len(theirs.Duplicates) {
-				theirs.setDuplicates(rest, today(s.edge.Now()))
+				theirs.setDuplicates(rest, today(s.env.Now()))
 				theirs.ask()
 			}
 		})
@@ -119,7 +119,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 			return err
 		}
 	}
-	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.hasCome(today(s.edge.Now()))) {
+	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.hasCome(today(s.env.Now()))) {
 		return nil // as for nearly all loaded people
 	}
 	return s.update(ctx, n, func(mine *state) {
@@ -129,15 +129,15 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 			mine.ask()
 			return
 		}
-		mine.setDuplicates(duplicates, today(s.edge.Now()))
+		mine.setDuplicates(duplicates, today(s.env.Now()))
 		mine.Asked = 0
 	})
 }
 
 // update changes a person's state.
 func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
-	now := s.edge.Now()
-	return s.edge.Change(ctx, record.Subject(n), func(r record.Reader) (record.Mutation, error) {
+	now := s.env.Now()
+	return s.env.Store.OldChange(ctx, record.Subject(n), func(r record.Reader) (record.Mutation, error) {
 		state, patient, m, err := current(r, n)
 		if err != nil || patient.Version == 0 {
 			return m, err
@@ -187,7 +187,7 @@ func enqueue(r record.Reader, m *record.Mutation, person record.Subject, now tim
 
 // workOff is the task of a queue's head. An entry may be added after a view that shows none, so an empty queue is closed in two
 // steps: once the head says closing, every load that saw it open conflicts, and the next view shows all entries.
-func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
 	var numbers []fhir.Number
 	var done []record.Write
 	for entry, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
@@ -199,7 +199,7 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 			break
 		}
 	}
-	return func(ctx context.Context) service.Timer {
+	return func(ctx context.Context) service.OldTimer {
 		for _, n := range numbers {
 			if err := s.check(ctx, n); err != nil {
 				return ended(err)
@@ -210,7 +210,7 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 }
 
 // workedOff removes some entries of a queue, and says when its next turn is.
-func workedOff(done []record.Write) service.Timer {
+func workedOff(done []record.Write) service.OldTimer {
 	return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 		old, _, err := r.Get(key)
 		if err != nil {

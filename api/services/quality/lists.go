@@ -119,18 +119,18 @@ func (s *server) begin(ctx context.Context) (tally, error) {
 	whole := s.backfilled.Load()
 	if !whole {
 		var err error
-		if whole, err = s.edge.Backfilled(ctx, backfillName); err != nil {
+		if whole, err = s.env.Cluster.Backfilled(ctx, backfillName); err != nil {
 			return tally{}, err
 		}
 		s.backfilled.Store(whole)
 	}
-	return tally{AsOf: s.edge.Now().UTC().Truncate(time.Second), Partial: !whole}, nil
+	return tally{AsOf: s.env.Now().UTC().Truncate(time.Second), Partial: !whole}, nil
 }
 
 // add goes on counting the people of a practice, or all, to the last number or for about a time.
-func (t *tally) add(ctx context.Context, c service.Cluster, practice string, most time.Duration) error {
+func (t *tally) add(ctx context.Context, env *service.Env, practice string, most time.Duration) error {
 	began := time.Now()
-	return service.Sweep(ctx, c, 0, t.Next, lastNumber, selection{practice: practice, on: today(t.AsOf)}.query, func(found []index.Match, upTo int64) bool {
+	return service.Sweep(ctx, env.Store, 0, t.Next, lastNumber, selection{practice: practice, on: today(t.AsOf)}.query, func(found []index.Match, upTo int64) bool {
 		for _, match := range found {
 			_, has := issuesOf(match)
 			for i := range issueKinds {
@@ -177,7 +177,7 @@ func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
 		Running *tally `json:"running,omitempty"`
 	}
 	var version uint64
-	err := s.edge.Within(0)(ctx, key.Subject, func(r record.Reader) error {
+	err := s.env.Store.View(ctx, key.Subject, func(r record.Reader) error {
 		rec, found, err := r.Get(key)
 		if version = rec.Version; err == nil && found && (json.Unmarshal(rec.Body, &stored) != nil || stored.Last == nil && stored.Running == nil) {
 			return ErrCorrupt
@@ -195,7 +195,7 @@ func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
 		stored.Running = &begun
 	}
 	t := stored.Running
-	if err := t.add(ctx, s.edge, "", countTime); err != nil {
+	if err := t.add(ctx, s.env, "", countTime); err != nil {
 		return *t, err
 	}
 	rest := countTime
@@ -208,8 +208,8 @@ func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
 	if err != nil {
 		return *t, err
 	}
-	write := record.Write{Key: key, Version: version + 1, Body: body, Postings: []record.Posting{record.Due(s.edge.Now().Add(rest))}}
-	return *t, s.edge.Change(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
+	write := record.Write{Key: key, Version: version + 1, Body: body, Postings: []record.Posting{record.Due(s.env.Now().Add(rest))}}
+	return *t, s.env.Store.OldChange(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
 		if rec, _, err := r.Get(key); err != nil || rec.Version != version { // another node has counted the same
 			return record.Mutation{}, err
 		}

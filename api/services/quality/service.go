@@ -24,15 +24,15 @@ import (
 const backfillName = "quality"
 
 // Service declares data quality. since is the cluster version that brought it.
-func Service(since int) service.Service {
-	return service.Service{
+func Service(since int) service.OldService {
+	return service.OldService{
 		Name: "quality", Prefix: "/data-quality/v1", Since: since, Words: words, Form: service.ErrorList, Types: []string{service.PlainJSON},
 		Access: table, Allow: allow, Follow: follow,
-		Stored: service.Stored{
+		Storage: service.Storage{
 			Queries:   map[string]index.QueryMaker{queryName: makeQuery},
-			Backfills: []service.Backfill{{Name: backfillName, Since: since, Table: record.Demographics, Owed: backfill}},
+			Backfills: []service.Backfill{{Name: backfillName, Since: since, Table: record.Demographics, Update: service.OldOwed(backfill)}},
 		},
-		Errors: []service.Row{service.Corrupt("quality.ErrCorrupt", ErrCorrupt)},
+		Errors: []service.ErrorMapping{service.Corrupt("quality.ErrCorrupt", ErrCorrupt)},
 	}
 }
 
@@ -57,13 +57,13 @@ func allow(operation string, caller access.Caller) error {
 }
 
 // Serve returns the service's operations.
-func Serve(e service.Edge, index matching.Index) vertebrav1.QualityServer {
-	return &server{edge: e, matcher: matching.Matcher{Cluster: e, Index: index}}
+func Serve(e *service.Env, index matching.Index) vertebrav1.QualityServer {
+	return &server{env: e, matcher: matching.Matcher{Store: e.Store, Index: index}}
 }
 
 type server struct {
 	vertebrav1.UnsafeQualityServer
-	edge    service.Edge
+	env     *service.Env
 	matcher matching.Matcher
 	// backfilled is set once every person is known to have a state.
 	backfilled atomic.Bool
@@ -99,12 +99,12 @@ func own(r record.Reader, n fhir.Number) (s state, patient record.Record, m reco
 
 // ReadIssues implements vertebrav1.QualityServer.
 func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ReadIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		n, err := personAsked(c.Caller(), r.GetNhsNumber())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return c.ReadPerson(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
 			state, _, _, err := own(r, n)
 			if err != nil {
 				return fhir.Answer{}, err
@@ -126,7 +126,7 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 			if state.Confirmed != 0 {
 				answer.Confirmed = new(state.Confirmed.String())
 			}
-			all, since := state.issuesOn(today(s.edge.Now()))
+			all, since := state.issuesOn(today(s.env.Now()))
 			for _, i := range all.sorted() {
 				one := found{codes[i], "minor", since[i].String()}
 				if serious.has(i) {
@@ -141,13 +141,13 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 
 // ConfirmRecord implements vertebrav1.QualityServer. A second confirmation on one day changes nothing.
 func (s *server) ConfirmRecord(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ConfirmRecord", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ConfirmRecord", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		n, err := personAsked(c.Caller(), r.GetNhsNumber())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		request, now, done := c.RequestOn(string(n), nil), s.edge.Now(), fhir.Answer{Status: 204}
-		return c.DecidePerson(ctx, n, request, func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
+		request, now, done := c.Request().ResourceID(string(n), nil), s.env.Now(), fhir.Answer{Status: 204}
+		return c.OldDecidePerson(ctx, n, request, func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
 			state, patient, m, err := own(r, n)
 			if err != nil {
 				return fhir.Decision{}, err
@@ -178,14 +178,14 @@ const listedAtOnce = 16
 
 // ListIssues implements vertebrav1.QualityServer.
 func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "ListIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ListIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		asked, from, limit, err := parseList(service.Parameters(r), c.Caller())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
 		var found []index.Match
-		if asked.on = today(s.edge.Now()); asked.having != 0 { // none: the code is not of the severity
-			err = service.Sweep(ctx, s.edge, 0, from, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
+		if asked.on = today(s.env.Now()); asked.having != 0 { // none: the code is not of the severity
+			err = service.Sweep(ctx, s.env.Store, 0, from, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
 				found = append(found, more...)
 				return len(found) <= limit
 			})
@@ -208,10 +208,10 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			page.Next = cursor(last)
 		}
 		// Whether a person may be listed is asked of the Patient itself, which also puts the access into the person's log.
-		steps := c.Steps()
-		err = s.edge.Each(ctx, len(page.People), listedAtOnce, func(ctx context.Context, i int) error {
+		steps := c.Store()
+		err = service.Parallel(ctx, len(page.People), listedAtOnce, func(ctx context.Context, i int) error {
 			number, has := issuesOf(found[i])
-			return steps.Look(ctx, record.Subject(number), func(r record.Reader) error {
+			return steps.View(ctx, record.Subject(number), func(r record.Reader) error {
 				holder, err := people.HolderOf(r, fhir.Number(number))
 				if err == nil && holder.Security == people.Unrestricted {
 					page.People[i].Number = number
@@ -277,7 +277,7 @@ func parseList(parameters map[string][]string, caller access.Caller) (asked sele
 
 // SummariseIssues implements vertebrav1.QualityServer.
 func (s *server) SummariseIssues(ctx context.Context, r *vertebrav1.SummariseIssuesRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "SummariseIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SummariseIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		query, err := service.Query(service.Parameters(r), "practice")
 		if err != nil {
 			return fhir.Answer{}, err
@@ -290,7 +290,7 @@ func (s *server) SummariseIssues(ctx context.Context, r *vertebrav1.SummariseIss
 		if practice == "" {
 			t, err = s.count(ctx, false)
 		} else if t, err = s.begin(ctx); err == nil {
-			err = t.add(ctx, s.edge, practice, math.MaxInt64)
+			err = t.add(ctx, s.env, practice, math.MaxInt64)
 		}
 		if err != nil {
 			return fhir.Answer{}, err

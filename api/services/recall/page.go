@@ -25,7 +25,7 @@ type hit struct {
 }
 
 // recipients returns the hits of each person, in the order of the numbers that count.
-func (s *server) recipients(ctx context.Context, found service.Found) (all [][]hit, err error) {
+func (s *server) recipients(ctx context.Context, found service.SearchResult) (all [][]hit, err error) {
 	hits := make([]hit, len(found.Matches))
 	var merged []*hit
 	for i, m := range found.Matches {
@@ -35,9 +35,9 @@ func (s *server) recipients(ctx context.Context, found service.Found) (all [][]h
 			merged = append(merged, &hits[i])
 		}
 	}
-	err = s.edge.Each(ctx, len(merged), readAtOnce, func(ctx context.Context, i int) error {
+	err = service.Parallel(ctx, len(merged), readAtOnce, func(ctx context.Context, i int) error {
 		h := merged[i]
-		holder, err := found.Look.Retained(ctx, h.under)
+		holder, err := found.View.Retained(ctx, h.under)
 		if errors.Is(err, people.ErrCircle) {
 			h.withheld = true
 			return nil
@@ -77,7 +77,7 @@ type recipient struct {
 }
 
 // describe reads the last of what a person was given and fits the question.
-func (s *server) describe(ctx context.Context, look people.Shards, q question, person []hit) (recipient, error) {
+func (s *server) describe(ctx context.Context, look people.ViewFunc, q question, person []hit) (recipient, error) {
 	one := recipient{Number: person[0].number, Withheld: isWithheld(person)}
 	var security people.Security
 	var last service.Given

@@ -65,12 +65,12 @@ var table = access.Table{{Operation: "FindRecipients", Worker: access.Open, Appl
 	Needs: append(access.APIScopes("recall"), "recall:read")}}
 
 // Service declares recalls. since is the cluster version that brought them.
-func (n Node) Service(since int) service.Service {
+func (n Node) Service(since int) service.OldService {
 	documents := map[record.Table]func(record.Record) index.Document{}
 	for _, source := range n.visibleSources() {
 		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Giving(rec)) }
 	}
-	return service.Service{
+	return service.OldService{
 		Name: "recall", Prefix: "/recall/v1", Since: since, Words: fhir.SpineWords, Types: []string{service.PlainJSON}, Access: table,
 		Allow: func(operation string, caller access.Caller) error {
 			if !table.Line(operation).Admits(caller) {
@@ -78,10 +78,10 @@ func (n Node) Service(since int) service.Service {
 			}
 			return nil
 		},
-		Errors: []service.Row{{Name: "recall.ErrNotPrepared", Is: service.Equals(ErrNotPrepared), Retry: 5 * time.Second, Issue: func(error) *fhir.Issue {
+		Errors: []service.ErrorMapping{{Name: "recall.ErrNotPrepared", Is: service.Equals(ErrNotPrepared), Retry: 5 * time.Second, Issue: func(error) *fhir.Issue {
 			return fhir.Refused(503, "transient", "Records from before the upgrade are being prepared for recalls")
 		}}},
-		Stored: service.Stored{
+		Storage: service.Storage{
 			Queries:  map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
 			Recalled: service.Recalled{Profile: profile(), Documents: documents},
 		},
@@ -89,13 +89,13 @@ func (n Node) Service(since int) service.Service {
 }
 
 // Serve returns the service's operations.
-func (n Node) Serve(e service.Edge) vertebrav1.RecallServer {
-	return &server{edge: e, sources: n.visibleSources()}
+func (n Node) Serve(e *service.Env) vertebrav1.RecallServer {
+	return &server{env: e, sources: n.visibleSources()}
 }
 
 type server struct {
 	vertebrav1.UnsafeRecallServer
-	edge    service.Edge
+	env     *service.Env
 	sources []Source
 	// backfilled is set once all records are known to say all.
 	backfilled atomic.Bool
@@ -103,7 +103,7 @@ type server struct {
 
 // FindRecipients implements vertebrav1.RecallServer.
 func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipientsRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "FindRecipients", Dated: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindRecipients", Dated: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		asked, err := parseRequest(service.Parameters(r))
 		if err == nil {
 			err = s.checkBackfills(ctx)
@@ -111,7 +111,7 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		began := s.edge.Now()
+		began := s.env.Now()
 		found, err := c.Search(ctx, asked.query())
 		switch {
 		case found.TooMany:
@@ -142,8 +142,8 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 			listed, page.Next = listed[:asked.limit], cursor(listed[asked.limit-1][0].number)
 		}
 		page.People = make([]recipient, len(listed))
-		err = s.edge.Each(ctx, len(listed), readAtOnce, func(ctx context.Context, i int) (err error) {
-			page.People[i], err = s.describe(ctx, found.Look, asked.question, listed[i])
+		err = service.Parallel(ctx, len(listed), readAtOnce, func(ctx context.Context, i int) (err error) {
+			page.People[i], err = s.describe(ctx, found.View, asked.question, listed[i])
 			return err
 		})
 		if err != nil {
@@ -153,7 +153,7 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		late := len(listed) - len(page.People)
 		page.Total, page.Withheld = page.Total-late, page.Withheld+late
 		for _, one := range page.People {
-			c.About(record.Subject(one.Number))
+			c.Audit().AddPatient(record.Subject(one.Number))
 		}
 		return service.AnswerJSON(200, page)
 	})
@@ -165,7 +165,7 @@ func (s *server) checkBackfills(ctx context.Context) error {
 		if source.Backfill == "" || s.backfilled.Load() {
 			continue
 		}
-		if done, err := s.edge.Backfilled(ctx, source.Backfill); err != nil {
+		if done, err := s.env.Cluster.Backfilled(ctx, source.Backfill); err != nil {
 			return err
 		} else if !done {
 			return ErrNotPrepared

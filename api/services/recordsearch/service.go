@@ -37,8 +37,8 @@ var (
 )
 
 // Service declares the search for text in a person's record.
-func Service() service.Service {
-	return service.Service{
+func Service() service.OldService {
+	return service.OldService{
 		Name: "recordsearch", Prefix: "/record-search/v1", Words: words, Types: []string{service.PlainJSON}, Access: table,
 		Allow: func(operation string, caller access.Caller) error {
 			if !table.Line(operation).Admits(caller) {
@@ -59,15 +59,15 @@ type Section struct {
 type Sections []Section
 
 // Serve returns the service's operations. The policy decides what the search sees of each resource type.
-func (s Sections) Serve(e service.Edge, policy visibility.Policy) vertebrav1.RecordSearchServer {
+func (s Sections) Serve(e *service.Env, policy visibility.Policy) vertebrav1.RecordSearchServer {
 	activities := service.Section{Name: "activities", Read: readActivities,
 		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
-	return &server{edge: e, policy: policy, sections: append(slices.Clip(s), Section{activities, table[0]})}
+	return &server{env: e, policy: policy, sections: append(slices.Clip(s), Section{activities, table[0]})}
 }
 
 // readActivities reads the submitted activity under all of the patient's NHS numbers.
 func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
-	return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+	return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		for rec, err := range r.Scan(record.Subject(holder.Number), record.Activities) {
 			if err == nil {
 				err = found(service.TextOf(rec.Body))
@@ -82,7 +82,7 @@ func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir
 
 type server struct {
 	vertebrav1.UnsafeRecordSearchServer
-	edge     service.Edge
+	env      *service.Env
 	sections Sections
 	policy   visibility.Policy
 }
@@ -109,7 +109,7 @@ type (
 
 // SearchRecord implements vertebrav1.RecordSearchServer.
 func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordRequest) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, service.Operation{Name: "SearchRecord"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchRecord"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		n, valid := fhir.ReadNumber(r.GetNhsNumber())
 		if !valid {
 			return fhir.Answer{}, words.InvalidNumber()
@@ -120,7 +120,7 @@ func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return c.ReadPerson(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
 			found, err := s.search(ctx, c, r, n, content, sections)
 			if errors.Is(err, errTooLarge) {
 				err = words.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results", "The records are larger than 32 MiB: name fewer in sections")
@@ -230,7 +230,7 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 // read calls found for each record of a section, if the caller may use the operation that reads such records.
 func (s *server) read(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section, found func(service.Text) error) error {
 	switch {
-	case !section.Line.Admits(c.Caller()) || s.edge.Strict() && !section.Line.Within(c.Caller()):
+	case !section.Line.Admits(c.Caller()) || s.env.Server.Strict() && !section.Line.Within(c.Caller()):
 		return words.Forbidden("The caller's token or role is not for these records")
 	case section.Enabled == nil || section.Enabled():
 		return section.Read(ctx, c, r, n, found)

@@ -56,7 +56,7 @@ func (s *server) url(path string, query url.Values) string {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	return s.edge.Links() + prefix + "/" + path
+	return s.env.Server.BaseURL() + prefix + "/" + path
 }
 
 // searchset is the answer to a search.

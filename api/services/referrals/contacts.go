@@ -167,7 +167,7 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 			since, set.query["date"] = first.Time, []string{withPlus(date)}
 		}
 		var all []contact
-		p, err := c.personOf(ctx, c.Look, n, func(r record.Reader, under fhir.Number, _ []state) error {
+		p, err := c.personOf(ctx, c.View, n, func(r record.Reader, under fhir.Number, _ []state) error {
 			var some []contact
 			rec, found, err := r.Get(contactsKey(record.Subject(under)))
 			if found {

@@ -30,25 +30,25 @@ func (e errand) add(m *record.Mutation, person record.Subject, name string, at t
 }
 
 // Tasks implements service.Worker.
-func (s *server) Tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralErrands: s.errandDue}
+func (s *server) Tasks() map[record.Table]service.OldTask {
+	return map[record.Table]service.OldTask{record.TimeSlots: s.slotDue, record.ReferralErrands: s.errandDue}
 }
 
-func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (service.OldJob, error) {
 	var e errand
 	rec, _, err := r.Get(key)
 	if err == nil {
 		err = decode(rec.Body, &e)
 	}
-	return func(ctx context.Context) service.Timer {
+	return func(ctx context.Context) service.OldTimer {
 		var err error
 		if slot := slotKey(e.Of, e.Free); e.Free != "" {
-			err = s.edge.Change(ctx, slot.Subject, endHold(slot, key.Rest, false))
+			err = s.env.Store.OldChange(ctx, slot.Subject, endHold(slot, key.Rest, false))
 		} else if e.Move {
-			err = s.finishMove(ctx, s.edge.Steps(), lastPart(string(key.Subject)))
+			err = s.finishMove(ctx, s.env.Store, lastPart(string(key.Subject)))
 		} else if e.Purge {
 			left := stateKey(record.Subject(placeholderOf(lastPart(key.Rest))), lastPart(key.Rest))
-			err = s.edge.Change(ctx, left.Subject, func(r record.Reader) (record.Mutation, error) {
+			err = s.env.Store.OldChange(ctx, left.Subject, func(r record.Reader) (record.Mutation, error) {
 				if _, found, err := r.Get(left); err != nil || !found {
 					return record.Mutation{}, err
 				}
@@ -57,13 +57,13 @@ func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (serv
 		} else {
 			var numbers []fhir.Number
 			dead := false // the death may have been taken back
-			err = s.edge.Within(0).Each(ctx, fhir.Number(key.Subject), func(r record.Reader, holder people.Holder) error {
+			err = s.env.Store.Within(0).Each(ctx, fhir.Number(key.Subject), func(r record.Reader, holder people.Holder) error {
 				patient, _, err := r.Get(people.Key(holder.Number))
 				numbers, dead = append(numbers, holder.Number), dead || holder.Into == "" && people.DeathOf(patient.Body).Dead
 				return err
 			})
 			for i := 0; err == nil && dead && i < len(numbers); i++ {
-				err = s.edge.Change(ctx, record.Subject(numbers[i]), func(r record.Reader) (record.Mutation, error) {
+				err = s.env.Store.OldChange(ctx, record.Subject(numbers[i]), func(r record.Reader) (record.Mutation, error) {
 					m := record.Mutation{Subject: record.Subject(numbers[i])}
 					return m, s.endAll(r, &m, m.Subject, now)
 				})
@@ -80,7 +80,7 @@ func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (serv
 	}, err
 }
 
-// endAtDeath is service.Service.Follow: the mutation that records a death ends the person's referrals and bookings (contract 7).
+// endAtDeath is service.OldService.Follow: the mutation that records a death ends the person's referrals and bookings (contract 7).
 func (n Node) endAtDeath(r record.Reader, m *record.Mutation, now time.Time) error {
 	i := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead })
 	if i < 0 {

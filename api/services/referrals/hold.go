@@ -134,7 +134,7 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 			return err
 		})
 		if err == nil {
-			_, err = c.Steps().Decide(ctx, key.Subject, record.RequestID{}, rule)
+			_, err = c.Store().OldDecide(ctx, key.Subject, record.RequestID{}, rule)
 		}
 		if !errors.Is(err, errHeld) {
 			return id, err
@@ -169,8 +169,8 @@ func refusalKey(person record.Subject, appointment string) record.Key {
 
 // settle reports whether a booking has its slot. Where it has not been made, it never will be from then on.
 func (s *server) settle(ctx context.Context, person record.Subject, appointment string) (booked bool, err error) {
-	now := s.edge.Now()
-	err = s.edge.Change(ctx, person, func(r record.Reader) (record.Mutation, error) {
+	now := s.env.Now()
+	err = s.env.Store.OldChange(ctx, person, func(r record.Reader) (record.Mutation, error) {
 		m := record.Mutation{Subject: person}
 		made, err := loadState(r, &m, person, appointment)
 		if booked = made.hasSlot(); err != nil || made.Version != 0 {
@@ -186,13 +186,13 @@ func (s *server) settle(ctx context.Context, person record.Subject, appointment 
 }
 
 // slotDue is the task of a slot whose hold has run out, or that has been kept long enough.
-func (s *server) slotDue(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+func (s *server) slotDue(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
 	one, err := loadSlot(r, &record.Mutation{}, key)
 	if err != nil {
 		return nil, err
 	}
 	h := one.Holder
-	return func(ctx context.Context) service.Timer {
+	return func(ctx context.Context) service.OldTimer {
 		if h == nil || h.Until.IsZero() {
 			return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 				m := record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}

@@ -37,7 +37,7 @@ func overtaken() error {
 	return refuse(503, "REC_SERVICE_UNAVAILABLE", "transient", "Nothing was changed. Retry the request with the same X-Request-Id")
 }
 
-// say is service.Service.Say: it puts the edge's issues into the service's codes.
+// say is service.OldService.Say: it puts the edge's issues into the service's codes.
 func say(issue *fhir.Issue, unknown bool) error {
 	if issue.Coding.System == words.System {
 		return issue

@@ -47,7 +47,7 @@ func (l letter) parts() service.Parts {
 
 // prepare makes the letter of a Bundle about a referral or booking, and writes its parts if it is large.
 func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fhir.Value, to party) (letter, error) {
-	name, err := service.NewUUID(s.edge.Random())
+	name, err := service.NewUUID(s.env.Random)
 	if err != nil {
 		return letter{}, err
 	}
@@ -56,7 +56,7 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 		Mailbox: to.Mailbox, LocalID: bundle.Get("id").Str(), Subject: t.event + "|" + t.reason + "|" + t.status, Headers: map[string]string{},
 	}
 	for _, name := range [...]string{"X-Request-Id", "X-Correlation-Id", "NHSD-Requesting-Practitioner", "NHSD-Requesting-Software", "use-context"} {
-		if value := c.Header(name); value != "" {
+		if value := c.Request().Header(name); value != "" {
 			l.Headers[name] = value
 		}
 	}
@@ -65,7 +65,7 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 	}
 	for part := range slices.Chunk(l.bundle, partBytes) {
 		write := record.Write{Key: l.parts().Key(l.key.Subject, l.Parts), Version: 1, Body: part, Postings: due(c.now.Add(partWait))}
-		err := s.edge.Change(ctx, l.key.Subject, func(record.Reader) (record.Mutation, error) {
+		err := s.env.Store.OldChange(ctx, l.key.Subject, func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Subject: l.key.Subject, Writes: []record.Write{write}}, nil
 		})
 		if err != nil {
@@ -98,7 +98,7 @@ func sweepPart(r record.Reader, key record.Key, now time.Time) (record.Mutation,
 	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key, Version: part.Version + 1, Body: bytes.Clone(part.Body)}}}, err
 }
 
-// told is service.Service.Told. A record that cannot be decoded makes no notice: an error would hold up the shard's later events.
+// told is service.OldService.Told. A record that cannot be decoded makes no notice: an error would hold up the shard's later events.
 func told(r record.Reader, e service.Event) (notices []service.Notice, err error) {
 	notice := service.Notice{ID: "referrals/" + e.Place, Workflow: workflow, ContentType: contentType, Parts: service.Parts{Table: record.ReferralMessages}}
 	switch e.Type {

@@ -32,11 +32,11 @@ func (s *server) ReadAppointment(ctx context.Context, r *vertebrav1.ReferralsIDR
 // readByID answers both sides, the person, and any healthcare worker: a pointer has led that one here (contract 7).
 func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
-		n, err := s.locate(ctx, c, c.Look, kind, id)
+		n, err := s.locate(ctx, c, c.View, kind, id)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		look := people.Shards(c.Look)
+		look := people.ViewFunc(c.View)
 		if !idName(id).AtHome(record.Subject(n)) {
 			look = c.current // the record has moved to its patient, where a stale view may lack it
 		}
@@ -86,7 +86,7 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 		}
 		var matches []match
 		own, size := c.Caller().Mode == access.Patient, 0
-		p, err := c.personOf(ctx, c.Look, n, func(r record.Reader, _ fhir.Number, states []state) error {
+		p, err := c.personOf(ctx, c.View, n, func(r record.Reader, _ fhir.Number, states []state) error {
 			for _, one := range states {
 				if one.Kind != kind || size > maxFoundBytes || !own && !(one.involves(c.organisation) && one.between(c.target.party)) {
 					continue
@@ -119,7 +119,7 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 // Sections implements service.Sectioned. The visibility rules limit the search to what the caller's pointers lead to.
 func (s *server) Sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
-		return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 			states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
 			for i := 0; i < len(states) && err == nil; i++ {
 				var resource *fhir.Value
@@ -130,5 +130,5 @@ func (s *server) Sections() []service.Section {
 			return err
 		})
 	}
-	return []service.Section{{Name: "referrals", Types: []string{referral, appointment}, Operation: "ReadReferral", Read: read, Enabled: s.edge.Enabled}}
+	return []service.Section{{Name: "referrals", Types: []string{referral, appointment}, Operation: "ReadReferral", Read: read, Enabled: s.env.Cluster.Enabled}}
 }

@@ -64,7 +64,7 @@ func (s *server) putEntry(ctx context.Context, verb string, in section, id strin
 				return err
 			}
 			endpoint, _, err := endpoints.get(r, lastPart(next.Get("endpoint").At(0).Get("reference").Str()))
-			switch match := c.Header("If-Match"); {
+			switch match := c.Request().Header("If-Match"); {
 			case err != nil:
 				return err
 			case old != nil && in.ownerOf(old) != c.organisation:
@@ -144,10 +144,10 @@ func (s *server) deleteEntry(ctx context.Context, in section, id string) (*httpb
 			seen, _, err = in.get(r, id)
 			return err
 		})
-		var open service.Found
+		var open service.SearchResult
 		if err == nil && in == services && in.ownerOf(seen) == c.organisation {
 			query, _ := openAt(encode(openArgs{party{Service: identifierIn(seen.Get("identifier"), serviceSystem), Organisation: c.organisation}, c.now}))
-			open, err = s.edge.Search(ctx, query)
+			open, err = s.env.Store.Search(ctx, query)
 		}
 		if err != nil {
 			return fhir.Answer{}, err

@@ -10,10 +10,10 @@ import (
 )
 
 // seedFixtures registers three services where a seed asks for the sandbox's own mailboxes (contract 11).
-func seedFixtures(seed service.Seed) (service.Seeding, error) {
+func seedFixtures(seed service.Seed) (service.OldSeeding, error) {
 	var mailboxes json.RawMessage
 	err := seed.Take("mailboxes", &mailboxes)
-	return func(ctx context.Context, change service.Change) error {
+	return func(ctx context.Context, change service.OldChange) error {
 		if string(mailboxes) != `"fixtures"` {
 			return nil
 		}

@@ -35,14 +35,14 @@ type Node struct {
 }
 
 // Service declares referrals and bookings. since is the cluster version that brought them.
-func Service(since int, n Node) service.Service {
-	return service.Service{
+func Service(since int, n Node) service.OldService {
+	return service.OldService{
 		Name: "referrals", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{contentType, "application/json"},
 		Access: table, Capability: capabilities(), PlainStatus: true, Seed: seedFixtures,
-		Errors:  []service.Row{service.Corrupt("referrals.ErrCorrupt", ErrCorrupt)},
-		Stored:  service.Stored{Queries: map[string]index.QueryMaker{openQuery: openAt}},
+		Errors:  []service.ErrorMapping{service.Corrupt("referrals.ErrCorrupt", ErrCorrupt)},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{openQuery: openAt}},
 		Notices: workflow, Told: told, Follow: n.endAtDeath,
-		Timers: map[record.Table]service.Timer{
+		Timers: map[record.Table]service.OldTimer{
 			record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,
 			record.BookingRefusals: forget, record.ReferralRequests: forget,
 		},
@@ -70,12 +70,12 @@ var table = func() (lines access.Table) {
 }()
 
 // Serve returns the service's operations.
-func (n Node) Serve(e service.Edge) vertebrav1.ReferralsServer { return &server{edge: e, Node: n} }
+func (n Node) Serve(e *service.Env) vertebrav1.ReferralsServer { return &server{env: e, Node: n} }
 
 type server struct {
 	vertebrav1.UnsafeReferralsServer
 	Node
-	edge service.Edge
+	env *service.Env
 }
 
 // call is a call that has been admitted.
@@ -90,7 +90,7 @@ type call struct {
 	request record.RequestID
 	now     time.Time
 	// current reads linearizably, whatever freshness the client has asked for.
-	current people.Shards
+	current people.ViewFunc
 }
 
 // operation is service.Operation with what the headers have to say.
@@ -118,19 +118,19 @@ func (s *server) serve(ctx context.Context, o operation, answer func(context.Con
 			return caller, err
 		case !line.Admits(caller) || caller.Roleless || caller.Mode == access.Patient && !caller.Proved():
 			return caller, forbidden("This kind of caller may not use the operation")
-		case !line.Within(caller) && (s.edge.Strict() || isApplication(caller)):
+		case !line.Within(caller) && (s.env.Server.Strict() || isApplication(caller)):
 			return caller, forbidden("The access token has no scope for " + apiName)
 		}
 		sent, err = readHeaders(header, caller, !o.register)
 		return caller, err
 	}
-	general := service.Operation{Name: o.name, Writes: o.writes, Body: o.body, Uncorrelated: true, Admit: admit}
-	return s.edge.Serve(ctx, general, func(ctx context.Context, admitted service.Call) (fhir.Answer, error) {
+	general := service.Operation{Name: o.name, Writes: o.writes, Body: o.body, NoCorrelationID: true, Admit: admit}
+	return s.env.Server.Serve(ctx, general, func(ctx context.Context, admitted service.Call) (fhir.Answer, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerTime)
 		defer cancel()
-		admitted.OnBehalfOf(sent.organisation + admitted.Caller().Patient)
-		c := &call{Call: admitted, organisation: sent.organisation, body: o.body.GetData(), now: s.edge.Now(), current: admitted.Steps().Look}
-		c.request = c.RequestOn(o.id, c.body)
+		admitted.Request().OnBehalfOf(sent.organisation + admitted.Caller().Patient)
+		c := &call{Call: admitted, organisation: sent.organisation, body: o.body.GetData(), now: s.env.Now(), current: admitted.Store().View}
+		c.request = c.Request().ResourceID(o.id, c.body)
 		if sent.target != "" {
 			var err error
 			if c.target, err = c.provider(ctx, sent.target, noService()); err != nil {
@@ -151,7 +151,7 @@ func isApplication(c access.Caller) bool {
 // decide has a rule's mutation made under the call's request id. The rule adds to the mutation and sets its outcome,
 // from which answer makes the answer: the first time and for a retry.
 func (c *call) decide(ctx context.Context, subject record.Subject, rule func(record.Reader, *record.Mutation) error, answer func(record.Outcome) fhir.Answer) (fhir.Answer, error) {
-	return c.Decide(ctx, subject, c.request, func(r record.Reader) (fhir.Decision, error) {
+	return c.OldDecide(ctx, subject, c.request, func(r record.Reader) (fhir.Decision, error) {
 		m := record.Mutation{Subject: subject, Request: c.request, Outcome: record.Outcome{Status: 200, Subject: subject}}
 		if err := rule(r, &m); err != nil {
 			return fhir.Decision{}, err

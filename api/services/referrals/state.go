@@ -229,7 +229,7 @@ func (n Node) expire(r record.Reader, key record.Key, now time.Time) (record.Mut
 		errand{Purge: true}.add(&m, key.Subject, "purge/"+s.ID, now)
 		return m, nil
 	}
-	return m, alias.Remove(r, &m, idName(s.ID), alias.Attempt{})
+	return m, alias.OldRemove(r, &m, idName(s.ID), alias.Attempt{})
 }
 
 // The search for open referrals and bookings of a service, which keep it in the register.
@@ -279,8 +279,8 @@ type person struct {
 }
 
 // personOf reads a person, and has what they conceal taken from the call's answer. more, unless it is nil, is called on the view of each number.
-func (c *call) personOf(ctx context.Context, in people.Shards, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
-	c.About(record.Subject(n))
+func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
+	c.Audit().AddPatient(record.Subject(n))
 	err = in.Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		if p.numbers = append(p.numbers, holder.Number); holder.Into == "" {
 			patient, _, err := r.Get(people.Key(holder.Number))
@@ -288,7 +288,7 @@ func (c *call) personOf(ctx context.Context, in people.Shards, n fhir.Number, mo
 				return err
 			}
 			p.Holder, p.dead = holder, people.DeathOf(patient.Body).Dead
-			c.Conceal(careRule, holder)
+			c.Redact(careRule, holder)
 		}
 		states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
 		if p.states = append(p.states, states...); err != nil || more == nil {

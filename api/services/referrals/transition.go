@@ -103,9 +103,9 @@ func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fh
 // claim notes which request a request id is for, and reports whether that was noted before.
 func (c *call) claim(ctx context.Context) (retry bool, err error) {
 	caller := c.Caller()
-	sum := sha256.Sum256([]byte(caller.Application + "\x00" + c.organisation + caller.Patient + "\x00" + strings.ToLower(c.Header("X-Request-Id"))))
+	sum := sha256.Sum256([]byte(caller.Application + "\x00" + c.organisation + caller.Patient + "\x00" + strings.ToLower(c.Request().Header("X-Request-Id"))))
 	key := record.Key{Subject: record.Subject("referral-request/" + hex.EncodeToString(sum[:])), Table: record.ReferralRequests}
-	_, err = c.Steps().Decide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err = c.Store().OldDecide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		m := record.Mutation{Subject: key.Subject}
 		old, err := read(r, &m, key)
 		switch retry = old.Version != 0; {
@@ -139,7 +139,7 @@ func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answe
 
 // decide has a rule decided under the call's request id. The outcome of a request is the state that it has made.
 func (s *server) decide(ctx context.Context, c *call, t *transition, person record.Subject, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
-	return c.Decide(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+	return c.OldDecide(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
 		var made state
 		if err := decode(o.Note, &made); err != nil {
 			return fhir.Answer{}, err
@@ -208,10 +208,10 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 			booked, unsettled = s.settle(ctx, t.next.person(), t.next.ID)
 		}
 		if unsettled == nil {
-			_, _ = c.Steps().Decide(ctx, slot.Subject, record.RequestID{}, endHold(slot, t.next.ID, booked))
+			_, _ = c.Store().OldDecide(ctx, slot.Subject, record.RequestID{}, endHold(slot, t.next.ID, booked))
 		}
 	case err == nil && made.Kind == appointment && !made.hasSlot():
-		_, _ = c.Steps().Decide(ctx, slot.Subject, record.RequestID{}, endHold(slot, made.ID, false))
+		_, _ = c.Store().OldDecide(ctx, slot.Subject, record.RequestID{}, endHold(slot, made.ID, false))
 	}
 	return answer, err
 }
@@ -221,9 +221,9 @@ func (s *server) assignIDs(next *state) error {
 	if next.unidentified() {
 		return nil
 	}
-	id, err := alias.DrawAtHome(s.edge.Random(), idName("").Kind, "", next.person())
+	id, err := alias.DrawAtHome(s.env.Random, idName("").Kind, "", next.person())
 	if next.ID = id.ID; err == nil {
-		next.Pointer, err = s.Pointers.NewID(s.edge.Random(), next.Receiver.Organisation, next.person())
+		next.Pointer, err = s.Pointers.NewID(s.env.Random, next.Receiver.Organisation, next.person())
 	}
 	return err
 }
@@ -423,7 +423,7 @@ func (s *server) create(r record.Reader, m *record.Mutation, c *call, t *transit
 		err = overtaken()
 	}
 	if err == nil {
-		err = alias.Add(r, m, idName(next.ID), person)
+		err = alias.OldAdd(r, m, idName(next.ID), person)
 	}
 	if errors.Is(err, alias.ErrContended) && next.unidentified() { // a concurrent try of the same request was first
 		err = conflict("This message has already been accepted")
@@ -470,7 +470,7 @@ func (t *transition) advance(old state, c *call) (state, error) {
 	}
 	stored, _ := instant(old.LastUpdated)
 	sent, dated := instant(t.lastUpdated)
-	match := c.Header("If-Match")
+	match := c.Request().Header("If-Match")
 	switch {
 	case old.Version == 0:
 		return next, notFound(t.kind)

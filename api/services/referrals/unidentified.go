@@ -60,7 +60,7 @@ func isPatientReference(reference *fhir.Value) bool {
 }
 
 // locate returns the NHS number or the placeholder under which a referral or booking is stored.
-func (s *server) locate(ctx context.Context, c *call, in people.Shards, kind, id string) (n fhir.Number, err error) {
+func (s *server) locate(ctx context.Context, c *call, in people.ViewFunc, kind, id string) (n fhir.Number, err error) {
 	if !fhir.IsUUID(id) {
 		return "", notFound(kind)
 	}
@@ -80,7 +80,7 @@ func (s *server) locate(ctx context.Context, c *call, in people.Shards, kind, id
 		return n, err
 	}
 	if !left.Moved {
-		err = s.finishMove(ctx, c.Steps(), left.ID)
+		err = s.finishMove(ctx, c.Store(), left.ID)
 	}
 	return fhir.Number(left.Owner), err
 }
@@ -194,7 +194,7 @@ func requestIndex(from, to party, bundleID string) record.Subject {
 // is harmless if the request then fails.
 func (c *call) indexRequest(ctx context.Context, t *transition) error {
 	key := record.Key{Subject: requestIndex(t.next.Sender, t.next.Receiver, t.sent.bundle.Get("id").Str()), Table: record.ReferralRequests, Rest: t.next.ID}
-	_, err := c.Steps().Decide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err := c.Store().OldDecide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		m := record.Mutation{Subject: key.Subject}
 		old, err := read(r, &m, key)
 		if old.Version == 0 {
@@ -236,7 +236,7 @@ func (s *server) identify(ctx context.Context, c *call, t *transition) error {
 		return tooManyOpen(t.kind)
 	}
 	subject := t.next.person()
-	_, err := c.Steps().Decide(ctx, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err := c.Store().OldDecide(ctx, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		m := record.Mutation{Subject: subject}
 		old, err := loadState(r, &m, subject, t.next.ID)
 		if err == nil {
@@ -257,11 +257,11 @@ func (s *server) identify(ctx context.Context, c *call, t *transition) error {
 }
 
 // finishMove copies a record that has an owner to that patient's shard, unless this has been done.
-func (s *server) finishMove(ctx context.Context, steps service.Steps, id string) error {
+func (s *server) finishMove(ctx context.Context, steps service.Store, id string) error {
 	from := record.Subject(placeholderOf(id))
 	var left state
 	var content *fhir.Value
-	err := steps.Look(ctx, from, func(r record.Reader) (err error) {
+	err := steps.View(ctx, from, func(r record.Reader) (err error) {
 		if left, err = loadState(r, &record.Mutation{}, from, id); err == nil && left.Owner != "" && !left.Moved {
 			content, err = left.content(r)
 		}
@@ -271,7 +271,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Steps, id string)
 		return err
 	}
 	to := record.Subject(left.Owner)
-	pointer, err := s.Pointers.NewID(s.edge.Random(), left.Receiver.Organisation, to)
+	pointer, err := s.Pointers.NewID(s.env.Random, left.Receiver.Organisation, to)
 	if err != nil {
 		return err
 	}
@@ -280,13 +280,13 @@ func (s *server) finishMove(ctx context.Context, steps service.Steps, id string)
 			*reference = *patientReference(fhir.Number(to))
 		}
 	}
-	now := s.edge.Now()
-	if _, err := steps.Decide(ctx, to, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	now := s.env.Now()
+	if _, err := steps.OldDecide(ctx, to, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		return s.adopt(r, left, content, pointer, now)
 	}); err != nil {
 		return err
 	}
-	_, err = steps.Decide(ctx, from, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+	_, err = steps.OldDecide(ctx, from, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 		m := record.Mutation{Subject: from}
 		current, err := loadState(r, &m, from, id)
 		if err != nil || current.Moved || current.Version == 0 {

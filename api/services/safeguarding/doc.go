@@ -1,14 +1,15 @@
-// Package safeguarding is child protection information sharing: which
-// children are looked after or have a protection plan, told to those who treat them
-// unexpectedly, and who asked, told to the local authority (contract services.md,
-// sections 0 and 4.2).
+// Package safeguarding implements Child Protection Information Sharing. Local authorities upload the plans of children
+// who are looked after or under protection. Clinicians query them, and a query from unscheduled care is reported to
+// each authority that holds a plan.
 //
-// Contract: [Serve] has the operations, which are joined to rules over values. A rule is given a
-// record.Reader and the request; it returns a decision or an answer, or an error. No rule has a
-// clock, a goroutine, a socket or state, and everything is safe for concurrent use. An
-// error for the client is always an *fhir.Issue; any other error is a fault of what is
-// stored or of the Reader. The leader stamps Mutation.Time.
+// Invariants:
 //
-// That the authority is told is not done here: an access makes an event, in the same
-// mutation as its record, and Told says from the event who is to be told what.
+//   - An access and the event that notifies the authorities are written in one transaction. A retry repeats neither.
+//   - The event contains everything that its notifications need, so every delivery attempt is identical.
+//   - Nothing is stored about a patient without a plan. Otherwise one record holds the latest 25 accesses.
+//   - A plan belongs to one authority, and no other authority can end or hide it.
+//
+// A merge does not move plans, so a query covers every NHS number that the patient has had, and each authority is
+// notified under the number that it knows. A plan that is held under two numbers is returned twice, because only its
+// authority knows which is out of date.
 package safeguarding

@@ -1,33 +1,28 @@
 package safeguarding
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
-// contentType is what the service's bodies are in: its resources are its own.
-const contentType = "application/json"
+// planTable has one record for each patient, plan type and authority.
+var planTable = txn.Table[plan]{ID: record.SafeguardingPlans, KeepHistory: true}
 
-// Bounds of a plan's texts and of the plans of one person, which are one scan: four
-// kinds of trouble with as many authorities is more than anybody has.
+// Limits on a plan, each of its strings, and the number of plans of one patient.
 const (
 	maxBodyBytes = 16 << 10
 	maxTextBytes = 200
 	maxPlans     = 30
 )
 
-// ErrCorruptPlan is returned for a stored plan or list of accesses that this package did
-// not write.
-var ErrCorruptPlan = errors.New("safeguarding: corrupt record")
-
-// Authority is a local authority and how it is reached.
+// Authority is a local authority and its contact details.
 type Authority struct {
 	Code                   string `json:"code"`
 	Name                   string `json:"name"`
@@ -35,9 +30,8 @@ type Authority struct {
 	EmergencyDutyTeamPhone string `json:"emergencyDutyTeamPhone"`
 }
 
-// Plan is one plan as it is stored and answered. An unborn child's is held on the
-// mother's number.
-type Plan struct {
+// plan is a plan as it is stored and returned. The plan of an unborn child is held under the mother's number.
+type plan struct {
 	NHSNumber fhir.Number `json:"nhsNumber"`
 	// PlanType is LAC, a looked-after child, CPP, a child protection plan, or UNBORN.
 	PlanType  string    `json:"planType"`
@@ -47,7 +41,7 @@ type Plan struct {
 	Authority Authority `json:"localAuthority"`
 }
 
-// snomedCode is the SNOMED code of a type; empty where the contract has none.
+// snomedCode returns the SNOMED CT code of a plan type, or "" if it has none.
 func snomedCode(planType string) string {
 	switch planType {
 	case "LAC":
@@ -58,74 +52,64 @@ func snomedCode(planType string) string {
 	return ""
 }
 
-// Subject is whose plan it is.
-func (p Plan) Subject() record.Subject { return record.Subject(p.NHSNumber) }
-
-// key names the plan's record: a person has one of each type with each authority, so
-// that none can end another's.
-func (p Plan) key() record.Key {
-	return record.Key{Subject: p.Subject(), Table: record.SafeguardingPlans, Rest: p.PlanType + "/" + p.Authority.Code}
-}
-
-// ParsePlan parses and validates a PUT /plans/{number}/{planType}. The path and the body must agree, and the local
+// parsePlan parses and validates a PUT /plans/{number}/{planType}. The path and the body must agree, and the local
 // authority must be the caller's own.
-func ParsePlan(number, planType string, body []byte, caller access.Caller) (Plan, error) {
+func parsePlan(number, planType string, body []byte, caller access.Caller) (plan, error) {
 	n, ok := fhir.ParseNumber(number)
 	switch {
 	case !ok:
-		return Plan{}, words.InvalidNumber()
+		return plan{}, codes.InvalidNumber()
 	case !slices.Contains([]string{"LAC", "CPP", "UNBORN"}, planType):
-		return Plan{}, words.BadValue("The type of a plan must be LAC, CPP or UNBORN")
+		return plan{}, codes.BadValue("The type of a plan must be LAC, CPP or UNBORN")
 	case len(body) > maxBodyBytes:
-		return Plan{}, words.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The plan is too large")
+		return plan{}, codes.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The plan is too large")
 	}
 	sent, err := fhir.ParseJSON(body)
 	if err != nil {
-		return Plan{}, words.Malformed(err)
+		return plan{}, codes.Malformed(err)
 	}
-	texts, invalid := textsOf(sent)
+	texts, invalid := stringFields(sent)
 	if invalid != "" {
-		issue := words.BadValue("A plan is an object of texts of at most 200 characters and a localAuthority, which is another")
+		issue := codes.BadValue("A plan is an object of texts of at most 200 characters and a localAuthority, which is another")
 		issue.Expression = []string{invalid}
-		return Plan{}, issue
+		return plan{}, issue
 	}
-	p := Plan{NHSNumber: n, PlanType: planType, Code: snomedCode(planType), StartDate: texts["startDate"], EndDate: texts["endDate"],
+	p := plan{NHSNumber: n, PlanType: planType, Code: snomedCode(planType), StartDate: texts["startDate"], EndDate: texts["endDate"],
 		Authority: Authority{texts["code"], texts["name"], texts["officeHoursPhone"], texts["emergencyDutyTeamPhone"]}}
 	switch {
 	case texts["nhsNumber"] != number:
-		return Plan{}, words.BadValue("The plan's nhsNumber must be the one in the URL")
+		return plan{}, codes.BadValue("The plan's nhsNumber must be the one in the URL")
 	case texts["planType"] != planType:
-		return Plan{}, words.BadValue("The plan's planType must be the one in the URL")
+		return plan{}, codes.BadValue("The plan's planType must be the one in the URL")
 	}
-	// Everything but the end is required, and an end is not before the start.
 	for _, text := range [...]struct{ name, value string }{
 		{"localAuthority.code", p.Authority.Code}, {"localAuthority.name", p.Authority.Name},
 		{"localAuthority.officeHoursPhone", p.Authority.OfficeHoursPhone},
 		{"localAuthority.emergencyDutyTeamPhone", p.Authority.EmergencyDutyTeamPhone},
 	} {
 		if strings.TrimSpace(text.value) == "" {
-			return Plan{}, words.BadValue("Missing value - '" + text.name + "'")
+			return plan{}, codes.BadValue("Missing value - '" + text.name + "'")
 		}
 	}
 	if !isCode(p.Authority.Code) {
-		return Plan{}, words.InvalidValue(p.Authority.Code, "localAuthority.code")
+		return plan{}, codes.InvalidValue(p.Authority.Code, "localAuthority.code")
 	}
 	start, ok := fhir.ParseDay(p.StartDate)
 	if !ok {
-		return Plan{}, words.InvalidValue(p.StartDate, "startDate")
+		return plan{}, codes.InvalidValue(p.StartDate, "startDate")
 	}
 	if end, ok := fhir.ParseDay(p.EndDate); p.EndDate != "" && (!ok || end.Before(start)) {
-		return Plan{}, words.InvalidValue(p.EndDate, "endDate")
+		return plan{}, codes.InvalidValue(p.EndDate, "endDate")
 	}
 	if p.Authority.Code != caller.Organisation {
-		return Plan{}, words.Forbidden("A local authority may upload its own plans only")
+		return plan{}, codes.Forbidden("A local authority may upload its own plans only")
 	}
 	return p, nil
 }
 
-// textsOf returns the string fields of a plan and of its local authority by name, or the path of the first field that
+// stringFields returns the string fields of a plan and of its local authority by name, or the path of the first field that
 // is too long or not a string. A field that is null counts as absent.
-func textsOf(sent *fhir.Value) (texts map[string]string, invalid string) {
+func stringFields(sent *fhir.Value) (texts map[string]string, invalid string) {
 	texts = map[string]string{}
 	for _, part := range [...]struct {
 		of     *fhir.Value
@@ -157,55 +141,24 @@ func isCode(s string) bool {
 	return s != "" && len(s) <= 64 && strings.IndexFunc(s, func(c rune) bool { return !ok(c) }) < 0
 }
 
-// numberUnknown is the refusal of a plan for a number that nobody has.
-func numberUnknown() error { return words.NotFound("No person has this NHS number") }
+func numberUnknown() error { return codes.NotFound("No person has this NHS number") }
 
-// Store decides a PUT that ParsePlan has found right: the plan replaces the one of the
-// same type that the authority had, which stays in the history. A number that nobody
-// has is refused: nobody would ever find the plan.
-func Store(r record.Reader, p Plan, request record.RequestID) (fhir.Decision, error) {
-	somebody := record.Key{Subject: p.Subject(), Table: record.Demographics}
-	person, found, err := r.Get(somebody)
-	switch {
-	case err != nil:
-		return fhir.Decision{}, err
-	case !found:
-		return fhir.Decision{}, numberUnknown()
+// storePlan replaces the authority's plan of the same type. It rejects an unknown NHS number, under which no query
+// would find the plan.
+func storePlan(tx *txn.Tx, p plan, request record.RequestID) (fhir.Answer, error) {
+	if tx.Version(people.Key(p.NHSNumber)) == 0 {
+		return fhir.Answer{}, numberUnknown()
 	}
-	plans, _, err := allPlans(r, p.NHSNumber)
+	// The limit only bounds the cost of a scan, so concurrent uploads may exceed it slightly.
+	plans, err := planTable.All(tx.Untracked(), tx.Subject())
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	old, _, err := r.Get(p.key())
-	if err != nil {
-		return fhir.Decision{}, err
+	key := planTable.Key(tx.Subject(), p.PlanType+"/"+p.Authority.Code)
+	if tx.Version(key) == 0 && len(plans) >= maxPlans {
+		return fhir.Answer{}, codes.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans", "The person has too many plans")
 	}
-	if old.Version == 0 && len(plans) >= maxPlans {
-		return fhir.Decision{}, words.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans", "The person has too many plans")
-	}
-	body, err := json.Marshal(p)
-	version := old.Version + 1
-	return fhir.Decision{Mutation: record.Mutation{
-		Subject: p.Subject(),
-		Request: request,
-		Outcome: record.Outcome{Status: 200, Version: version, Subject: p.Subject()},
-		Reads:   []record.Read{{Key: somebody, Version: person.Version}, {Key: p.key(), Version: old.Version}},
-		Writes:  []record.Write{{Key: p.key(), Version: version, KeepHistory: true, Body: body}},
-	}, Answer: fhir.Answer{Status: 200, ContentType: contentType, Body: body}}, err
-}
-
-// allPlans are a person's plans, ended ones too, in the order of type and authority, and
-// the conditions that they still are.
-func allPlans(r record.Reader, n fhir.Number) (plans []Plan, reads []record.Read, err error) {
-	for rec, err := range r.Scan(record.Subject(n), record.SafeguardingPlans) {
-		if err != nil {
-			return nil, nil, err
-		}
-		var p Plan
-		if err := json.Unmarshal(rec.Body, &p); err != nil {
-			return nil, nil, fmt.Errorf("%w: %d bytes", ErrCorruptPlan, len(rec.Body)) // the error's own text may quote them
-		}
-		plans, reads = append(plans, p), append(reads, record.Read{Key: rec.Key, Version: rec.Version})
-	}
-	return plans, reads, nil
+	version := planTable.Put(tx, key, p)
+	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: tx.Subject()})
+	return service.AnswerJSON(200, p)
 }

@@ -1,4 +1,4 @@
-package safeguarding_test
+package safeguarding
 
 import (
 	"encoding/json"
@@ -18,33 +18,32 @@ import (
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
-	"vertebra/api/services/safeguarding"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
 
 const (
-	child    = "9990000018"
-	stranger = "9000000025"
-	leeds    = "E08000035"
-	bradford = "E08000032"
+	child         = "9990000018"
+	unknownNumber = "9000000025"
+	leeds         = "E08000035"
+	bradford      = "E08000032"
 )
 
 var at = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
 func authority(code string) access.Caller {
-	return access.Caller{Mode: access.Application, Organisation: code, Scopes: []string{safeguarding.AuthorityScope}}
+	return access.Caller{Mode: access.Application, Organisation: code, Scopes: []string{authorityScope}}
 }
 
-// shelf is a shard with the child's person in it.
+// shelf is a shard that holds the child's Patient record.
 type shelf struct{ *recordtest.Shelf }
 
 func newShelf() shelf {
 	return shelf{recordtest.New(record.Record{Key: record.Key{Subject: child, Table: record.Demographics}, Version: 1})}
 }
 
-// plan is an upload that is right, with what sjson sets in it.
-func plan(t testing.TB, planType, code string, set ...string) []byte {
+func planJSON(t testing.TB, planType, code string, set ...string) []byte {
 	t.Helper()
 	body := fmt.Sprintf(`{"nhsNumber":%q,"planType":%q,"startDate":"2024-01-01","localAuthority":{"code":%q,"name":"City Council","officeHoursPhone":"01130000001","emergencyDutyTeamPhone":"01130000002"}}`, child, planType, code)
 	for i := 0; i+1 < len(set); i += 2 {
@@ -58,38 +57,38 @@ func plan(t testing.TB, planType, code string, set ...string) []byte {
 
 func (s shelf) store(t testing.TB, planType, code string, set ...string) {
 	t.Helper()
-	p, err := safeguarding.ParsePlan(child, planType, plan(t, planType, code, set...), authority(code))
+	p, err := parsePlan(child, planType, planJSON(t, planType, code, set...), authority(code))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := safeguarding.Store(s, p, record.RequestID{1})
-	if err != nil || d.Answer.Status != 200 || d.Answer.ContentType != "application/json" {
-		t.Fatal(d.Answer, err)
+	a, err := s.upload(p)
+	if err != nil || a.Status != 200 || a.ContentType != "application/json" {
+		t.Fatal(a, err)
 	}
-	s.Put(t, d.Mutation)
 }
 
-func query(t testing.TB, setting, care, organisation string) safeguarding.Query {
+func newQuery(t testing.TB, setting, care, organisation string) query {
 	t.Helper()
-	q, err := safeguarding.ParseQuery(map[string][]string{"patient": {child}, "setting": {setting}, "care": {care}}, organisation)
+	q, err := parseQuery(map[string][]string{"patient": {child}, "setting": {setting}, "care": {care}}, organisation)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return q
 }
 
-// ask makes an access and returns the answer and the mutation.
 func (s shelf) ask(t testing.TB, organisation string, now time.Time) (string, record.Mutation) {
 	t.Helper()
-	d, err := safeguarding.Ask(s, query(t, "ED", "unscheduled", organisation), record.RequestID{2}, now)
-	if err != nil || d.Answer.Status != 200 {
-		t.Fatal(d.Answer, err)
+	tx := txn.Begin(s, child)
+	a, err := recordAccess(tx, newQuery(t, "ED", "unscheduled", organisation), record.RequestID{2}, now)
+	m, err := tx.End(err)
+	if err != nil || a.Status != 200 {
+		t.Fatal(a, err)
 	}
-	s.Put(t, d.Mutation)
-	return string(d.Answer.Body), d.Mutation
+	s.Put(t, m)
+	return string(a.Body), m
 }
 
-func refused(t *testing.T, what string, err error, status int) {
+func wantStatus(t *testing.T, what string, err error, status int) {
 	t.Helper()
 	var issue *fhir.Issue
 	if !errors.As(err, &issue) || issue.Status != status {
@@ -97,49 +96,46 @@ func refused(t *testing.T, what string, err error, status int) {
 	}
 }
 
-// TestRefusedPlans: what an upload must say, and whose it may be.
-func TestRefusedPlans(t *testing.T) {
+func TestInvalidPlans(t *testing.T) {
 	for _, c := range []struct {
 		what, number, planType string
 		body                   []byte
 		status                 int
 	}{
-		{"number", "9990000010", "LAC", plan(t, "LAC", leeds), 400},
-		{"type", child, "XXX", plan(t, "XXX", leeds), 400},
-		{"another number", child, "LAC", plan(t, "LAC", leeds, "nhsNumber", `"9000000025"`), 400},
-		{"another type", child, "LAC", plan(t, "CPP", leeds), 400},
-		{"no start", child, "LAC", plan(t, "LAC", leeds, "startDate", "null"), 400},
-		{"start to the month", child, "LAC", plan(t, "LAC", leeds, "startDate", `"2024-01"`), 400},
-		{"end before start", child, "LAC", plan(t, "LAC", leeds, "endDate", `"2023-12-31"`), 400},
-		{"end that is none", child, "LAC", plan(t, "LAC", leeds, "endDate", `"never"`), 400},
-		{"no name", child, "LAC", plan(t, "LAC", leeds, "localAuthority.name", `" "`), 400},
-		{"no office phone", child, "LAC", plan(t, "LAC", leeds, "localAuthority.officeHoursPhone", `""`), 400},
-		{"no emergency phone", child, "LAC", plan(t, "LAC", leeds, "localAuthority.emergencyDutyTeamPhone", `null`), 400},
-		{"phone as a number", child, "LAC", plan(t, "LAC", leeds, "localAuthority.officeHoursPhone", `113`), 400},
-		{"authority as a text", child, "LAC", plan(t, "LAC", leeds, "localAuthority", `"Leeds"`), 400},
-		{"long name", child, "LAC", plan(t, "LAC", leeds, "localAuthority.name", `"`+strings.Repeat("x", 300)+`"`), 400},
-		{"another's plan", child, "LAC", plan(t, "LAC", bradford), 403},
+		{"number", "9990000010", "LAC", planJSON(t, "LAC", leeds), 400},
+		{"type", child, "XXX", planJSON(t, "XXX", leeds), 400},
+		{"another number", child, "LAC", planJSON(t, "LAC", leeds, "nhsNumber", `"9000000025"`), 400},
+		{"another type", child, "LAC", planJSON(t, "CPP", leeds), 400},
+		{"no start", child, "LAC", planJSON(t, "LAC", leeds, "startDate", "null"), 400},
+		{"start to the month", child, "LAC", planJSON(t, "LAC", leeds, "startDate", `"2024-01"`), 400},
+		{"end before start", child, "LAC", planJSON(t, "LAC", leeds, "endDate", `"2023-12-31"`), 400},
+		{"invalid end", child, "LAC", planJSON(t, "LAC", leeds, "endDate", `"never"`), 400},
+		{"no name", child, "LAC", planJSON(t, "LAC", leeds, "localAuthority.name", `" "`), 400},
+		{"no office phone", child, "LAC", planJSON(t, "LAC", leeds, "localAuthority.officeHoursPhone", `""`), 400},
+		{"no emergency phone", child, "LAC", planJSON(t, "LAC", leeds, "localAuthority.emergencyDutyTeamPhone", `null`), 400},
+		{"phone as a number", child, "LAC", planJSON(t, "LAC", leeds, "localAuthority.officeHoursPhone", `113`), 400},
+		{"authority as a text", child, "LAC", planJSON(t, "LAC", leeds, "localAuthority", `"Leeds"`), 400},
+		{"long name", child, "LAC", planJSON(t, "LAC", leeds, "localAuthority.name", `"`+strings.Repeat("x", 300)+`"`), 400},
+		{"another's plan", child, "LAC", planJSON(t, "LAC", bradford), 403},
 		{"no JSON", child, "LAC", []byte(`{`), 400},
 		{"a list", child, "LAC", []byte(`[]`), 400},
 		{"large", child, "LAC", []byte(strings.Repeat(" ", 20<<10)), 413},
 	} {
-		_, err := safeguarding.ParsePlan(c.number, c.planType, c.body, authority(leeds))
-		refused(t, c.what, err, c.status)
+		_, err := parsePlan(c.number, c.planType, c.body, authority(leeds))
+		wantStatus(t, c.what, err, c.status)
 	}
-	p, err := safeguarding.ParsePlan(stranger, "LAC", plan(t, "LAC", leeds, "nhsNumber", `"`+stranger+`"`), authority(leeds))
+	p, err := parsePlan(unknownNumber, "LAC", planJSON(t, "LAC", leeds, "nhsNumber", `"`+unknownNumber+`"`), authority(leeds))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = safeguarding.Store(newShelf(), p, record.RequestID{})
-	refused(t, "nobody's number", err, 404)
+	_, err = newShelf().upload(p)
+	wantStatus(t, "unknown number", err, 404)
 }
 
-// TestPlansOfAuthorities: plans of several types and authorities stand beside each
-// other; one replaces its own; ended ones are not answered.
-func TestPlansOfAuthorities(t *testing.T) {
+func TestAuthoritiesReplaceOnlyTheirOwnPlans(t *testing.T) {
 	s := newShelf()
 	if got, m := s.ask(t, "RR801", at); got != `{"plans":[],"accesses":[]}` || !m.IsZero() {
-		t.Error("no plan: nothing answered, nothing kept:", got)
+		t.Error("a patient without plans has a result or a write:", got)
 	}
 	s.store(t, "CPP", leeds)
 	s.store(t, "UNBORN", leeds)
@@ -160,7 +156,7 @@ func TestPlansOfAuthorities(t *testing.T) {
 		t.Error("the last day is a day of the plan:", got)
 	}
 	s.store(t, "UNBORN", leeds, "endDate", `"2027-07-01"`)
-	for when, want := range map[string]int64{"2027-07-01T22:59:59Z": 3, "2027-07-01T23:00:00Z": 2} { // where the authority is the day ends then
+	for when, want := range map[string]int64{"2027-07-01T22:59:59Z": 3, "2027-07-01T23:00:00Z": 2} { // midnight in Britain
 		now, err := time.Parse(time.RFC3339, when)
 		if err != nil {
 			t.Fatal(err)
@@ -171,7 +167,6 @@ func TestPlansOfAuthorities(t *testing.T) {
 	}
 }
 
-// TestAccesses: the 25 newest, this one first, kept in the mutation that makes the event.
 func TestAccesses(t *testing.T) {
 	s := newShelf()
 	s.store(t, "LAC", leeds)
@@ -181,7 +176,7 @@ func TestAccesses(t *testing.T) {
 		if len(list) != min(i+1, 25) || list[0].Get("organisation").String() != fmt.Sprintf("R%02d", i) || list[0].Get("setting").String() != "ED" {
 			t.Fatal(i, got)
 		}
-		if len(m.Events) != 1 || m.Events[0].Type != safeguarding.EventAccessed || m.Events[0].Subject != child {
+		if len(m.Events) != 1 || m.Events[0].Type != eventAccessed || m.Events[0].Subject != child {
 			t.Fatal("an access and its event are one mutation:", m.Events)
 		}
 		if !slices.IsSortedFunc(list, func(a, b gjson.Result) int {
@@ -190,18 +185,17 @@ func TestAccesses(t *testing.T) {
 			t.Fatal("newest first:", got)
 		}
 	}
-	a, err := safeguarding.Again(s, query(t, "ED", "unscheduled", "R29"), at)
+	a, err := readPlans(s, newQuery(t, "ED", "unscheduled", "R29"), at)
 	if err != nil || gjson.GetBytes(a.Body, "accesses.#").Int() != 25 || gjson.GetBytes(a.Body, "accesses.0.organisation").String() != "R29" {
 		t.Error(string(a.Body), err)
 	}
-	a, err = safeguarding.Look(s, query(t, "OPD", "scheduled", "R99"), at)
+	a, err = readPlans(s, newQuery(t, "OPD", "scheduled", "R99"), at)
 	if err != nil || gjson.GetBytes(a.Body, "plans.#").Int() != 1 || gjson.GetBytes(a.Body, "accesses").Raw != "[]" {
 		t.Error("scheduled care:", string(a.Body), err)
 	}
 }
 
-// TestTogether: what is answered under two numbers of a child is one answer; an access that both keep is told once.
-func TestTogether(t *testing.T) {
+func TestMergeResponses(t *testing.T) {
 	var answers []fhir.Answer
 	for i, authority := range []string{leeds, bradford} {
 		s := newShelf()
@@ -212,7 +206,7 @@ func TestTogether(t *testing.T) {
 		both, _ := s.ask(t, "R999", at.Add(time.Hour))
 		answers = append(answers, fhir.Answer{Status: 200, Body: []byte(both)})
 	}
-	a, err := safeguarding.Together(answers)
+	a, err := mergeResponses(answers)
 	if err != nil || gjson.GetBytes(a.Body, "plans.#.localAuthority.code").Raw != `["`+leeds+`","`+bradford+`"]` {
 		t.Error(string(a.Body), err)
 	}
@@ -220,12 +214,12 @@ func TestTogether(t *testing.T) {
 	if len(organisations) != 25 || fmt.Sprint(organisations[:4]) != "[R999 R119 R019 R118]" {
 		t.Error(organisations)
 	}
-	if one, err := safeguarding.Together(answers[:1]); err != nil || string(one.Body) != string(answers[0].Body) {
+	if one, err := mergeResponses(answers[:1]); err != nil || string(one.Body) != string(answers[0].Body) {
 		t.Error("of one number:", string(one.Body), err)
 	}
 }
 
-// withdrawn is a shelf whose person's number is nobody's any more.
+// withdrawn overrides the attributes of the Patient record.
 type withdrawn struct {
 	record.Reader
 	attributes []byte
@@ -239,7 +233,6 @@ func (w withdrawn) Get(key record.Key) (record.Record, bool, error) {
 	return rec, found, err
 }
 
-// TestNotices: one to each authority, the same at every attempt; of another event none.
 func TestNotices(t *testing.T) {
 	s := newShelf()
 	s.store(t, "LAC", leeds)
@@ -248,20 +241,20 @@ func TestNotices(t *testing.T) {
 	s.store(t, "LAC", bradford, "endDate", `"2024-02-01"`)
 	_, m := s.ask(t, "RR801", at)
 	for range 20 {
-		told, err := safeguarding.Told(s, service.Event{Event: m.Events[0], Place: "1/2/0"})
-		if err != nil || len(told) != 2 || told[0].Authority != bradford || told[1].Authority != leeds || told[1].ID != "cpis/1/2/0/1" {
-			t.Fatal(told, err)
+		sent, err := notify(s, service.Event{Event: m.Events[0], Place: "1/2/0"})
+		if err != nil || len(sent) != 2 || sent[0].Authority != bradford || sent[1].Authority != leeds || sent[1].ID != "cpis/1/2/0/1" {
+			t.Fatal(sent, err)
 		}
-		if got := string(told[1].Body); got != `{"event":"accessed","nhsNumber":"9990000018","planTypes":["CPP","LAC"],"organisation":"RR801","setting":"ED","time":"2026-11-20T12:00:00.000Z"}` {
+		if got := string(sent[1].Body); got != `{"event":"accessed","nhsNumber":"9990000018","planTypes":["CPP","LAC"],"organisation":"RR801","setting":"ED","time":"2026-11-20T12:00:00.000Z"}` {
 			t.Fatal(got)
 		}
-		if got := gjson.GetBytes(told[0].Body, "planTypes").Raw; got != `["CPP"]` {
+		if got := gjson.GetBytes(sent[0].Body, "planTypes").Raw; got != `["CPP"]` {
 			t.Fatal(got)
 		}
 	}
-	for _, nobodys := range []string{"pds-record-change", safeguarding.EventAccessed} {
-		if told, err := safeguarding.Told(s, service.Event{Event: record.Event{Type: nobodys, Body: []byte("x")}}); told != nil || err != nil {
-			t.Error(nobodys, told, err)
+	for _, eventType := range []string{"pds-record-change", eventAccessed} {
+		if sent, err := notify(s, service.Event{Event: record.Event{Type: eventType, Body: []byte("x")}}); sent != nil || err != nil {
+			t.Error(eventType, sent, err)
 		}
 	}
 	attributes, err := people.Attributes{Standing: people.Standing{Status: people.Status{State: people.Invalidated}}}.Bytes()
@@ -269,14 +262,13 @@ func TestNotices(t *testing.T) {
 		t.Fatal(err)
 	}
 	change := service.Event{Event: record.Event{Type: fact.NumberChange, Subject: child}}
-	told, err := safeguarding.Told(withdrawn{s, attributes}, change)
-	if err != nil || len(told) != 2 || string(told[1].Body) != `{"event":"nhs-number-inactivated","nhsNumber":"9990000018","planTypes":["CPP","LAC"]}` {
-		t.Errorf("%+v %v", told, err)
+	sent, err := notify(withdrawn{s, attributes}, change)
+	if err != nil || len(sent) != 2 || string(sent[1].Body) != `{"event":"nhs-number-inactivated","nhsNumber":"9990000018","planTypes":["CPP","LAC"]}` {
+		t.Errorf("%+v %v", sent, err)
 	}
 }
 
-// TestQueries: what is no query.
-func TestQueries(t *testing.T) {
+func TestInvalidQueries(t *testing.T) {
 	right := map[string][]string{"patient": {child}, "setting": {"ED"}, "care": {"unscheduled"}}
 	for _, c := range []struct {
 		name, value, organisation string
@@ -286,44 +278,42 @@ func TestQueries(t *testing.T) {
 	} {
 		parameters := maps.Clone(right)
 		parameters[c.name] = []string{c.value}
-		_, err := safeguarding.ParseQuery(parameters, c.organisation)
-		refused(t, c.name+" "+c.value, err, 400)
+		_, err := parseQuery(parameters, c.organisation)
+		wantStatus(t, c.name+" "+c.value, err, 400)
 	}
-	_, err := safeguarding.ParseQuery(map[string][]string{"patient": {child}, "setting": {"ED"}, "care": {"unscheduled", "scheduled"}}, "RR801")
-	refused(t, "twice", err, 400)
-	if a, b := query(t, "ED", "unscheduled", "RR801"), query(t, "ED", "unscheduled", "RR802"); string(a.Bytes()) == string(b.Bytes()) {
-		t.Error("queries for two organisations are two")
+	_, err := parseQuery(map[string][]string{"patient": {child}, "setting": {"ED"}, "care": {"unscheduled", "scheduled"}}, "RR801")
+	wantStatus(t, "twice", err, 400)
+	if a, b := newQuery(t, "ED", "unscheduled", "RR801"), newQuery(t, "ED", "unscheduled", "RR802"); string(a.fingerprint()) == string(b.fingerprint()) {
+		t.Error("queries for two organisations have the same fingerprint")
 	}
 }
 
-// TestAllow: each operation in each mode.
 func TestAllow(t *testing.T) {
 	for _, c := range []struct {
 		caller       access.Caller
 		store, query bool
 	}{
 		{access.Caller{Mode: access.HealthcareWorker}, false, true},
-		{access.Caller{Mode: access.HealthcareWorker, Scopes: []string{safeguarding.AuthorityScope}, Organisation: leeds}, false, true},
+		{access.Caller{Mode: access.HealthcareWorker, Scopes: []string{authorityScope}, Organisation: leeds}, false, true},
 		{access.Caller{Mode: access.Application, Organisation: leeds}, false, false},
 		{authority(leeds), true, false}, {authority(""), false, false},
-		{access.Caller{Mode: access.PrivilegedApplication, Organisation: leeds, Scopes: []string{safeguarding.AuthorityScope}}, false, false},
+		{access.Caller{Mode: access.PrivilegedApplication, Organisation: leeds, Scopes: []string{authorityScope}}, false, false},
 		{access.Caller{Mode: access.Patient, Patient: child}, false, false},
 		{access.Caller{}, false, false},
 	} {
 		for op, may := range map[string]bool{"StorePlan": c.store, "FindPlans": c.query, "": false} {
-			if err := safeguarding.Allow(op, c.caller); (err == nil) != may {
+			if err := allow(op, c.caller); (err == nil) != may {
 				t.Errorf("%q %+v: %v", op, c.caller, err)
 			}
 		}
 	}
 }
 
-// FuzzPlan: any body is refused with an issue, or is stored and found.
 func FuzzPlan(f *testing.F) {
-	f.Add(plan(f, "LAC", leeds))
+	f.Add(planJSON(f, "LAC", leeds))
 	f.Add([]byte(`{"localAuthority":[],"endDate":{}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		p, err := safeguarding.ParsePlan(child, "LAC", body, authority(leeds))
+		p, err := parsePlan(child, "LAC", body, authority(leeds))
 		var issue *fhir.Issue
 		if errors.As(err, &issue) && issue.Status >= 400 && issue.Status < 500 {
 			return
@@ -332,14 +322,22 @@ func FuzzPlan(f *testing.F) {
 			t.Fatal(err)
 		}
 		s := newShelf()
-		d, err := safeguarding.Store(s, p, record.RequestID{1})
+		_, err = s.upload(p)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Put(t, d.Mutation)
-		a, err := safeguarding.Look(s, query(t, "ED", "scheduled", "RR801"), at)
+		a, err := readPlans(s, newQuery(t, "ED", "scheduled", "RR801"), at)
 		if err != nil || !json.Valid(a.Body) || p.EndDate == "" && gjson.GetBytes(a.Body, "plans.0.localAuthority.name").String() != p.Authority.Name {
 			t.Fatal(string(a.Body), err)
 		}
 	})
+}
+
+func (s shelf) upload(p plan) (response fhir.Answer, err error) {
+	subject := record.Subject(p.NHSNumber)
+	_, err = s.Decide(subject, record.RequestID{}, txn.Rule(subject, func(tx *txn.Tx) (err error) {
+		response, err = storePlan(tx, p, record.RequestID{})
+		return err
+	}))
+	return response, err
 }

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -66,7 +67,7 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 	if err != nil {
 		return 0, err
 	}
-	now := s.edge.Now()
+	now := s.env.Now()
 	claims, byID := make([]*claim, 0, len(lines)), make(map[string]*claim, len(lines))
 	for _, l := range lines {
 		c := byID[l.id]
@@ -84,7 +85,7 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 		last := c.lines[len(c.lines)-1]
 		owners.add(last.owner.Subject, len(last.text), func(r record.Reader, m *record.Mutation) error { return c.decide(r, m, stamp, from, now) })
 	}
-	if err := s.edge.ChangeAll(ctx, owners.rules); err != nil {
+	if err := s.env.Store.UpdateMany(ctx, owners.rules); err != nil {
 		for _, c := range claims {
 			ahead = max(ahead, c.owner.stamp)
 		}
@@ -101,13 +102,13 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 // match finds the patient of a line, or marks the line as unmatched.
 func (s *server) match(ctx context.Context, l *line, age time.Duration) (err error) {
 	var result matching.Result
-	switch matcher := (matching.Matcher{Cluster: s.edge, Index: s.index, Age: age}); {
+	switch matcher := (matching.Matcher{Store: s.env.Store, Index: s.index, Age: age}); {
 	case !l.byNumber:
 		result, err = matcher.Match(ctx, l.details)
 	case len(l.details.Names) > 0 || l.details.Gender != "":
 		result, err = matcher.MatchNumber(ctx, l.details)
 	default:
-		result, err = holder(ctx, s.edge.Within(age), l.details.Number)
+		result, err = holder(ctx, s.env.Store.Within(age), l.details.Number)
 	}
 	switch result.Outcome {
 	case matching.Matched:
@@ -123,7 +124,7 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 }
 
 // holder matches a subject that is an NHS number alone, which counts as the cross-check.
-func holder(ctx context.Context, in people.Shards, n fhir.Number) (matching.Result, error) {
+func holder(ctx context.Context, in people.ViewFunc, n fhir.Number) (matching.Result, error) {
 	h, err := in.Retained(ctx, n)
 	if errors.Is(err, people.ErrCircle) || err == nil && (!h.Known || h.Invalidated) {
 		return matching.Result{Outcome: matching.None}, nil
@@ -138,7 +139,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 		removals, stores = c.placements(removals, stores)
 	}
 	// A decision that changes nothing is taken alone where this node does not lead, so those are left out beforehand.
-	all, now, stale := slices.Concat(removals, stores), s.edge.Now(), s.edge.Within(time.Second)
+	all, now, stale := slices.Concat(removals, stores), s.env.Now(), s.env.Store.Within(time.Second)
 	err := s.inStripes(ctx, len(all), func(ctx context.Context, i int) error {
 		p := &all[i]
 		if p.needed {
@@ -160,7 +161,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 			touched = append(touched, record.Subject(p.person))
 		}
 	}
-	if err := s.edge.AccountChange("Submit", from.caller(), touched); err != nil {
+	if err := s.env.Server.AuditWrite("Submit", from.caller(), touched); err != nil {
 		return err
 	}
 	for _, placements := range [...][]placement{all[:len(removals)], all[len(removals):]} {
@@ -170,7 +171,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 				changes.add(record.Subject(p.person), p.bytes(), func(r record.Reader, m *record.Mutation) error { return p.add(r, m, from.organisation, now) })
 			}
 		}
-		if err := s.edge.ChangeAll(ctx, changes.rules); err != nil {
+		if err := s.env.Store.UpdateMany(ctx, changes.rules); err != nil {
 			return err
 		}
 	}
@@ -179,7 +180,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 
 // decisions makes one rule of all the steps that are about a subject, or several where they write much.
 type decisions struct {
-	rules []service.SubjectRule
+	rules []service.Update
 	open  map[record.Subject]*decision
 }
 
@@ -196,19 +197,19 @@ func (all *decisions) add(subject record.Subject, bytes int, step func(record.Re
 			all.open = map[record.Subject]*decision{}
 		}
 		all.open[subject] = d
-		all.rules = append(all.rules, service.SubjectRule{Subject: subject, Rule: func(r record.Reader) (m record.Mutation, err error) {
+		all.rules = append(all.rules, service.Update{Subject: subject, Func: txn.OldRule(func(r record.Reader) (m record.Mutation, err error) {
 			for i := 0; i < len(d.steps) && err == nil; i++ {
 				err = d.steps[i](r, &m)
 			}
 			return m, err
-		}})
+		})})
 	}
 	d.steps, d.bytes = append(d.steps, step), d.bytes+bytes+stepBytes
 }
 
 // inStripes is Each with a goroutine for many calls: a read costs less than a goroutine's stack takes to grow.
 func (s *server) inStripes(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
-	return s.edge.Each(ctx, min(n, readers), readers, func(ctx context.Context, first int) (err error) {
+	return service.Parallel(ctx, min(n, readers), readers, func(ctx context.Context, first int) (err error) {
 		for i := first; i < n && err == nil; i += readers {
 			err = do(ctx, i)
 		}

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -26,7 +27,8 @@ var errLost = errors.New("the leader is lost")
 
 // unreliable is a cluster that now and then loses the answer to a decision, and makes the mutation later if its conditions hold.
 type unreliable struct {
-	service.Edge
+	service.Store
+	service.Server
 	shelf *recordtest.Shelf
 	dice  *rand.Rand
 	late  []record.Mutation
@@ -34,21 +36,14 @@ type unreliable struct {
 	after func()
 }
 
-func (*unreliable) Now() time.Time                                              { return noon }
-func (*unreliable) AccountChange(string, access.Caller, []record.Subject) error { return nil }
+func (*unreliable) Now() time.Time                                           { return noon }
+func (*unreliable) AuditWrite(string, access.Caller, []record.Subject) error { return nil }
 
-func (u *unreliable) Within(time.Duration) people.Shards {
+func (u *unreliable) Within(time.Duration) people.ViewFunc {
 	return func(_ context.Context, _ record.Subject, look func(record.Reader) error) error { return look(u.shelf) }
 }
 
-func (*unreliable) Each(ctx context.Context, n, _ int, do func(context.Context, int) error) (err error) {
-	for i := 0; i < n && err == nil; i++ {
-		err = do(ctx, i)
-	}
-	return err
-}
-
-func (u *unreliable) ChangeAll(_ context.Context, changes []service.SubjectRule) (failed error) {
+func (u *unreliable) UpdateMany(_ context.Context, changes []service.Update) (failed error) {
 	for _, c := range changes {
 		if len(u.late) > 0 && u.dice.IntN(8) == 0 {
 			i := u.dice.IntN(len(u.late))
@@ -56,7 +51,7 @@ func (u *unreliable) ChangeAll(_ context.Context, changes []service.SubjectRule)
 			u.late = slices.Delete(u.late, i, i+1)
 			u.after()
 		}
-		m, err := c.Rule(u.shelf)
+		m, err := txn.Run(u.shelf, c.Subject, c.Func)
 		switch m.Subject = c.Subject; {
 		case err != nil, m.IsZero():
 		case u.dice.IntN(6) == 0:
@@ -96,7 +91,7 @@ func TestBatchesAgainstAModel(t *testing.T) {
 			return all
 		}
 		u.after = func() { held() }
-		s, model, waits := &server{edge: u}, map[string]string{}, map[string]bool{}
+		s, model, waits := &server{env: &service.Env{Store: u, Server: u, Now: u.Now}}, map[string]string{}, map[string]bool{}
 		var batches []string
 		run := func(i int) ([]*line, error) {
 			f, _ := openFile((&counted{bytes: []byte(batches[i])}).stored, place{})

@@ -34,17 +34,17 @@ const (
 )
 
 // Service declares submissions. since is the cluster version that brought them.
-func Service(since int) service.Service {
-	return service.Service{Name: "submissions", Since: since, Errors: []service.Row{service.Corrupt("submissions.ErrCorrupt", ErrCorrupt)}}
+func Service(since int) service.OldService {
+	return service.OldService{Name: "submissions", Since: since, Errors: []service.ErrorMapping{service.Corrupt("submissions.ErrCorrupt", ErrCorrupt)}}
 }
 
 // Serve returns what reads the service's mailbox.
-func Serve(e service.Edge, index matching.Index) service.Recipient {
+func Serve(e *service.Env, index matching.Index) service.OldRecipient {
 	counter := func(name, help string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"outcome"})
 	}
 	s := &server{
-		edge: e, index: index, storing: make(chan struct{}, 1),
+		env: e, index: index, storing: make(chan struct{}, 1),
 		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files that this node has dealt with."),
 		files:   counter("vertebra_submissions_files_total", "Submitted files that this node has come to the end of."),
 		retries: counter("vertebra_submissions_retries_total", "Unmatched lines that this node has tried again."),
@@ -62,7 +62,7 @@ func Serve(e service.Edge, index matching.Index) service.Recipient {
 }
 
 type server struct {
-	edge  service.Edge
+	env   *service.Env
 	index matching.Index
 	// storing is full while a batch is stored. Files take turns at it.
 	storing               chan struct{}
@@ -74,7 +74,7 @@ func (s *server) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{s.lines, s.files, s.retries}
 }
 
-// Inbox implements service.Recipient. A message of another workflow is not answered, nor is one of a mailbox that is gone.
+// Inbox implements service.OldRecipient. A message of another workflow is not answered, nor is one of a mailbox that is gone.
 func (s *server) Inbox() service.Inbox {
 	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
 		if l.Workflow != fileWorkflow || l.From.Organisation == "" {
@@ -121,7 +121,7 @@ func (s *server) save(ctx context.Context, p *progress) error {
 	}
 	read := record.Read{Key: p.key, Version: p.version}
 	p.version++
-	return s.edge.Change(ctx, p.key.Subject, func(r record.Reader) (record.Mutation, error) {
+	return s.env.Store.OldChange(ctx, p.key.Subject, func(r record.Reader) (record.Mutation, error) {
 		old, _, err := r.Get(read.Key)
 		if err == nil && old.Version != read.Version {
 			err = errOvertaken
@@ -133,13 +133,13 @@ func (s *server) save(ctx context.Context, p *progress) error {
 // turn goes on with the steps in the package's comment.
 func (s *server) turn(ctx context.Context, l service.Letter) error {
 	began := time.Now()
-	patience := min(s.edge.Now().Sub(l.Arrived).Abs()/8, time.Second)
-	if !s.edge.Enabled() {
+	patience := min(s.env.Now().Sub(l.Arrived).Abs()/8, time.Second)
+	if !s.env.Cluster.Enabled() {
 		l.Later(time.Second/4 + 10*patience)
 		return nil
 	}
 	p := &progress{key: record.Key{Subject: record.Subject("submission/" + l.From.Organisation), Table: record.Submissions}}
-	err := s.edge.Within(0)(ctx, p.key.Subject, func(r record.Reader) error {
+	err := s.env.Store.View(ctx, p.key.Subject, func(r record.Reader) error {
 		rec, found, err := r.Get(p.key)
 		if p.version = rec.Version; err == nil && found && json.Unmarshal(rec.Body, p) != nil {
 			return ErrCorrupt
@@ -239,7 +239,7 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 		return ctx.Err()
 	}
 	from := sender{l.From.Application, l.From.Organisation}
-	lines, ended, err := readBatch(ctx, s.edge.Scheduler().Worker(background.Submission), f, from.organisation)
+	lines, ended, err := readBatch(ctx, s.env.Scheduler.Worker(background.Submission), f, from.organisation)
 	if err != nil {
 		return err
 	}
@@ -270,5 +270,5 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 		s.files.WithLabelValues("read").Inc()
 		return nil
 	}
-	return s.edge.Scheduler().Spend(ctx, background.Submission, time.Duration(len(lines))*lineCost)
+	return s.env.Scheduler.Spend(ctx, background.Submission, time.Duration(len(lines))*lineCost)
 }

@@ -69,16 +69,16 @@ func (k kept) write(of record.Key, version uint64, now time.Time) record.Write {
 }
 
 // Tasks implements service.Worker: an unmatched line is tried again.
-func (s *server) Tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+func (s *server) Tasks() map[record.Table]service.OldTask {
+	return map[record.Table]service.OldTask{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
 		tried, _, err := readKept(r, key)
-		return func(ctx context.Context) service.Timer {
+		return func(ctx context.Context) service.OldTimer {
 			matched, failed := s.retry(ctx, tried)
 			switch {
 			case failed != nil:
 			case matched:
 				s.retries.WithLabelValues("matched").Inc()
-			case s.edge.Now().Before(tried.until):
+			case s.env.Now().Before(tried.until):
 				s.retries.WithLabelValues("unmatched").Inc()
 			default:
 				s.retries.WithLabelValues("expired").Inc()
@@ -112,7 +112,7 @@ func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
 		return false, err
 	}
 	c, key := &claim{lines: []*line{l}}, l.owner
-	err = s.edge.Change(ctx, key.Subject, func(r record.Reader) (m record.Mutation, err error) {
+	err = s.env.Store.OldChange(ctx, key.Subject, func(r record.Reader) (m record.Mutation, err error) {
 		if c.owner, err = readOwner(r, key); err != nil || !c.owner.waits || l.person == "" {
 			return m, err
 		}

@@ -15,39 +15,39 @@ import (
 )
 
 // Service declares summaries.
-func Service() service.Service {
-	return service.Service{
+func Service() service.OldService {
+	return service.OldService{
 		Name: "summaries", Prefix: basePath, Access: table,
 		Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
 			return Unrouted(method, allowed, identify)
 		},
 		Say:    func(issue *fhir.Issue, unknown bool) error { return InOwnWords(issue, unknown) },
-		Errors: []service.Row{service.Corrupt("summaries.ErrCorruptState", ErrCorruptState)},
+		Errors: []service.ErrorMapping{service.Corrupt("summaries.ErrCorruptState", ErrCorruptState)},
 	}
 }
 
 // Serve returns the service's operations.
-func Serve(e service.Edge) vertebrav1.SummariesServer { return &server{edge: e} }
+func Serve(e *service.Env) vertebrav1.SummariesServer { return &server{env: e} }
 
 type server struct {
 	vertebrav1.UnsafeSummariesServer
-	edge service.Edge
+	env *service.Env
 }
 
 // FindSummary implements vertebrav1.SummariesServer.
 func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryRequest) (*httpbody.HttpBody, error) {
 	find := service.Operation{Name: "FindSummary", Admit: Admit("FindSummary", nil)}
-	return s.edge.Serve(ctx, find, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, find, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		number, err := ParseFind(service.Parameters(r))
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		answerID, err := service.NewUUID(s.edge.Random()) // new each time
+		answerID, err := service.NewUUID(s.env.Random) // new each time
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return newest(ctx, c, c.Look, number, func(_ record.Reader, found Found) (fhir.Answer, error) {
-			return Find(found, number, answerID, s.edge.Links()), nil
+		return newest(ctx, c, c.View, number, func(_ record.Reader, found Found) (fhir.Answer, error) {
+			return Find(found, number, answerID, s.env.Server.BaseURL()), nil
 		})
 	})
 }
@@ -55,16 +55,16 @@ func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryReque
 // GetSummary implements vertebrav1.SummariesServer.
 func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest) (*httpbody.HttpBody, error) {
 	get := service.Operation{Name: "GetSummary", Admit: Admit("GetSummary", nil)}
-	return s.edge.Serve(ctx, get, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, get, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		selection, err := ParseGet(service.Parameters(r))
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		answerID, err := service.NewUUID(s.edge.Random())
+		answerID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return newest(ctx, c, c.Look, selection.Number, func(r record.Reader, found Found) (fhir.Answer, error) {
+		return newest(ctx, c, c.View, selection.Number, func(r record.Reader, found Found) (fhir.Answer, error) {
 			return Get(r, found, selection, answerID)
 		})
 	})
@@ -72,11 +72,11 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 
 // newest is what a rule answers about the newest summary of a person, whichever number it is under. A refusal under any of
 // them binds.
-func newest(ctx context.Context, c service.Call, in people.Shards, n fhir.Number, rule func(record.Reader, Found) (fhir.Answer, error)) (fhir.Answer, error) {
+func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Found) (fhir.Answer, error)) (fhir.Answer, error) {
 	var answer fhir.Answer
 	var newest Found
 	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
-		c.Conceal(summaryRule, of)
+		c.Redact(summaryRule, of)
 		found, err := Look(r, of.Number)
 		if err != nil || !found.Newer(newest) {
 			return err
@@ -94,23 +94,23 @@ func newest(ctx context.Context, c service.Call, in people.Shards, n fhir.Number
 // UploadSummary implements vertebrav1.SummariesServer.
 func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.edge.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		upload, err := ParseUpload(body.GetData())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if err := c.Assigned(ctx, upload.number, UploadNumberUnknown()); err != nil {
+		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, UploadNumberUnknown()); err != nil {
 			return fhir.Answer{}, err
 		}
 		// The refusal of a person who lets nobody see the summary under another number, or why that cannot be told.
-		elsewhere := s.edge.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
+		elsewhere := s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
 			if of.Number == upload.number {
 				return nil // asked with the summary itself
 			}
 			return Consent(r, of.Number)
 		})
-		request := c.Request(body.GetData())
-		return c.Decide(ctx, upload.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
+		request := c.Request().ID(body.GetData())
+		return c.OldDecide(ctx, upload.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
 			return Store(r, upload, elsewhere, request)
 		}, replay)
 	})
@@ -125,25 +125,25 @@ func replay(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return Rep
 // id of its own.
 func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.edge.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		change, err := ParsePermission(body.GetData())
 		if err == nil {
-			err = CheckRole(c.Caller(), c.Header("NHSD-Session-URID"))
+			err = CheckRole(c.Caller(), c.Request().Header("NHSD-Session-URID"))
 		}
 		if err != nil {
 			return fhir.Answer{}, err
 		}
 		set := func(change PermissionChange, request record.RequestID) (fhir.Answer, error) {
-			return c.Decide(ctx, change.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
+			return c.OldDecide(ctx, change.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
 				return SetPermission(r, change, request)
 			}, replay)
 		}
-		request := c.Request(body.GetData())
+		request := c.Request().ID(body.GetData())
 		answer, err := set(change, request)
 		if err != nil || change.Refuses() {
 			return answer, err
 		}
-		numbers, err := s.edge.Within(0).Numbers(ctx, change.Number())
+		numbers, err := s.env.Store.Within(0).Numbers(ctx, change.Number())
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -161,13 +161,13 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 // RaiseAlert implements vertebrav1.SummariesServer.
 func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.edge.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		alert, err := ParseAlert(body.GetData(), c.Header("NHSD-ASID")) // the system that calls, as an API gateway has found out
+	return s.env.Server.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		alert, err := ParseAlert(body.GetData(), c.Request().Header("NHSD-ASID")) // the system that calls, as an API gateway has found out
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		request := c.Request(body.GetData())
-		return c.Decide(ctx, alert.Subject(), request, func(record.Reader) (fhir.Decision, error) {
+		request := c.Request().ID(body.GetData())
+		return c.OldDecide(ctx, alert.Subject(), request, func(record.Reader) (fhir.Decision, error) {
 			return Raise(alert, request), nil
 		}, replay)
 	})
@@ -181,7 +181,7 @@ func (s *server) Held() []service.Held {
 		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
 			return service.Reading{Answer: func(r record.Reader, n fhir.Number) (answer fhir.Answer, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {
-					answer, err = newest(ctx, c, people.Shards(c.Look).Having(r, n), n, func(r record.Reader, found Found) (fhir.Answer, error) {
+					answer, err = newest(ctx, c, people.ViewFunc(c.View).Having(r, n), n, func(r record.Reader, found Found) (fhir.Answer, error) {
 						return Held(r, found, n)
 					})
 				}
@@ -194,7 +194,7 @@ func (s *server) Held() []service.Held {
 		},
 		Load: func(resource []byte) (service.Loading, error) {
 			upload, err := ParseUpload(resource)
-			return service.Loading{Subject: upload.Subject(), Rule: func(r record.Reader) (fhir.Decision, error) { return Load(r, upload) }}, err
+			return service.Loading{Subject: upload.Subject(), Rule: service.OldWrite(func(r record.Reader) (fhir.Decision, error) { return Load(r, upload) })}, err
 		},
 	}}
 }

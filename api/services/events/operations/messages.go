@@ -35,16 +35,16 @@ const followAge = time.Second
 const contentTypeXML = events.FormXML + "; charset=utf-8"
 
 // Messages declares the service of messages.
-func Messages() service.Service {
-	return service.Service{
+func Messages() service.OldService {
+	return service.OldService{
 		Name: "events", Prefix: messagesPrefix, Words: fhir.SpineWordsSTU3, Untyped: true,
 		Types:    []string{events.FormXML, "application/xml+fhir", events.FormJSON, "application/json+fhir"},
 		Access:   events.Rules(),
 		Unrouted: withoutID(fhir.SpineWordsSTU3), Seed: seedSystems,
-		Timers: map[record.Table]service.Timer{record.EventParts: events.DuePart, record.EventStages: events.DueTestSignal},
+		Timers: map[record.Table]service.OldTimer{record.EventParts: events.DuePart, record.EventStages: events.DueTestSignal},
 		Form:   inFormAskedFor, Capability: capability.Details{Formats: []string{"json", "xml"}},
 		Large: map[string]int{publishPath: events.MaxMessageBytes},
-		Errors: []service.Row{
+		Errors: []service.ErrorMapping{
 			service.Corrupt("events.ErrCorrupt", events.ErrCorrupt),
 			service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),
 			service.Corrupt("fact.ErrCorrupt", fact.ErrCorrupt),
@@ -66,7 +66,7 @@ func withoutID(words fhir.Words) func(string, string, []string, func() (access.C
 }
 
 // inFormAskedFor puts an answer into the form that the client names, or else that of what it sent.
-func inFormAskedFor(sent service.Sent, json []byte) (body []byte, contentType string) {
+func inFormAskedFor(sent service.RequestInfo, json []byte) (body []byte, contentType string) {
 	if formAskedFor(sent) != events.FormXML {
 		return json, ""
 	}
@@ -76,7 +76,7 @@ func inFormAskedFor(sent service.Sent, json []byte) (body []byte, contentType st
 	return json, ""
 }
 
-func formAskedFor(sent service.Sent) string {
+func formAskedFor(sent service.RequestInfo) string {
 	if query, err := url.ParseQuery(sent.Query); err == nil {
 		switch named := query.Get("_format"); {
 		case strings.Contains(named, "xml"):
@@ -106,28 +106,28 @@ func formAskedFor(sent service.Sent) string {
 }
 
 // Owner returns the ODS code of a mailbox's owner, as the shards show it; "" of a mailbox that there is not.
-type Owner func(ctx context.Context, in people.Shards, mailbox string) (ods string, err error)
+type Owner func(ctx context.Context, in people.ViewFunc, mailbox string) (ods string, err error)
 
 // ServeMessages returns the operations of the event message service. Every published message is passed to the keepers.
 // optionalServiceType reports whether every node can deliver to a subscription that has no serviceType.
-func ServeMessages(e service.Edge, owner Owner, keepers func() []service.Keeper, optionalServiceType func() bool) vertebrav1.EventMessagesServer {
-	return &messagesServer{edge: e, owner: owner, keepers: keepers, optionalServiceType: optionalServiceType}
+func ServeMessages(e *service.Env, owner Owner, keepers func() []service.PublishHook, optionalServiceType func() bool) vertebrav1.EventMessagesServer {
+	return &messagesServer{env: e, owner: owner, keepers: keepers, optionalServiceType: optionalServiceType}
 }
 
 type messagesServer struct {
 	vertebrav1.UnsafeEventMessagesServer
-	edge    service.Edge
+	env     *service.Env
 	owner   Owner
-	keepers func() []service.Keeper
+	keepers func() []service.PublishHook
 
 	optionalServiceType func() bool
 }
 
 // serve has a call answered whose headers fit the interaction.
 func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
-	return s.edge.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		err := events.CheckHeaders(i, c.Header, c.Caller(), func(asid string) (ods string, err error) {
-			err = s.edge.Within(followAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
+	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		err := events.CheckHeaders(i, c.Request().Header, c.Caller(), func(asid string) (ods string, err error) {
+			err = s.env.Store.Within(followAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
 				ods, err = events.Organisation(r, asid)
 				return err
 			})
@@ -156,24 +156,24 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 			return fhir.Answer{}, err
 		}
 		if q.Criteria.NeedsAreas() {
-			if err := s.edge.Within(0)(ctx, events.AreasSubject, q.WarnIfAreaUnknown); err != nil {
+			if err := s.env.Store.View(ctx, events.AreasSubject, q.WarnIfAreaUnknown); err != nil {
 				return fhir.Answer{}, err
 			}
 		}
 		var stages events.Stages
-		err = s.edge.Within(followAge)(ctx, events.Register, func(r record.Reader) error {
+		err = s.env.Store.Within(followAge)(ctx, events.Register, func(r record.Reader) error {
 			stages, err = events.ReadStages(r)
 			return err
 		})
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		id, err := q.Draw(s.edge.Random())
+		id, err := q.Draw(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		now, request := s.edge.Now(), c.Request(body.GetData())
-		return c.Decide(ctx, q.Place(), request,
+		now, request := s.env.Now(), c.Request().ID(body.GetData())
+		return c.OldDecide(ctx, q.Place(), request,
 			func(r record.Reader) (fhir.Decision, error) {
 				return events.Subscribe(r, q, id, messagesPrefix, request, stages, now)
 			},
@@ -187,7 +187,7 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 // again where it is certain, since the mailbox may be new.
 func (s *messagesServer) checkOwner(ctx context.Context, q events.Request) (refusal error) {
 	for _, age := range [...]time.Duration{followAge, 0} {
-		ods, err := s.owner(ctx, s.edge.Within(age), q.Mailbox())
+		ods, err := s.owner(ctx, s.env.Store.Within(age), q.Mailbox())
 		if err != nil {
 			return err
 		}
@@ -203,7 +203,7 @@ func (s *messagesServer) ReadSubscription(ctx context.Context, r *vertebrav1.Sub
 	read := service.Operation{Name: "ReadSubscription"}
 	return s.serve(ctx, read, events.ReadInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		return c.Read(ctx, events.Place(r.GetId()), func(v record.Reader) (fhir.Answer, error) {
-			return events.ReadSubscription(v, r.GetId(), c.Caller(), s.edge.Now())
+			return events.ReadSubscription(v, r.GetId(), c.Caller(), s.env.Now())
 		})
 	})
 }
@@ -212,8 +212,8 @@ func (s *messagesServer) ReadSubscription(ctx context.Context, r *vertebrav1.Sub
 func (s *messagesServer) DeleteSubscription(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	remove := service.Operation{Name: "DeleteSubscription", Writes: true}
 	return s.serve(ctx, remove, events.DeleteInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		request := c.RequestOn(r.GetId(), nil)
-		return c.Decide(ctx, events.Place(r.GetId()), request,
+		request := c.Request().ResourceID(r.GetId(), nil)
+		return c.OldDecide(ctx, events.Place(r.GetId()), request,
 			func(v record.Reader) (fhir.Decision, error) {
 				return events.Unsubscribe(v, r.GetId(), c.Caller(), request)
 			},
@@ -231,28 +231,28 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if err := p.CheckInteraction(c.Header("InteractionID")); err != nil {
+		if err := p.CheckInteraction(c.Request().Header("InteractionID")); err != nil {
 			return fhir.Answer{}, err
 		}
 		if err := p.CheckContent(); err != nil {
 			return fhir.Answer{}, err
 		}
-		id, err := service.NewUUID(s.edge.Random())
+		id, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		subject, request := record.Subject(p.Person), c.Request(body.GetData())
+		subject, request := record.Subject(p.Person), c.Request().ID(body.GetData())
 		for _, keeper := range s.keepers() {
-			if err := keeper.Keep(ctx, c, service.Published{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
+			if err := keeper(ctx, c, service.Published{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
 				return fhir.Answer{}, err
 			}
 		}
-		for _, piece := range p.Pieces(id, s.edge.Now()) {
-			if err := s.edge.Change(ctx, subject, func(record.Reader) (record.Mutation, error) { return piece, nil }); err != nil {
+		for _, piece := range p.Pieces(id, s.env.Now()) {
+			if err := s.env.Store.OldChange(ctx, subject, func(record.Reader) (record.Mutation, error) { return piece, nil }); err != nil {
 				return fhir.Answer{}, err
 			}
 		}
-		return c.Decide(ctx, subject, request,
+		return c.OldDecide(ctx, subject, request,
 			func(record.Reader) (fhir.Decision, error) { return events.Publish(p, id, request), nil },
 			func(record.Reader, record.Outcome) (fhir.Answer, error) { return fhir.Answer{Status: 202}, nil })
 	})

@@ -18,7 +18,7 @@ const (
 )
 
 // seedSystems takes the systems of a seed's organisations.
-func seedSystems(seed service.Seed) (service.Seeding, error) {
+func seedSystems(seed service.Seed) (service.OldSeeding, error) {
 	owners := map[string]string{fixtureASID: fixtureOrganisation}
 	for i, o := range seed.Organisations {
 		for j, asid := range o.ASIDs {
@@ -28,7 +28,7 @@ func seedSystems(seed service.Seed) (service.Seeding, error) {
 			owners[asid] = o.ODS
 		}
 	}
-	return func(ctx context.Context, change service.Change) error {
+	return func(ctx context.Context, change service.OldChange) error {
 		for asid, ods := range owners {
 			err := change(ctx, events.SystemKey(asid).Subject, func(r record.Reader) (record.Mutation, error) {
 				return events.SetSystem(r, asid, ods)

@@ -27,14 +27,14 @@ const (
 )
 
 // Signals declares the service of signals. It refuses calls in JSON of its own, but for methods and paths that it does not have.
-func Signals() service.Service {
-	return service.Service{
+func Signals() service.OldService {
+	return service.OldService{
 		Name: "events", Prefix: signalsPrefix, Words: fhir.SpineWords, Access: events.Rules(), Unrouted: withoutID(fhir.SpineWords),
-		Plain: func(_ service.Sent, status int, text, _ string) (body []byte, contentType string) {
+		Plain: func(_ service.RequestInfo, status int, text, _ string) (body []byte, contentType string) {
 			refusal := events.NewRefusal(status, text)
 			return refusal.JSON(), refusal.ContentType()
 		},
-		Errors: []service.Row{{Name: "events.Refusal", Is: service.Is[*events.Refusal], Issue: issueOf}},
+		Errors: []service.ErrorMapping{{Name: "events.Refusal", Is: service.Is[*events.Refusal], Issue: issueOf}},
 	}
 }
 
@@ -54,13 +54,13 @@ type Sending struct {
 }
 
 // ServeSignals returns the operations of the service of signals.
-func ServeSignals(e service.Edge, takes Sending) vertebrav1.EventSignalsServer {
-	return &signalsServer{edge: e, takes: takes}
+func ServeSignals(e *service.Env, takes Sending) vertebrav1.EventSignalsServer {
+	return &signalsServer{env: e, takes: takes}
 }
 
 type signalsServer struct {
 	vertebrav1.UnsafeEventSignalsServer
-	edge  service.Edge
+	env   *service.Env
 	takes Sending
 }
 
@@ -71,7 +71,7 @@ func anyCaller(access.Caller) error          { return nil }
 // serve has a call answered after the service's own look at its headers: the caller, the correlation id, the permission, the
 // content type, in this order.
 func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
-	o.Uncorrelated = true
+	o.NoCorrelationID = true
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		caller, err := identify()
 		var refusal *access.Refusal
@@ -82,7 +82,7 @@ func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func
 			return access.Caller{}, err
 		}
 		if s.takes.Uncorrelated && header.Get("X-Correlation-ID") == "" {
-			s.edge.Correlate(ctx)
+			s.env.Server.Correlate(ctx)
 		} else if !fhir.IsUUID(header.Get("X-Correlation-ID")) {
 			return access.Caller{}, events.BadHeader("X-Correlation-ID")
 		}
@@ -97,7 +97,7 @@ func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func
 		}
 		return caller, nil
 	}
-	return s.edge.Serve(ctx, o, answer)
+	return s.env.Server.Serve(ctx, o, answer)
 }
 
 // typeOf is the type of a body, of whatever charset. Over gRPC the body says its own.
@@ -107,7 +107,7 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 
 // decide has a decision made. A repeated request is answered as the first was.
 func decide(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
-	return c.Decide(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
+	return c.OldDecide(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
 		return events.ReplaySignals(o), nil
 	})
 }
@@ -120,11 +120,11 @@ func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.Subs
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		id, err := events.NewOrganisationID(s.edge.Random())
+		id, err := events.NewOrganisationID(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		now, request := s.edge.Now(), c.Request(r.GetBody().GetData())
+		now, request := s.env.Now(), c.Request().ID(r.GetBody().GetData())
 		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
 			return events.SubscribeSignals(v, q, id, c.Caller(), request, now)
 		})
@@ -164,7 +164,7 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		now, request := s.edge.Now(), c.RequestOn(r.GetId(), r.GetBody().GetData())
+		now, request := s.env.Now(), c.Request().ResourceID(r.GetId(), r.GetBody().GetData())
 		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
 			return events.ReplaceSignals(v, q, r.GetId(), c.Caller(), request, now)
 		})
@@ -175,7 +175,7 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 func (s *signalsServer) UnsubscribeSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	unsubscribe := service.Operation{Name: "UnsubscribeSignals", Writes: true}
 	return s.serve(ctx, unsubscribe, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		request := c.RequestOn(r.GetId(), nil)
+		request := c.Request().ResourceID(r.GetId(), nil)
 		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
 			return events.UnsubscribeSignals(v, r.GetId(), c.Caller(), request)
 		})
@@ -198,7 +198,7 @@ func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.Publish
 	publish := service.Operation{Name: "PublishSignal", Writes: true, Body: r.GetBody()}
 	return s.serve(ctx, publish, anyCaller, types, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		parse := events.ParseCloudEvent
-		if typeOf(r.GetBody(), c.Header) == contentTypeJSON {
+		if typeOf(r.GetBody(), c.Request().Header) == contentTypeJSON {
 			parse = events.ParseFirstSignal
 		}
 		event, err := parse(r.GetBody().GetData())
@@ -208,7 +208,7 @@ func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.Publish
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		request := c.Request(r.GetBody().GetData())
+		request := c.Request().ID(r.GetBody().GetData())
 		return decide(ctx, c, events.SignalSubject(event), request, func(record.Reader) (fhir.Decision, error) {
 			return events.PublishSignal(event, request), nil
 		})

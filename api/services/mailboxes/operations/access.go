@@ -22,7 +22,7 @@ func (s *Server) signer(ctx context.Context, a mailboxes.Authorization) (mailbox
 	if !found {
 		return mailboxes.Mailbox{}, mailboxes.Forbidden()
 	}
-	now := s.edge.Now()
+	now := s.env.Now()
 	if err := a.Verify(mailbox, now); err != nil {
 		return mailboxes.Mailbox{}, err
 	}
@@ -35,17 +35,17 @@ func (s *Server) signer(ctx context.Context, a mailboxes.Authorization) (mailbox
 // many bytes, for longer.
 func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now time.Time) error {
 	var use mailboxes.NonceUse
-	if _, err := io.ReadFull(s.edge.Random(), use[:]); err != nil {
+	if _, err := io.ReadFull(s.env.Random, use[:]); err != nil {
 		return err
 	}
-	return s.repeat(ctx, s.edge.Unknown, a.NonceSubject(), func(r record.Reader) (record.Mutation, error) { return mailboxes.UseNonce(r, a, use, now) })
+	return s.repeat(ctx, s.env.Cluster.IsOutcomeUnknown, a.NonceSubject(), func(r record.Reader) (record.Mutation, error) { return mailboxes.UseNonce(r, a, use, now) })
 }
 
 // Mailbox returns a registered mailbox, false when there is none of that id. One that this
 // node has not heard of may be new: it is asked for again where that is certain.
 func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, found bool, err error) {
 	for _, age := range [...]time.Duration{registryAge, 0} {
-		err = s.edge.Within(age)(ctx, mailboxes.RegistrySubject(id), func(r record.Reader) (err error) {
+		err = s.env.Store.Within(age)(ctx, mailboxes.RegistrySubject(id), func(r record.Reader) (err error) {
 			m, found, err = mailboxes.Find(r, id)
 			return err
 		})
@@ -65,14 +65,14 @@ const persistence = 20 * time.Second
 func (s *Server) persist(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, persistence)
 	defer cancel()
-	passing := func(err error) bool { return s.edge.Unchanged(err) || s.edge.Unknown(err) }
+	passing := func(err error) bool { return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) }
 	return s.repeat(ctx, passing, subject, rule)
 }
 
 // repeat has a mutation made that may be made twice, again while it fails as again says.
 func (s *Server) repeat(ctx context.Context, again func(error) bool, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
 	for {
-		err := s.edge.Change(ctx, subject, rule)
+		err := s.env.Store.OldChange(ctx, subject, rule)
 		if err == nil || !again(err) || service.Pause(ctx, 100*time.Millisecond) != nil {
 			return err
 		}

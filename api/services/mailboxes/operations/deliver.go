@@ -19,14 +19,14 @@ var errNoReader = errors.New("mailboxes: no service reads the mailbox")
 
 // Tasks implements service.Worker: a report is delivered to the sender of a message, or a message handed to the service whose
 // mailbox it came to.
-func (s *Server) Tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{
-		record.MailboxErrands: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+func (s *Server) Tasks() map[record.Table]service.OldTask {
+	return map[record.Table]service.OldTask{
+		record.MailboxErrands: func(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
 			errand, err := mailboxes.FindErrand(r, key)
 			if err != nil {
 				return nil, err
 			}
-			return func(ctx context.Context) service.Timer {
+			return func(ctx context.Context) service.OldTimer {
 				var rest time.Duration
 				err := s.run(ctx, errand, func(after time.Duration) { rest = max(after, time.Millisecond) })
 				return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
@@ -50,7 +50,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 		return err
 	}
 	if errand.Report != nil {
-		now := s.edge.Now()
+		now := s.env.Now()
 		return s.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) {
 			return mailboxes.Deliver(r, now, *errand.Report)
 		})
@@ -74,7 +74,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 		Body: &unpacked{ctx: ctx, on: s, message: m}, Later: later, ReplyInChunks: inChunks,
 		Stored: func(offset int64) io.Reader { return &stored{ctx: ctx, on: s, message: m, skip: offset} },
 		Ahead: func(ctx context.Context, running string) (n int, err error) {
-			err = s.edge.Within(0)(ctx, mailboxes.Subject(m.To), func(r record.Reader) (err error) {
+			err = s.env.Store.View(ctx, mailboxes.Subject(m.To), func(r record.Reader) (err error) {
 				n, err = mailboxes.Ahead(r, m, running)
 				return err
 			})
@@ -91,7 +91,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(int) io.Reader) (whole bool, err error) {
 	var begun mailboxes.Message
 	var found bool
-	err = s.edge.Within(0)(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (err error) {
+	err = s.env.Store.View(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (err error) {
 		begun, found, err = mailboxes.FindOwn(r, m.ID)
 		return err
 	})

@@ -11,7 +11,7 @@ import (
 
 // track answers how a message that the caller sent stands.
 func (c *call) track(ctx context.Context) error {
-	query := c.Query()
+	query := c.Request().Query()
 	id, localID := query.Get("messageID"), query.Get("localID")
 	if id == "" {
 		id = query.Get("message_id")
@@ -19,13 +19,13 @@ func (c *call) track(ctx context.Context) error {
 	if localID == "" {
 		localID = query.Get("local_id")
 	}
-	if named := c.Arguments(); len(named) > 1 {
+	if named := c.Request().Arguments(); len(named) > 1 {
 		id, localID = "", named[1]
 	}
 	if id == "" && localID == "" {
 		return mailboxes.BadParameter("messageID")
 	}
-	current := c.on.edge.Within(0)
+	current := c.on.env.Store.Within(0)
 	var m mailboxes.Message
 	err := current(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		if id != "" {
@@ -56,25 +56,25 @@ func (c *call) track(ctx context.Context) error {
 // lookup answers which mailboxes of an organisation receive a workflow.
 func (c *call) lookup(ctx context.Context) error {
 	return c.find(ctx, c.format, func(r record.Reader) ([]mailboxes.Address, error) {
-		return mailboxes.Lookup(r, c.Arguments()[0], c.Arguments()[1])
+		return mailboxes.Lookup(r, c.Request().Arguments()[0], c.Request().Arguments()[1])
 	})
 }
 
 // searchWorkflow answers which mailboxes receive a workflow. The interface has one form of it.
 func (c *call) searchWorkflow(ctx context.Context) error {
 	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, error) {
-		return mailboxes.Search(r, c.Arguments()[0])
+		return mailboxes.Search(r, c.Request().Arguments()[0])
 	})
 }
 
 // find answers with addresses of the registry.
 func (c *call) find(ctx context.Context, format mailboxes.Format, look func(record.Reader) ([]mailboxes.Address, error)) error {
-	id, err := service.NewUUID(c.on.edge.Random())
+	id, err := service.NewUUID(c.on.env.Random)
 	if err != nil {
 		return err
 	}
 	var found []mailboxes.Address
-	err = c.on.edge.Within(time.Second)(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
+	err = c.on.env.Store.Within(time.Second)(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
 		found, err = look(r)
 		return err
 	})

@@ -34,7 +34,7 @@ func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (an
 	if err := decoder.Decode(&m); err != nil {
 		return nil, &service.BadOperationError{Reason: "not JSON of a mailbox"}
 	}
-	err := s.edge.Change(ctx, mailboxes.RegistrySubject(m.ID), func(r record.Reader) (record.Mutation, error) { return mailboxes.Register(r, m) })
+	err := s.env.Store.OldChange(ctx, mailboxes.RegistrySubject(m.ID), func(r record.Reader) (record.Mutation, error) { return mailboxes.Register(r, m) })
 	if errors.Is(err, mailboxes.ErrBadMailbox) {
 		return nil, &service.BadOperationError{Reason: err.Error()}
 	}
@@ -44,7 +44,7 @@ func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (an
 // addresses are those behind the one that is named, without what their mailboxes sign with.
 func (s *Server) addresses(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	var all []mailboxes.Address
-	err := s.edge.Within(0)(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
+	err := s.env.Store.View(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
 		all, err = mailboxes.Addresses(r, mailboxes.Address{ODS: query.Get("ods"), ID: query.Get("id")})
 		return err
 	})

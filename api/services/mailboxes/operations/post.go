@@ -26,7 +26,7 @@ func (Post) Addressee(registration []byte) service.Addressee {
 }
 
 // Owner implements service.Post.
-func (Post) Owner(ctx context.Context, in people.Shards, mailbox string) (string, error) {
+func (Post) Owner(ctx context.Context, in people.ViewFunc, mailbox string) (string, error) {
 	return mailboxes.Owner(ctx, in, mailbox)
 }
 

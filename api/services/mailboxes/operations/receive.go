@@ -21,11 +21,11 @@ const maxUnpacked = 512 << 20
 // handshake says that the mailbox is there and the caller let in.
 func (c *call) handshake(context.Context) error {
 	for _, name := range [...]string{"Mex-Clientversion", "Mex-Osname", "Mex-Osversion"} {
-		if c.Header(name) == "" {
+		if c.Request().Header(name) == "" {
 			return mailboxes.MissingHeader(strings.ToLower(name))
 		}
 	}
-	if err := mailboxes.CheckHeaders(c.Headers()); err != nil {
+	if err := mailboxes.CheckHeaders(c.Request().Headers()); err != nil {
 		return err
 	}
 	c.write(200, c.format.Handshake(c.mailbox.ID))
@@ -34,14 +34,14 @@ func (c *call) handshake(context.Context) error {
 
 // list answers a page of the inbox.
 func (c *call) list(ctx context.Context) error {
-	query := c.Query()
+	query := c.Request().Query()
 	l, err := mailboxes.ParseListing(query.Get("max_results"), query.Get("continue_from"), query.Get("workflow_filter"))
 	if err != nil {
 		return err
 	}
 	var page mailboxes.Page
 	var count int
-	err = c.on.edge.Within(0)(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err = c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		page, err = mailboxes.List(r, c.mailbox.ID, l)
 		if count = len(page.IDs); err == nil && !page.Whole && c.format == mailboxes.FormatV2 {
 			count, err = c.on.tallies.Count(r, c.mailbox.ID)
@@ -51,19 +51,19 @@ func (c *call) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.write(200, c.format.Inbox(page, count, c.Path(), query))
+	c.write(200, c.format.Inbox(page, count, c.Request().Path(), query))
 	return nil
 }
 
 // count answers how many messages wait.
 func (c *call) count(ctx context.Context) error {
-	id, err := service.NewUUID(c.on.edge.Random())
+	id, err := service.NewUUID(c.on.env.Random)
 	if err != nil {
 		return err
 	}
 	var count int
 	var all bool
-	err = c.on.edge.Within(0)(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err = c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		count, all, err = mailboxes.Count(r, c.mailbox.ID, mailboxes.MostCounted)
 		return err
 	})
@@ -76,8 +76,8 @@ func (c *call) count(ctx context.Context) error {
 
 // acknowledge takes a message out of the inbox.
 func (c *call) acknowledge(ctx context.Context) error {
-	mailbox, id := c.mailbox.ID, c.Arguments()[1]
-	now, places := c.on.edge.Now(), c.on.node.Places()
+	mailbox, id := c.mailbox.ID, c.Request().Arguments()[1]
+	now, places := c.on.env.Now(), c.on.node.Places()
 	err := c.on.persist(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (record.Mutation, error) {
 		return mailboxes.Acknowledge(r, mailbox, id, now, places)
 	})
@@ -91,14 +91,14 @@ func (c *call) acknowledge(ctx context.Context) error {
 // download answers a message's first chunk, or the one that is asked for: with 206 while
 // there are more. Of a question about a message (HEAD) there is only the head.
 func (c *call) download(ctx context.Context) error {
-	id, n := c.Arguments()[1], 1
-	if named := c.Arguments(); len(named) > 2 {
+	id, n := c.Request().Arguments()[1], 1
+	if named := c.Request().Arguments(); len(named) > 2 {
 		var ok bool
 		if n, ok = mailboxes.ParseChunk(named[2]); !ok {
 			return mailboxes.NoSuchMessage(id)
 		}
 	}
-	if c.Method() == "HEAD" {
+	if c.Request().Method() == "HEAD" {
 		return c.describe(ctx, id, n)
 	}
 	done, err := c.Download()
@@ -116,20 +116,20 @@ func (c *call) download(ctx context.Context) error {
 		status = 206
 	}
 	out, unpack := c.head(status, d.message, n, d.bytes)
-	d.moving = c.Moving
+	d.moving = c.ExtendDeadline
 	return c.stream(out, d, unpack)
 }
 
 // discloses notes whom a message tells of. A notice of another service is an access to that service's records.
 func (c *call) discloses(m mailboxes.Message) {
 	for _, person := range m.About {
-		c.About(record.Subject(person))
+		c.Audit().AddPatient(record.Subject(person))
 	}
 	if m.From != mailboxes.Notifier {
 		return
 	}
 	if service := c.on.node.Notifier(m.Workflow); service != "" {
-		c.Shows(service)
+		c.AuditAs(service)
 	}
 }
 
@@ -139,7 +139,7 @@ func (c *call) describe(ctx context.Context, id string, n int) error {
 	defer cancel()
 	var m mailboxes.Message
 	bytes := unknownLength
-	err := c.on.edge.Within(0)(ctx, mailboxes.Whose(id, c.mailbox.ID), func(r record.Reader) (err error) {
+	err := c.on.env.Store.View(ctx, mailboxes.Whose(id, c.mailbox.ID), func(r record.Reader) (err error) {
 		if m, err = mailboxes.FindHead(r, c.mailbox.ID, id); err != nil {
 			return err
 		}
@@ -171,20 +171,20 @@ const unknownLength int64 = -1
 // unpacked for the client.
 func (c *call) head(status int, m mailboxes.Message, n int, bytes int64) (out io.Writer, unpack bool) {
 	for name, value := range mailboxes.DownloadHeaders(m, n) {
-		c.Set(name, value)
+		c.Response().SetHeader(name, value)
 	}
-	c.Set("X-Content-Type-Options", "nosniff")
+	c.Response().SetHeader("X-Content-Type-Options", "nosniff")
 	if m.Gzip {
-		c.Set("Vary", "Accept-Encoding")
+		c.Response().SetHeader("Vary", "Accept-Encoding")
 	}
-	if unpack = m.Gzip && !acceptsGzip(c.Headers()["Accept-Encoding"]); !unpack && bytes != unknownLength {
-		c.Set("Content-Length", strconv.FormatInt(bytes, 10))
+	if unpack = m.Gzip && !acceptsGzip(c.Request().Headers()["Accept-Encoding"]); !unpack && bytes != unknownLength {
+		c.Response().SetHeader("Content-Length", strconv.FormatInt(bytes, 10))
 	}
 	if m.Gzip && !unpack {
-		c.Set("Content-Encoding", "gzip")
-		c.Set(mailboxes.HeaderCompressed, "Y")
+		c.Response().SetHeader("Content-Encoding", "gzip")
+		c.Response().SetHeader(mailboxes.HeaderCompressed, "Y")
 	}
-	return c.Begin(status), unpack
+	return c.Response().Stream(status), unpack
 }
 
 // stream writes the content.
@@ -208,7 +208,7 @@ func (c *call) stream(out io.Writer, d *download, unpack bool) error {
 // it is one of ours.
 func (c *call) transferred(err error) error {
 	var issue *mailboxes.Issue
-	if err == nil || errors.As(err, &issue) || c.on.edge.Unchanged(err) {
+	if err == nil || errors.As(err, &issue) || c.on.env.Cluster.IsRetryable(err) {
 		return err
 	}
 	return context.Canceled
@@ -242,7 +242,7 @@ type download struct {
 	next  int
 	piece []byte
 	// shards are read wherever they are as new as the message: pieces do not change.
-	shards people.Shards
+	shards people.ViewFunc
 	moving func()
 }
 
@@ -251,8 +251,8 @@ func (s *Server) open(ctx context.Context, mailbox, id string, n int) (*download
 	d := &download{ctx: ctx, on: s, moving: func() {}}
 	ctx, cancel := context.WithTimeout(ctx, s.node.Wait)
 	defer cancel()
-	err := s.edge.Within(0)(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (err error) {
-		d.shards = s.edge.Since(r)
+	err := s.env.Store.View(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (err error) {
+		d.shards = s.env.Store.Since(r)
 		if d.message, d.piece, err = mailboxes.FindMessage(r, mailbox, id); err != nil {
 			return err
 		}

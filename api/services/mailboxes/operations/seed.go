@@ -20,7 +20,7 @@ const (
 )
 
 // seedMailboxes takes the mailboxes that a seed asks for, a list or the word fixtures, and those of its organisations.
-func seedMailboxes(s service.Seed) (service.Seeding, error) {
+func seedMailboxes(s service.Seed) (service.OldSeeding, error) {
 	var text json.RawMessage
 	if err := s.Take("mailboxes", &text); err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 		}
 		all = append(all, m)
 	}
-	return func(ctx context.Context, change service.Change) error {
+	return func(ctx context.Context, change service.OldChange) error {
 		for i, m := range all {
 			m.Renamed = true // a seed says how things are, and not who they were
 			err := change(ctx, mailboxes.RegistrySubject(m.ID), func(v record.Reader) (record.Mutation, error) {

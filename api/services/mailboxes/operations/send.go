@@ -16,7 +16,7 @@ import (
 
 // send takes a message, or the first chunk of one.
 func (c *call) send(ctx context.Context) error {
-	m, err := mailboxes.ParseSend(c.mailbox.ID, c.Headers())
+	m, err := mailboxes.ParseSend(c.mailbox.ID, c.Request().Headers())
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (c *call) send(ctx context.Context) error {
 		return err
 	}
 	// The sender keeps a record of the message.
-	now := c.on.edge.Now()
+	now := c.on.env.Now()
 	if err := c.on.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) { return mailboxes.Note(r, m, now) }); err != nil {
 		return err
 	}
@@ -61,10 +61,10 @@ type naming func(mailboxes.Sum) string
 // naming names what is sent: in a request that names itself the same each time, so that it
 // makes one message however often it is sent. m is what the request's headers say.
 func (c *call) naming(m mailboxes.Message) (naming, error) {
-	request := c.Header(headerRequestID)
+	request := c.Request().Header(headerRequestID)
 	if request == "" {
 		var err error
-		if request, err = service.NewUUID(c.on.edge.Random()); err != nil {
+		if request, err = service.NewUUID(c.on.env.Random); err != nil {
 			return nil, err
 		}
 	}
@@ -74,15 +74,15 @@ func (c *call) naming(m mailboxes.Message) (naming, error) {
 // sendChunk takes a further chunk of a message.
 func (c *call) sendChunk(ctx context.Context) error {
 	var m mailboxes.Message
-	err := c.on.edge.Within(0)(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
-		m, err = mailboxes.FindSent(r, c.mailbox.ID, c.Arguments()[1])
+	err := c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		m, err = mailboxes.FindSent(r, c.mailbox.ID, c.Request().Arguments()[1])
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	headers := c.Headers()
-	n, ok := mailboxes.ParseChunk(c.Arguments()[2])
+	headers := c.Request().Headers()
+	n, ok := mailboxes.ParseChunk(c.Request().Arguments()[2])
 	if !ok {
 		return mailboxes.BadChunkRange()
 	}
@@ -130,7 +130,7 @@ func (c *call) begin(gzip bool) (*content, error) {
 	if err != nil {
 		return nil, err
 	}
-	body := c.on.content(from, c.Moving, done)
+	body := c.on.content(from, c.ExtendDeadline, done)
 	err = body.next()
 	switch {
 	case err != nil:
@@ -188,7 +188,7 @@ func (b *content) close() {
 // and alone is kept with the message. Anything else is uploaded under an id of its own:
 // which message it is, and whether it was sent before, is known when all of it is here.
 func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, name naming) (mailboxes.Message, error) {
-	now := s.edge.Now()
+	now := s.env.Now()
 	if m.Chunks == 1 && body.last {
 		id := name(body.sum())
 		err := s.persist(ctx, mailboxes.Whose(id, m.To), func(r record.Reader) (change record.Mutation, err error) {
@@ -199,7 +199,7 @@ func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, n
 		})
 		return m, err
 	}
-	own, err := service.NewUUID(s.edge.Random())
+	own, err := service.NewUUID(s.env.Random)
 	if err != nil {
 		return m, err
 	}
@@ -219,7 +219,7 @@ const discardTime = 5 * time.Second
 // upload writes one chunk of a message, and returns the message as it stands then.
 func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *content, name naming) (mailboxes.Message, error) {
 	var attempt [8]byte
-	if _, err := io.ReadFull(s.edge.Random(), attempt[:]); err != nil {
+	if _, err := io.ReadFull(s.env.Random, attempt[:]); err != nil {
 		return m, err
 	}
 	u := mailboxes.Upload{Message: m, Chunk: n, Attempt: binary.BigEndian.Uint64(attempt[:])}
@@ -250,7 +250,7 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 		return m, err
 	}
 	all.Sum = body.sum()
-	now := s.edge.Now()
+	now := s.env.Now()
 	err = s.persist(ctx, u.Message.ContentSubject(), func(r record.Reader) (change record.Mutation, err error) {
 		change, m, err = u.Commit(r, name(all.Sum), all, now)
 		return change, err

@@ -16,7 +16,7 @@ import (
 )
 
 // Service declares message exchange. It is plain HTTP: bodies are as large as clients like and pass through piece by piece.
-func Service() service.Service {
+func Service() service.OldService {
 	// A mailbox is opened by its own password, and look-ups by nothing.
 	var table access.Table
 	for _, r := range routes() {
@@ -26,23 +26,23 @@ func Service() service.Service {
 		}
 		table = append(table, access.Line{Operation: r.Name, Without: without})
 	}
-	return service.Service{
+	return service.OldService{
 		Name: "mailboxes", Prefix: "/messageexchange", Access: table,
-		Seed:   seedMailboxes,
-		Stored: service.Stored{Protections: map[record.Table]service.Protection{record.Mailboxes: service.Narrowed(mailboxes.Mailbox.WithSecretsOf)}},
+		Seed:    seedMailboxes,
+		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Mailboxes: service.Narrowed(mailboxes.Mailbox.WithSecretsOf)}},
 		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 			if allowed == nil {
 				return mailboxes.NoSuchPath()
 			}
 			return mailboxes.WrongMethod()
 		},
-		Plain: func(sent service.Sent, status int, text, id string) ([]byte, string) {
+		Plain: func(sent service.RequestInfo, status int, text, id string) ([]byte, string) {
 			return refusal(sent, &mailboxes.Issue{Status: status, Text: text}, id)
 		},
-		Timers: map[record.Table]service.Timer{
+		Timers: map[record.Table]service.OldTimer{
 			record.Messages: mailboxes.MessageDue, record.SentMessages: mailboxes.SentDue, record.MailboxNonces: mailboxes.NonceDue,
 		},
-		Errors: []service.Row{
+		Errors: []service.ErrorMapping{
 			{Name: "mailboxes.Issue", Is: service.Is[*mailboxes.Issue], Issue: inFHIR},
 			service.Corrupt("mailboxes.ErrCorrupt", mailboxes.ErrCorrupt),
 			service.Fault("mailboxes.ErrBadMailbox", mailboxes.ErrBadMailbox),
@@ -59,7 +59,7 @@ func inFHIR(err error) *fhir.Issue {
 }
 
 // refusal renders an issue in the version of the interface that the client accepts.
-func refusal(sent service.Sent, issue *mailboxes.Issue, id string) ([]byte, string) {
+func refusal(sent service.RequestInfo, issue *mailboxes.Issue, id string) ([]byte, string) {
 	first := func(name string) string {
 		if values := sent.Header(name); len(values) > 0 {
 			return values[0]
@@ -84,7 +84,7 @@ type Node struct {
 
 // Server is message exchange on one node. It is safe for concurrent use.
 type Server struct {
-	edge    service.Edge
+	env     *service.Env
 	node    Node
 	pieces  places
 	buffers sync.Pool
@@ -92,9 +92,9 @@ type Server struct {
 }
 
 // Serve returns the service's operations.
-func Serve(e service.Edge, node Node) *Server {
+func Serve(e *service.Env, node Node) *Server {
 	return &Server{
-		edge: e, node: node, pieces: make(places, piecesAtOnce),
+		env: e, node: node, pieces: make(places, piecesAtOnce),
 		buffers: sync.Pool{New: func() any { b := make([]byte, mailboxes.MaxInline); return &b }},
 	}
 }
@@ -132,12 +132,12 @@ func routes() []route {
 	}
 }
 
-// Routes implements service.HTTPServer.
+// Routes implements service.OldHTTPServer.
 func (s *Server) Routes() []service.Route {
 	var all []service.Route
 	for _, r := range routes() {
 		r.Admit = func(ctx context.Context, h service.HTTPCall) (access.Caller, func(context.Context) error, error) {
-			c := &call{HTTPCall: h, on: s, format: mailboxes.ParseAccept(h.Header("Accept"))}
+			c := &call{HTTPCall: h, on: s, format: mailboxes.ParseAccept(h.Request().Header("Accept"))}
 			err := c.admit(ctx, r.open)
 			var caller access.Caller
 			if c.mailbox.ID != "" {
@@ -150,8 +150,8 @@ func (s *Server) Routes() []service.Route {
 	return all
 }
 
-// Refusal implements service.HTTPServer.
-func (*Server) Refusal(sent service.Sent, err error, status int, text, id string) ([]byte, string) {
+// Refusal implements service.OldHTTPServer.
+func (*Server) Refusal(sent service.RequestInfo, err error, status int, text, id string) ([]byte, string) {
 	var issue *mailboxes.Issue
 	if !errors.As(err, &issue) {
 		issue = &mailboxes.Issue{Status: status, Text: text}
@@ -177,16 +177,16 @@ const (
 // admit refuses ids of the request that are none (services.md, section 0), and identifies the caller.
 func (c *call) admit(ctx context.Context, open bool) error {
 	for _, name := range [...]string{headerRequestID, headerCorrelationID} {
-		if id := c.Header(name); id != "" && !fhir.IsUUID(id) {
+		if id := c.Request().Header(name); id != "" && !fhir.IsUUID(id) {
 			return mailboxes.BadHeader(strings.ToLower(name))
 		}
 	}
 	// A mailbox that does not exist is refused as a wrong password is.
-	a, ok := mailboxes.ParseAuthorization(c.Header("Authorization"))
+	a, ok := mailboxes.ParseAuthorization(c.Request().Header("Authorization"))
 	if !ok && open {
 		return nil
 	}
-	if !ok || !open && a.Mailbox != c.Arguments()[0] {
+	if !ok || !open && a.Mailbox != c.Request().Arguments()[0] {
 		return mailboxes.Forbidden()
 	}
 	mailbox, err := c.on.signer(ctx, a)
@@ -199,4 +199,6 @@ func (c *call) admit(ctx context.Context, open bool) error {
 }
 
 // write answers with JSON, or with nothing.
-func (c *call) write(status int, body []byte) { c.Answer(status, c.format.ContentType(), body) }
+func (c *call) write(status int, body []byte) {
+	c.Response().Send(status, c.format.ContentType(), body)
+}

@@ -25,7 +25,7 @@ func (c *concealed) of(person record.Subject) *people.Concealment {
 // retained is the person that a merged number stands for, known here or not. It notes what that person conceals, and
 // everything that gives out an order asks it first.
 func (p *prescribing) retained(ctx context.Context, person record.Subject) (record.Subject, error) {
-	holder, err := people.Shards(p.steps.Look).Retained(ctx, fhir.Number(person))
+	holder, err := people.ViewFunc(p.steps.View).Retained(ctx, fhir.Number(person))
 	if err != nil {
 		return person, err
 	}

@@ -19,7 +19,7 @@ func (p *prescribing) concealing(ctx context.Context, person record.Subject) err
 	if _, err := p.retained(ctx, person); err != nil {
 		return err
 	}
-	p.Conceal(message.PrescriptionRule(), people.Holder{Concealed: p.concealed.of(person)})
+	p.Redact(message.PrescriptionRule(), people.Holder{Concealed: p.concealed.of(person)})
 	return nil
 }
 

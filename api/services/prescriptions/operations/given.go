@@ -39,7 +39,7 @@ func PacksBackfill(name string, since int) service.Backfill {
 		return message.DispensedItems(b)
 	}
 	return service.Backfill{Name: name, Since: since, Table: record.Prescriptions,
-		Owed: func(rec record.Record) (record.Subject, func(record.Reader) (record.Mutation, error)) {
+		Update: service.OldOwed(func(rec record.Record) (record.Subject, func(record.Reader) (record.Mutation, error)) {
 			return rec.Key.Subject, prescriptions.OwedPacks(rec, read)
-		}}
+		})}
 }

@@ -37,7 +37,7 @@ func (p *prescribing) cancel(ctx context.Context, b *message.Bundle) (fhir.Answe
 	case err != nil:
 		return p.refused(err)
 	}
-	return message.Cancelled(cancel, result, p.on.edge.Now())
+	return message.Cancelled(cancel, result, p.on.env.Now())
 }
 
 // compare logs where a message says that another sends it than the token does. It is not
@@ -48,7 +48,7 @@ func (p *prescribing) compare(ctx context.Context, by prescriptions.Actor) {
 	role := by.Role != "" && len(p.Caller().RoleIDs) > 0 && !slices.Contains(p.Caller().RoleIDs, by.Role)
 	user, organisation := differ(by.User, p.Caller().User), differ(by.Organisation, p.Caller().Organisation)
 	if user || role || organisation {
-		p.on.edge.Log().LogAttrs(ctx, slog.LevelDebug, "message of another than the token's", slog.String("operation", p.operation),
+		p.on.env.Log.LogAttrs(ctx, slog.LevelDebug, "message of another than the token's", slog.String("operation", p.operation),
 			slog.Bool("user", user), slog.Bool("role", role), slog.Bool("organisation", organisation))
 	}
 }
@@ -58,7 +58,7 @@ func (s *server) ReleasePrescriptions(ctx context.Context, r *vertebrav1.Release
 	return s.serve(ctx, service.Operation{Name: "ReleasePrescriptions", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
 		parameters, unreadable := message.ReadRelease(p.body)
 		use := message.Collecting
-		if unreadable == nil && parameters.Named() && !strings.HasPrefix(p.Path(), dispensingPrefix) {
+		if unreadable == nil && parameters.Named() && !strings.HasPrefix(p.Request().Path(), dispensingPrefix) {
 			use = message.Dispensing
 		}
 		if err := message.Permit(use, p.Caller()); err != nil {
@@ -88,7 +88,7 @@ func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fh
 	case !request.IsZero():
 		r.Response = message.NameUUID("release", hex.EncodeToString(request[:]))
 	default:
-		if r.Response, err = service.NewUUID(p.on.edge.Random()); err != nil {
+		if r.Response, err = service.NewUUID(p.on.env.Random); err != nil {
 			return fhir.Answer{}, err
 		}
 	}
@@ -152,7 +152,7 @@ func (p *prescribing) report(ctx context.Context) (fhir.Answer, error) {
 			entries[i].Done = entries[i].Err == nil
 		}
 	}
-	return message.Updated(entries, p.on.edge.Now()), nil
+	return message.Updated(entries, p.on.env.Now()), nil
 }
 
 // update has the rules take each entry, and reports whether one was refused.
@@ -160,7 +160,7 @@ func (p *prescribing) update(ctx context.Context, rules prescriptions.Service, e
 	for i := range entries {
 		request := p.request()
 		if !request.IsZero() { // of each entry, since each is remembered by itself
-			request = p.RequestPart(i, p.body)
+			request = p.Request().PartID(i, p.body)
 		}
 		_, err := rules.Update(ctx, &entries[i].Update, request)
 		if err != nil && !message.IsRefusal(err) {

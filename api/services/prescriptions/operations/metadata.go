@@ -26,6 +26,6 @@ var routes = sync.OnceValue(func() []capability.Route { return capability.ProtoR
 // metadata returns the CapabilityStatement. The service serves it itself, because it is also a gRPC method.
 func (s *server) metadata() []byte {
 	return capability.Statement{
-		Details: capabilities(), FHIRVersion: capability.R4, Routes: routes(), SoftwareVersion: s.version, Date: s.edge.Now(),
+		Details: capabilities(), FHIRVersion: capability.R4, Routes: routes(), SoftwareVersion: s.version, Date: s.env.Now(),
 	}.JSON()
 }

@@ -26,10 +26,10 @@ func paths() []service.Path {
 	}
 	var all []service.Path
 	for _, at := range []string{prefix, prescribingPrefix, dispensingPrefix} {
-		all = append(all, service.Path{Prefix: at, Methods: message.AllowedMethods, ContentType: message.ContentType, Reword: reword})
+		all = append(all, service.Path{Prefix: at, Methods: message.AllowedMethods, ContentType: message.ContentType, Translate: reword})
 	}
 	return append(all, service.Path{Prefix: trackerPrefix, Methods: message.AllowedClinicalMethods, ContentType: message.ContentType,
-		Reword: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.InTrackerWords(reword(issue, own)) }})
+		Translate: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.InTrackerWords(reword(issue, own)) }})
 }
 
 // unrouted refuses a path that the service does not have, then a caller that it does not admit, then the method.

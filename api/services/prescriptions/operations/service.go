@@ -17,18 +17,18 @@ import (
 )
 
 // Service declares electronic prescriptions.
-func Service() service.Service {
-	return service.Service{
+func Service() service.OldService {
+	return service.OldService{
 		Name: "prescriptions", Prefix: prefix, Paths: paths(), Unrouted: unrouted, Access: message.Rules(), Capability: capabilities(),
-		Stored: service.Stored{
+		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
 			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
 		},
-		Timers: map[record.Table]service.Timer{
+		Timers: map[record.Table]service.OldTimer{
 			record.Prescriptions: prescriptions.Due, record.PrescriptionReleases: prescriptions.Due, record.PrescriptionUpdates: prescriptions.Due,
 		},
 		Told: told, Follow: prescriptions.StopAtDeath,
-		Errors: []service.Row{
+		Errors: []service.ErrorMapping{
 			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},      // answered in words of its own
 			{Name: "prescriptions.HeldError", Is: service.Is[*prescriptions.HeldError], Fault: true}, // as above
 			service.Fault("prescriptions.ErrIDFormat", prescriptions.ErrIDFormat),
@@ -40,13 +40,13 @@ func Service() service.Service {
 
 // Serve returns the service's operations. signatures is what is asked of the signatures of prescriptions, and version that of
 // the build.
-func Serve(e service.Edge, signatures message.Signatures, version string) vertebrav1.PrescriptionsServer {
-	return &server{edge: e, signatures: signatures, version: version}
+func Serve(e *service.Env, signatures message.Signatures, version string) vertebrav1.PrescriptionsServer {
+	return &server{env: e, signatures: signatures, version: version}
 }
 
 type server struct {
 	vertebrav1.UnsafePrescriptionsServer
-	edge       service.Edge
+	env        *service.Env
 	signatures message.Signatures
 	version    string
 }
@@ -64,10 +64,10 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 		switch b.Event {
 		case message.OrderEvent:
 			var result prescriptions.Result
-			order, err := message.ParseOrder(b, s.signatures, s.edge.Now())
+			order, err := message.ParseOrder(b, s.signatures, s.env.Now())
 			if err == nil {
 				p.compare(ctx, order.By)
-				if err = p.Assigned(ctx, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
+				if err = service.RejectInvalidated(ctx, p.on.env.Store, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
 					result, err = p.rules().Order(ctx, &order, p.request())
 				}
 			}
@@ -97,7 +97,7 @@ func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return spoken(message.Prepare(b, p.on.edge.Now()))
+		return spoken(message.Prepare(b, p.on.env.Now()))
 	})
 }
 
@@ -114,7 +114,7 @@ func (s *server) VerifySignature(ctx context.Context, r *vertebrav1.VerifySignat
 // ValidateMessage implements vertebrav1.PrescriptionsServer.
 func (s *server) ValidateMessage(ctx context.Context, r *vertebrav1.ValidateMessageRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(_ context.Context, p *prescribing) (fhir.Answer, error) {
-		return p.done(prescriptions.Result{}, message.Validate(p.body, p.on.edge.Now()))
+		return p.done(prescriptions.Result{}, message.Validate(p.body, p.on.env.Now()))
 	})
 }
 
@@ -175,7 +175,7 @@ type prescribing struct {
 	on        *server
 	operation string
 	body      []byte
-	steps     service.Steps
+	steps     service.Store
 	concealed concealed
 }
 
@@ -194,8 +194,8 @@ func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.
 			}, identify)
 		}
 	}
-	return s.edge.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return answer(ctx, &prescribing{Call: c, on: s, operation: o.Name, body: body.GetData(), steps: c.Steps()})
+	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+		return answer(ctx, &prescribing{Call: c, on: s, operation: o.Name, body: body.GetData(), steps: c.Store()})
 	})
 }
 
@@ -214,11 +214,11 @@ func admittingBy(by func(header access.Headers, identify func() (access.Caller, 
 
 // rules are the service's rules over the cluster.
 func (p *prescribing) rules() prescriptions.Service {
-	return prescriptions.Service{Shards: shards{p.on.edge, p.steps}, Retained: p.retained}
+	return prescriptions.Service{Shards: shards{p.on.env, p.steps}, Retained: p.retained}
 }
 
 // request is what a retry of the call is recognised by.
-func (p *prescribing) request() record.RequestID { return p.Request(p.body) }
+func (p *prescribing) request() record.RequestID { return p.Request().ID(p.body) }
 
 // done is the answer to what has no other: an OperationOutcome, of when it was done.
 func (p *prescribing) done(result prescriptions.Result, err error) (fhir.Answer, error) {
@@ -227,7 +227,7 @@ func (p *prescribing) done(result prescriptions.Result, err error) (fhir.Answer,
 	}
 	at := result.At
 	if at.IsZero() { // nothing was
-		at = p.on.edge.Now()
+		at = p.on.env.Now()
 	}
 	return spoken(message.Done(at), nil)
 }
@@ -236,7 +236,7 @@ func (p *prescribing) done(result prescriptions.Result, err error) (fhir.Answer,
 func (p *prescribing) refused(err error) (fhir.Answer, error) {
 	var held *prescriptions.HeldError
 	if errors.As(err, &held) {
-		return message.Held(held.Holder, p.on.edge.Now()), nil
+		return message.Held(held.Holder, p.on.env.Now()), nil
 	}
 	if issue, ok := message.Refused(err); ok {
 		return fhir.Answer{}, issue

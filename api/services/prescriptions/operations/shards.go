@@ -14,31 +14,31 @@ import (
 
 // shards is the cluster as the rules see it for one call.
 type shards struct {
-	edge  service.Edge
-	steps service.Steps
+	env   *service.Env
+	steps service.Store
 }
 
 var _ prescriptions.Shards = shards{}
 
 // View implements prescriptions.Shards.
 func (s shards) View(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-	return s.steps.Look(ctx, subject, look)
+	return s.steps.View(ctx, subject, look)
 }
 
 // Decide implements prescriptions.Shards.
 func (s shards) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error) {
-	return s.steps.Decide(ctx, subject, request, rule)
+	return s.steps.OldDecide(ctx, subject, request, rule)
 }
 
 // Together implements prescriptions.Shards.
-func (s shards) Together(a, b record.Subject) bool { return s.edge.Together(a, b) }
+func (s shards) Together(a, b record.Subject) bool { return s.env.Cluster.SameShard(a, b) }
 
 // Unchanged implements prescriptions.Shards.
-func (s shards) Unchanged(err error) bool { return s.steps.Unchanged(err) }
+func (s shards) Unchanged(err error) bool { return s.env.Cluster.IsRetryable(err) }
 
 // Search implements prescriptions.Shards.
 func (s shards) Search(ctx context.Context, q *index.Query) (of []string, more bool, err error) {
-	found, err := s.edge.Search(ctx, q)
+	found, err := s.env.Store.Search(ctx, q)
 	if err != nil {
 		return nil, false, err
 	}
@@ -55,7 +55,7 @@ const releasesAtOnce = prescriptions.MaxNominated
 
 // Each implements prescriptions.Shards.
 func (s shards) Each(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
-	return s.edge.Each(ctx, n, releasesAtOnce, do)
+	return service.Parallel(ctx, n, releasesAtOnce, do)
 }
 
 // Wait implements prescriptions.Shards.
@@ -67,7 +67,7 @@ func (s shards) Wait(ctx context.Context, d time.Duration) error {
 }
 
 // Now implements prescriptions.Shards.
-func (s shards) Now() time.Time { return s.edge.Now() }
+func (s shards) Now() time.Time { return s.env.Now() }
 
 // Random implements prescriptions.Shards.
-func (s shards) Random() io.Reader { return s.edge.Random() }
+func (s shards) Random() io.Reader { return s.env.Random }

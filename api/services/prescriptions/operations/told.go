@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// told is service.Service.Told: the organisation that asked for a cancellation gets its second answer (contract 2.7). The message
+// told is service.OldService.Told: the organisation that asked for a cancellation gets its second answer (contract 2.7). The message
 // may wait for days, and nobody looks into it again, so it names the patient by the number alone.
 func told(r record.Reader, e service.Event) ([]service.Notice, error) {
 	c, result, ok, err := prescriptions.Later(r, e.Event)

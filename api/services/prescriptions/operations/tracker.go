@@ -42,8 +42,8 @@ func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPres
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		id, err := service.NewUUID(p.on.edge.Random())
-		return spoken(message.Tasks(found, id, p.on.edge.Now()), err)
+		id, err := service.NewUUID(p.on.env.Random)
+		return spoken(message.Tasks(found, id, p.on.env.Now()), err)
 	})
 }
 
@@ -55,7 +55,7 @@ func (s *server) FindPrescriptions(ctx context.Context, r *vertebrav1.FindPrescr
 			return fhir.Answer{}, err
 		}
 		var found []message.Shown
-		now := p.on.edge.Now()
+		now := p.on.env.Now()
 		err = p.each(ctx, query.ID, query.Person, func(r record.Reader, one *prescriptions.Prescription) (err error) {
 			if query.ID == "" && !message.Recent(one, now) {
 				return nil
@@ -118,7 +118,7 @@ func (s *server) view(ctx context.Context, name string, answer func(context.Cont
 		if err := message.Permit(message.Viewing, p.Caller()); err != nil {
 			return fhir.Answer{}, err
 		}
-		if err := message.CheckViewer(func(name string) (string, bool) { return p.Header(name), true }); err != nil {
+		if err := message.CheckViewer(func(name string) (string, bool) { return p.Request().Header(name), true }); err != nil {
 			return fhir.Answer{}, err
 		}
 		return answer(ctx, p)
@@ -147,7 +147,7 @@ func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person reco
 		}
 		return err
 	}
-	numbers, err := p.on.edge.Within(0).Numbers(ctx, fhir.Number(person))
+	numbers, err := p.on.env.Store.Within(0).Numbers(ctx, fhir.Number(person))
 	for i := 0; i < len(numbers) && err == nil; i++ {
 		err = rules.Of(ctx, record.Subject(numbers[i]), do)
 	}
@@ -160,7 +160,7 @@ func (s *server) Sections() []service.Section {
 		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
 			return err
 		}
-		return people.Shards(c.Look).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 			for one, err := range prescriptions.All(r, record.Subject(holder.Number)) {
 				shown := message.Shown{Prescription: one}
 				if err == nil {

@@ -3,12 +3,13 @@ package service
 import (
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// Stored is what a node has to know of a service's records before it opens its shards. All of it is pure.
-type Stored struct {
+// Storage is what a node has to know of a service's records before it opens its shards. All of it is pure.
+type Storage struct {
 	// Queries make the service's searches again on other nodes, by index.Query.Name.
 	Queries map[string]index.QueryMaker
 	// Profiles are those with Terms, by their table: the search index is fed their records.
@@ -32,7 +33,7 @@ type Backfill struct {
 	// Since is the cluster version whose builds do it by themselves.
 	Since int
 	Table record.Table
-	// Owed returns the change that a record calls for, on any subject; a nil rule for none. The rule may run again, and changes
+	// Update returns the change that a record calls for, on any subject; a nil rule for none. The rule may run again, and changes
 	// nothing then.
-	Owed func(record.Record) (record.Subject, func(record.Reader) (record.Mutation, error))
+	Update func(record.Record) (record.Subject, txn.Func)
 }

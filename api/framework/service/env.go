@@ -1,0 +1,70 @@
+package service
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/cluster/background"
+	"vertebra/storage/record"
+)
+
+// Env is what a node provides to one service. It is safe for concurrent use.
+//
+// A service's constructor keeps the Env but must not use it, because the constructor also runs without a node, to
+// describe the service. For the same reason the functions in Storage and the Timers, OnMutation, Notify and Seed
+// hooks must not use it.
+type Env struct {
+	Server  Server
+	Store   Store
+	Cluster Cluster
+	Batches Batches
+	// Scheduler paces work that no request waits for.
+	Scheduler *background.Scheduler
+	// Now returns the cluster's time.
+	Now func() time.Time
+	// Random is the source of IDs and keys.
+	Random io.Reader
+	// Log must never receive personal data.
+	Log *slog.Logger
+}
+
+// Server handles the parts of a request that all services have in common.
+type Server interface {
+	// Serve authenticates the caller, applies limits, calls handle, writes the audit entry and renders any error.
+	Serve(ctx context.Context, o Operation, handle Handler) (*httpbody.HttpBody, error)
+	// Correlate generates a correlation ID for the request in ctx, unless it has one.
+	Correlate(ctx context.Context)
+	// Strict reports whether callers are authenticated only by tokens that the cluster issued.
+	Strict() bool
+	// BaseURL returns the prefix of the links in responses.
+	BaseURL() string
+	// AuditRead writes the audit entry for a disclosure outside a request. If it fails, do not disclose the data.
+	AuditRead(operation string, caller access.Caller, patients []record.Subject) error
+	// AuditWrite is like AuditRead, for a change.
+	AuditWrite(operation string, caller access.Caller, patients []record.Subject) error
+}
+
+// Handler produces the response to an authorised request.
+type Handler = func(context.Context, Call) (fhir.Answer, error)
+
+// Cluster reports the state of the cluster and classifies its errors.
+type Cluster interface {
+	// Enabled reports whether every node supports Module.Since.
+	Enabled() bool
+	// Backfilled reports whether the named Backfill has finished in every shard.
+	Backfilled(ctx context.Context, name string) (bool, error)
+	// SameShard reports whether two subjects are in one shard that this node serves. A split can end that at any time.
+	SameShard(a, b record.Subject) bool
+	// Snapshots gives access to consistent snapshots of all shards.
+	Snapshots() Snapshots
+	// IsRetryable reports whether a Store error is temporary and guarantees that nothing was changed.
+	IsRetryable(err error) bool
+	// IsOutcomeUnknown reports whether a Store error leaves open whether the transaction was applied.
+	IsOutcomeUnknown(err error) bool
+}

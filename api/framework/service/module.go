@@ -1,0 +1,144 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/genproto/googleapis/api/httpbody"
+	"google.golang.org/grpc"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// Module is everything that the server knows about a service.
+type Module struct {
+	// Name identifies the service in metrics, rate limits and the audit log.
+	Name string
+	// Since is the cluster version that introduced the service. Until every node supports it, requests get 503 and
+	// Hooks.OnMutation does not run, because an older node would treat the service's tables as empty.
+	Since   int
+	API     API
+	Access  Access
+	Errors  ErrorFormat
+	Storage Storage
+	Hooks   Hooks
+}
+
+// API describes how clients reach a service. It is empty for a service that only has an inbox.
+type API struct {
+	// Prefix is the HTTP path of the service.
+	Prefix string
+	// Paths lists all prefixes of a service that has several, starting with Prefix.
+	Paths []Path
+	// Proto registers the operations that the service's .proto file defines.
+	Proto Binding
+	// Routes replaces Proto for a service that streams its HTTP bodies. It requires ErrorFormat.RenderRoute and
+	// ErrorFormat.Unrouted.
+	Routes []Route
+	// ContentTypes lists the accepted types of request bodies. Error messages name the first.
+	ContentTypes []string
+	// ContentTypeOptional also accepts a body without a content type.
+	ContentTypeOptional bool
+	// BodyLimits raises the maximum body size, in bytes, for paths relative to Prefix.
+	BodyLimits map[string]int
+	// RateLimit is the default number of requests per second for each application, or 0 for no limit.
+	RateLimit int
+	// NoCorrelationID stops the server from generating a correlation ID for a request that has none.
+	NoCorrelationID bool
+	// If set, Encode converts a JSON response or error to the format that the client expects. An empty content type
+	// leaves the response unchanged.
+	Encode func(request RequestInfo, json []byte) (body []byte, contentType string)
+	// Capability holds the parts of the CapabilityStatement that do not follow from the routes.
+	Capability capability.Details
+	// PlainStatus makes /_status report in plain text whether the node can serve requests.
+	PlainStatus bool
+	// StatusNeedsKey makes /_status require an apikey header.
+	StatusNeedsKey bool
+}
+
+// Binding registers a service's operations with the gRPC server and the HTTP gateway.
+type Binding struct {
+	GRPC    func(grpc.ServiceRegistrar)
+	Gateway func(context.Context, *runtime.ServeMux) error
+}
+
+// Bind connects a server to the two registration functions generated from its .proto file. The second is nil for a
+// service without HTTP routes.
+func Bind[S any](server S, register func(grpc.ServiceRegistrar, S),
+	gateway func(context.Context, *runtime.ServeMux, S) error) Binding {
+	b := Binding{GRPC: func(r grpc.ServiceRegistrar) { register(r, server) }}
+	if gateway != nil {
+		b.Gateway = func(ctx context.Context, mux *runtime.ServeMux) error { return gateway(ctx, mux, server) }
+	}
+	return b
+}
+
+// Path is one of several prefixes of a service. The server routes its requests as if they were sent to API.Prefix.
+type Path struct {
+	Prefix string
+	// Methods returns the HTTP methods of a path relative to Prefix, and whether the path exists.
+	Methods func(path string) (methods []string, known bool)
+	// Translate replaces the service's ErrorFormat under this prefix. own reports that the service raised the issue.
+	Translate func(issue *fhir.Issue, own bool) *fhir.Issue
+	// ContentType is the content type of errors.
+	ContentType string
+}
+
+// RequestInfo holds the parts of a request that can determine the format of the response.
+type RequestInfo struct {
+	// Header returns the values of a header.
+	Header func(name string) []string
+	// Query is the raw query of the URL.
+	Query string
+	// Body is nil until the request has reached an operation.
+	Body *httpbody.HttpBody
+}
+
+// Access says which callers may use a service.
+type Access struct {
+	// Policy has a rule for each operation. The server rejects an operation that has none.
+	Policy access.Table
+	// If set, Allow runs before Policy is enforced, and can reject the caller with the service's own error.
+	Allow func(operation string, caller access.Caller) error
+	// TokenOptional accepts callers without a token on a node that trusts them, such as the sandbox.
+	TokenOptional bool
+	// If SMARTTypes is set, the service has a SMART Backend Services token endpoint, whose scopes may name these
+	// resource types. The service must enforce access.Caller.SMART.
+	SMARTTypes []string
+}
+
+// Hooks connects a service to background work and to other services. All fields are optional.
+type Hooks struct {
+	// Timers and Tasks handle the records of a table whose record.Due posting has come due.
+	Timers map[record.Table]Timer
+	Tasks  map[record.Table]Task
+	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. It
+	// does not run for timers, backfills or Store.RunProcedure.
+	OnMutation func(tx *txn.Tx, now time.Time) error
+	// OnPublish stores a valid event message before it is forwarded to subscribers, and runs again for a retry. An
+	// error rejects the message, so it must return nil for a message that does not concern the service.
+	OnPublish PublishHook
+	// Notify returns the notifications to send for an event, given a view of its shard. It must be pure. An error
+	// blocks all later events of the shard, so it must return nil for an event that it cannot decode.
+	Notify func(r record.Reader, e Event) ([]Notice, error)
+	// NotifyWorkflow is the workflow of those notifications. Downloading one is audited as an access to this service.
+	NotifyWorkflow string
+	// Inbox receives the messages sent to the service's mailbox.
+	Inbox Inbox
+	// Kinds are the records that the locator reads and loads.
+	Kinds []Held
+	// Sections are the records that the record search covers.
+	Sections []Section
+	// Admin lists the service's calls on the admin port.
+	Admin []OperatorCall
+	// Seed handles the service's part of a sandbox seed.
+	Seed Seeder
+	// Metrics are registered with the node's own.
+	Metrics []prometheus.Collector
+}

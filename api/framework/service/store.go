@@ -1,0 +1,77 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// Store reads and writes records. It is linearizable unless a method says otherwise, and safe for concurrent use.
+// If ctx belongs to a request, the patients that are viewed or updated are added to its audit entry.
+type Store interface {
+	oldStore
+	// View calls fn with a view of the subject's shard. The records are valid until fn returns.
+	View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error
+	// Within returns a variant of View whose data may be up to age old. An age of 0 is linearizable.
+	Within(age time.Duration) people.ViewFunc
+	// Since returns a variant of View whose data is at least as new as r, which must be an open view.
+	Since(r record.Reader) people.ViewFunc
+
+	// Update runs a transaction on the subject's shard, and returns when its writes are visible.
+	Update(ctx context.Context, subject record.Subject, fn txn.Func) error
+	// UpdateOnce is like Update, but if the request has a stored outcome (see txn.Tx.SetOutcome), it returns that and
+	// changes nothing.
+	UpdateOnce(ctx context.Context, subject record.Subject, request record.RequestID, fn txn.Func) (*record.Outcome, error)
+	// UpdateMany runs transactions on different subjects in any order, at a fraction of the cost of Update. After an
+	// error, any of them may have been applied.
+	UpdateMany(ctx context.Context, updates []Update) error
+	// RunProcedure runs the steps of p, which receives their errors. It fails only if ctx ends between two steps; the
+	// next request for the same ID then cleans up.
+	RunProcedure(ctx context.Context, p alias.Procedure) error
+
+	// Search runs a query on all shards. It fails if the query has too many candidates.
+	Search(ctx context.Context, q *index.Query) (SearchResult, error)
+	// SearchWithin searches data that may be up to age old. It reports too many candidates as SearchResult.TooMany.
+	SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (SearchResult, error)
+}
+
+// Update is one transaction of Store.UpdateMany.
+type Update struct {
+	Subject record.Subject
+	Func    txn.Func
+}
+
+// UpdateFunc is the type of Store.Update.
+type UpdateFunc = func(ctx context.Context, subject record.Subject, fn txn.Func) error
+
+// SearchResult is the result of a query.
+type SearchResult struct {
+	// Matches are unordered, with at most one for each Match.Of.
+	Matches []index.Match
+	// TooMany reports that the query's limit was exceeded. Matches must not be used then.
+	TooMany bool
+	// View reads a shard at the position at which it was searched, so that its records still match.
+	View people.ViewFunc
+	// Remote reports that some matches are on other nodes, so that reading them takes a round trip.
+	Remote bool
+	// Age bounds the staleness of the shards that were searched. It is 0 for a linearizable search.
+	Age time.Duration
+}
+
+// RejectInvalidated returns rejection if the NHS number has been invalidated, judging by data up to a second old.
+// Services accept no new records for such a number, because a search by the patient's correct number would miss them.
+func RejectInvalidated(ctx context.Context, store Store, n fhir.Number, rejection error) error {
+	return store.Within(time.Second)(ctx, record.Subject(n), func(r record.Reader) error {
+		holder, err := people.HolderOf(r, n)
+		if err == nil && holder.Invalidated {
+			return rejection
+		}
+		return err
+	})
+}

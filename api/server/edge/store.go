@@ -1,0 +1,175 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// store implements service.Store.
+type store struct {
+	edge *Edge
+	// If set, call is the request whose position the store advances. mu guards that position.
+	call *call
+	mu   sync.Mutex
+}
+
+func (s *store) observe(p cluster.Position) {
+	if s.call != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.call.saw(p, 0)
+	}
+}
+
+// View implements service.Store.
+func (s *store) View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error {
+	view, err := s.edge.cluster.View(ctx, subject, cluster.Freshness{})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	if s.call != nil {
+		s.observe(view.Position())
+	}
+	return fn(view)
+}
+
+// within returns the freshness of data that may be up to age old.
+func within(age time.Duration) cluster.Freshness {
+	if age > 0 {
+		return cluster.Freshness{Level: cluster.Bounded, MaxAge: age}
+	}
+	return cluster.Freshness{}
+}
+
+// Within implements service.Store.
+func (s *store) Within(age time.Duration) people.ViewFunc {
+	return backend.People(s.edge.cluster, within(age))
+}
+
+// Since implements service.Store.
+func (s *store) Since(r record.Reader) people.ViewFunc {
+	view, ok := r.(View)
+	if !ok {
+		return s.Within(0)
+	}
+	return backend.People(s.edge.cluster, cluster.Freshness{Level: cluster.Positioned, Position: view.Position()})
+}
+
+// Update implements service.Store.
+func (s *store) Update(ctx context.Context, subject record.Subject, fn txn.Func) error {
+	_, err := s.UpdateOnce(ctx, subject, record.RequestID{}, fn)
+	return err
+}
+
+// UpdateOnce implements service.Store.
+func (s *store) UpdateOnce(ctx context.Context, subject record.Subject, request record.RequestID,
+	fn txn.Func) (*record.Outcome, error) {
+	decided, err := s.edge.cluster.Decide(ctx, subject, request, s.edge.Rule(subject, fn))
+	if err != nil {
+		return nil, err
+	}
+	s.observe(decided.Position)
+	return decided.Replay, nil
+}
+
+// UpdateMany implements service.Store.
+func (s *store) UpdateMany(ctx context.Context, updates []service.Update) error {
+	asks := make([]Ask, len(updates))
+	for i, u := range updates {
+		asks[i] = Ask{Subject: u.Subject, Rule: s.edge.Rule(u.Subject, u.Func)}
+	}
+	for _, answer := range s.edge.cluster.DecideAll(ctx, asks) {
+		if answer.Err != nil {
+			return answer.Err
+		}
+	}
+	return nil
+}
+
+// RunProcedure implements service.Store.
+func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
+	for {
+		step, more := p.Next(s.edge.cluster.Now())
+		if !more {
+			return nil
+		}
+		if step.Wait > 0 {
+			if err := service.Pause(ctx, step.Wait); err != nil {
+				return err
+			}
+		}
+		decided, err := s.edge.cluster.Decide(ctx, step.Subject, step.Request, step.Rule)
+		if err == nil {
+			s.observe(decided.Position)
+		}
+		p.Heard(decided.Replay, err)
+	}
+}
+
+// Search implements service.Store.
+func (s *store) Search(ctx context.Context, q *index.Query) (service.SearchResult, error) {
+	found, err := s.edge.cluster.Search(ctx, q, cluster.Freshness{})
+	return searchResult(found), err
+}
+
+// SearchWithin implements service.Store.
+func (s *store) SearchWithin(ctx context.Context, age time.Duration, q *index.Query) (service.SearchResult, error) {
+	found, err := s.edge.cluster.Search(ctx, q, within(age))
+	if errors.Is(err, cluster.ErrTooBroad) {
+		return service.SearchResult{TooMany: true}, nil
+	}
+	return searchResult(found), err
+}
+
+func searchResult(found Found) service.SearchResult {
+	return service.SearchResult{
+		Matches: found.Matches, TooMany: found.TooMany, Remote: found.Away, Age: found.Age,
+		View: func(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error {
+			view, err := found.View(ctx, subject)
+			if err != nil {
+				return err
+			}
+			defer view.Close()
+			return fn(view)
+		},
+	}
+}
+
+// Rule is like txn.Rule, but also runs the OnMutation hooks of all services. It converts a panic to an error, because
+// the cluster may run the rule in a goroutine of its own.
+func (e *Edge) Rule(subject record.Subject, fn txn.Func) func(record.Reader) (record.Mutation, error) {
+	now := e.cluster.Now()
+	return func(r record.Reader) (record.Mutation, error) {
+		tx := txn.Begin(r, subject)
+		return tx.End(service.RecoverPanic(func() error {
+			if err := fn(tx); err != nil {
+				return err
+			}
+			return e.onMutation(tx, now)
+		}))
+	}
+}
+
+// onMutation runs the OnMutation hooks of the services that every node supports.
+func (e *Edge) onMutation(tx *txn.Tx, now time.Time) error {
+	for i := range e.services {
+		if s := &e.services[i]; s.Hooks.OnMutation != nil && e.knows(s.Since) {
+			if err := s.Hooks.OnMutation(tx, now); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
