@@ -34,7 +34,7 @@ func TestEveryErrorHasARow(t *testing.T) {
 		"services/mailboxes":     "mailboxes",
 		"services/pointers":      "pointers",
 		"services/preferences":   "preferences",
-		"services/safeguarding":  "safeguarding",
+		"framework/txn":          "txn",
 		"services/deidentify":    "deidentify",
 		"framework/alias":        "alias",
 		"services/immunisations": "immunisations",

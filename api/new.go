@@ -125,5 +125,5 @@ func New(c Config) (*Edge, error) {
 
 // Operator returns the handler of operators' calls, for the admin port alone. more are calls that no service brings.
 func (e *Edge) Operator(more ...service.OperatorCall) http.Handler {
-	return e.Edge.Operator(append(operatorCalls(e), more...))
+	return e.Edge.Operator(append(e.OperatorCalls(), more...))
 }

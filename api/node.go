@@ -83,6 +83,9 @@ func (n *Node) Complete(c cluster.Config) cluster.Config {
 	return c
 }
 
+// Outbox returns the outbox, which turns the services' events into deliveries.
+func (n *Node) Outbox() *Outbox { return n.outbox }
+
 // Started tells the services which node they run on.
 func (n *Node) Started(node *cluster.Node) { n.outbox.Began(node.Writes) }
 

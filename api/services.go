@@ -62,7 +62,7 @@ func services(e *Edge) edge.Services {
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Service()
 	prescribing.Backfills = []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}
-	policy := visibilityPolicy()
+	policy := VisibilityPolicy()
 	given := recall.Node{Policy: policy, Sources: []recall.Source{
 		{Table: record.Immunisations, Type: "Immunization", Giving: immunisations.Given},
 		{Table: record.Prescriptions, Type: "MedicationDispense", Giving: operations.Given, Backfill: packs.Name},
@@ -134,9 +134,9 @@ func services(e *Edge) edge.Services {
 	}, vertebrav1.RegisterLocatorServer, nil)))
 }
 
-// visibilityPolicy returns the visibility rules of all services. Exports, the record search and recalls do not see a
+// VisibilityPolicy returns the visibility rules of all services. Exports, the record search and recalls do not see a
 // resource type that is missing here.
-func visibilityPolicy() visibility.Policy {
+func VisibilityPolicy() visibility.Policy {
 	return visibility.NewPolicy(demographics.Visibility(), summaries.Visibility(), pointers.Visibility(), preferences.Visibility(),
 		message.Visibility(), immunisations.Visibility(), referrals.Visibility(), submissions.Visibility(), bulk.Visibility())
 }
@@ -172,8 +172,8 @@ func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 	return sections
 }
 
-// operatorCalls lists what operators may ask: of each service, and of what stands beside them.
-func operatorCalls(e *Edge) (all []service.OperatorCall) {
+// OperatorCalls lists what operators may ask: of each service, and of what stands beside them.
+func (e *Edge) OperatorCalls() (all []service.OperatorCall) {
 	for _, s := range e.services {
 		all = append(all, s.Hooks.Admin...)
 	}

@@ -207,12 +207,12 @@ func TestDocumentsNameOnlyWhatExists(t *testing.T) {
 // contributing is the page whose Go code is a test's.
 const contributing = "CONTRIBUTING.md"
 
-// exampleRule: the code of the page compiles and runs, since each block of it stands in api/service_example_test.go.
+// exampleRule: the code of the page compiles and runs, since each block of it stands in api/example_test.go.
 func exampleRule(t *tree) (violations []string) {
 	for _, block := range goPattern.FindAllStringSubmatch(t.files[contributing], -1) {
-		if !strings.Contains(t.files["api/service_example_test.go"], block[1]) {
+		if !strings.Contains(t.files["api/example_test.go"], block[1]) {
 			first, _, _ := strings.Cut(block[1], "\n")
-			violations = append(violations, fmt.Sprintf("%s: the code that begins with %q is not that of api/service_example_test.go", contributing, first))
+			violations = append(violations, fmt.Sprintf("%s: the code that begins with %q is not that of api/example_test.go", contributing, first))
 		}
 	}
 	return violations
@@ -220,7 +220,7 @@ func exampleRule(t *tree) (violations []string) {
 
 func TestPageShowsTheExample(t *testing.T) {
 	with := func(page string) map[string]string {
-		return map[string]string{contributing: page, "api/service_example_test.go": "package api\n\ntype a int\n\ntype b int\n"}
+		return map[string]string{contributing: page, "api/example_test.go": "package api\n\ntype a int\n\ntype b int\n"}
 	}
 	hold(t, exampleRule, []plant{
 		{"the same", with("```go\ntype b int\n```\n"), ""},

@@ -78,7 +78,7 @@ func plants() []plant {
 		{
 			name:  "copies of a restricted person's address leave in answers",
 			edits: []edit{{"api/server/edge/concealment.go", "if c.redaction == nil {", "if c != nil {"}},
-			pkg:   "./api", test: "^TestWaysOut$",
+			pkg:   "./api/e2e", test: "^TestWaysOut$",
 		},
 		{
 			name: "writes wait for no read lease", leases: true,

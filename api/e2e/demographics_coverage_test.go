@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"vertebra/api/framework/access"
+)
+
+// A retry gets the original response and writes nothing, even if the NHS number has since been merged or invalidated.
+func TestARepeatedCoverageIsNotWrittenAgain(t *testing.T) {
+	t.Parallel()
+	const coverage = `{"resourceType":"Coverage","status":"active","subscriber":{"identifier":{"value":"` + self + `"}},"beneficiary":{"identifier":{"value":"1"}},
+		"identifier":[{"value":"2"}],"payor":[{"identifier":{"value":"3"}}],"period":{"end":"2030-12-31"}}`
+	for _, since := range []string{`{}`, `{"supersededBy":"` + someone + `"}`, `{"invalidated":true}`} {
+		r := newRulesRig(t)
+		people := &rig{cluster: r.cluster}
+		people.put(t, hiding(self, "U", "Quincey"), hiding(someone, "U", "Quincey"))
+		patient, other := callerOf(access.Patient, apiScopes[access.Patient]+"personal-demographics-service"), callerOf(access.Patient, apiScopes[access.Patient]+"personal-demographics-service")
+		other.Patient = someone
+		ask := func(caller access.Caller, method, path, body string) (int, string, string) {
+			status, header, answer := askURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+r.tokenOf(t, caller), "Content-Type", "application/json", "If-Match", `W/"1"`)
+			return status, header.Get("ETag"), answer
+		}
+		status, version, first := ask(patient, http.MethodPost, "/Coverage", coverage)
+		if status != http.StatusCreated {
+			t.Fatal(status, first)
+		}
+		people.put(t, strings.TrimSuffix(strings.Replace(hiding(self, "U", "Quincey"), `"versionId":"1",`, "", 1), "}")+`,"pds":`+since+`}`)
+		if again, sameVersion, answer := ask(patient, http.MethodPost, "/Coverage", coverage); again != status || sameVersion != version {
+			t.Errorf("%s: %d %s, first %d %s: %s", since, again, sameVersion, status, version, answer)
+		}
+		if _, _, answer := ask(other, http.MethodGet, "/Coverage?subscriber:identifier="+someone, ""); !strings.Contains(answer, `"total":0`) {
+			t.Errorf("%s: written for the other: %s", since, answer)
+		}
+	}
+}

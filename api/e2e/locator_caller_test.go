@@ -1,0 +1,133 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"vertebra/api"
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/apitest"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/tokens"
+)
+
+// newTokenRig returns a rig that stores its tokens in the cluster.
+func newTokenRig(t *testing.T, limits edge.Limits) *rig {
+	t.Helper()
+	r := &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, log: &lines{}}
+	var err error
+	r.edge, err = api.New(api.Config{
+		Cluster: r.cluster, Access: access.Strict{Tokens: tokens.Store{Cluster: r.cluster}}, Limits: limits, Log: r.log.logger(),
+		Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", errors.New("none") }, Audiences: func(string) bool { return true },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// locatorCalls calls every method of the locator once, with a token.
+func locatorCalls(t *testing.T, conn *grpc.ClientConn) map[string]error {
+	t.Helper()
+	ctx := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer t")
+	client := vertebrav1.NewLocatorClient(conn)
+	_, get := client.Get(ctx, &vertebrav1.GetRequest{})
+	_, many := client.GetMany(ctx, &vertebrav1.GetManyRequest{})
+	_, write := client.Write(ctx, &vertebrav1.WriteRequest{})
+	stream, err := client.Stream(ctx)
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	return map[string]error{"Get": get, "GetMany": many, "Write": write, "Stream": err}
+}
+
+// A panic during authentication fails only that call, releases its admission slot, and is logged with the ID in the
+// response.
+func TestPanicWhileLocatorIdentifies(t *testing.T) {
+	t.Parallel()
+	r := newTokenRig(t, edge.Limits{Concurrent: 1})
+	r.cluster.Before = func(context.Context, string) error { panic("Smith") }
+	for name, err := range locatorCalls(t, r.dial(t)) {
+		if status.Code(err) != codes.Internal {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if log := r.log.String(); strings.Count(log, "message_id") != 4 || strings.Contains(log, "Smith") {
+		t.Error(log)
+	}
+}
+
+// No token is looked up without an admission slot, even for the locator or an unknown method.
+func TestStrangersAskWithinTheGate(t *testing.T) {
+	t.Parallel()
+	r := newTokenRig(t, edge.Limits{Concurrent: 1, Wait: 50 * time.Millisecond})
+	var looks atomic.Int32
+	inside, leave, left := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	r.cluster.Before = func(context.Context, string) error {
+		if looks.Add(1) == 1 {
+			close(inside)
+			<-leave
+		}
+		return errors.New("nobody is known")
+	}
+	conn, base := r.dial(t), r.serve(t).URL
+	go func() {
+		defer close(left)
+		ctx := metadata.AppendToOutgoingContext(context.Background(), "authorization", "Bearer first")
+		_, _ = vertebrav1.NewLocatorClient(conn).Get(ctx, &vertebrav1.GetRequest{})
+	}()
+	<-inside
+	for name, err := range locatorCalls(t, conn) {
+		if err == nil {
+			t.Errorf("%s is answered", name)
+		}
+	}
+	if code, _ := audited(t, http.MethodPut, base+"/de-id/v1/pseudonymise", "Authorization", "Bearer t"); code != http.StatusTooManyRequests {
+		t.Errorf("a method that is not there: %d", code)
+	}
+	if n := looks.Load(); n != 1 {
+		t.Errorf("%d are looked up, with a place for one", n)
+	}
+	close(leave)
+	<-left
+}
+
+// A stream rejects operations that arrive after its token has expired.
+func TestStreamEndsWithItsToken(t *testing.T) {
+	t.Parallel()
+	r := newTokenRig(t, edge.Limits{})
+	caller, _ := access.PersonaCaller("healthcare-worker")
+	caller.Expires = r.cluster.Time.Add(10 * time.Minute)
+	if err := (tokens.Store{Cluster: r.cluster}).PutToken(t.Context(), access.TokenID("t"), caller); err != nil {
+		t.Fatal(err)
+	}
+	stream, err := vertebrav1.NewLocatorClient(r.dial(t)).Stream(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []int32{http.StatusNotFound, http.StatusUnauthorized} {
+		if err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{get("9000000009")}}); err != nil {
+			t.Fatal(err)
+		}
+		answer, err := stream.Recv()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := answer.GetResults()[0].GetError().GetHttpStatus(); got != want {
+			t.Errorf("%d, want %d", got, want)
+		}
+		r.cluster.Time = caller.Expires
+	}
+}

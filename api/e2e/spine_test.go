@@ -1,0 +1,309 @@
+package e2e
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/tidwall/gjson"
+
+	"vertebra/api"
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/backend"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/mailboxes"
+	"vertebra/cluster"
+	"vertebra/lab/testenv"
+	"vertebra/storage/record"
+)
+
+// spine is a complete on-disk node with several shards, timers and services. It implements the cluster, token store and
+// audit log interfaces so that tests can intercept them.
+type spine struct {
+	backend.Node
+	t       testing.TB
+	edge    *api.Edge
+	handler http.Handler
+	metrics *prometheus.Registry
+	// older simulates a node of an earlier release in the cluster.
+	older atomic.Bool
+	// backfilling simulates an unfinished backfill.
+	backfilling atomic.Bool
+
+	mu       sync.Mutex
+	callers  map[string]access.Caller
+	accesses []audit.Entry
+	events   []record.Event
+	// If set, around wraps each transaction of the edge.
+	around func(subject record.Subject, decide func(context.Context) error) error
+}
+
+func newSpine(t testing.TB) *spine {
+	t.Helper()
+	services := api.NewNode()
+	node, err := cluster.Start(t.Context(), services.Complete(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close() })
+	if err := node.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	services.Started(node)
+	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
+	s.await("the cluster's version and its backfills", func() bool {
+		done, _ := node.Backfilled(t.Context(), "quality")
+		packed, _ := node.Backfilled(t.Context(), "packs")
+		posted, _ := node.Backfilled(t.Context(), "unusual")
+		return done && packed && posted && node.Writes(cluster.VersionQuality)
+	})
+	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
+		Metrics: s.metrics, Domains: []string{"dars-0001"}, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
+	if err == nil {
+		s.handler, err = s.edge.Handler()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// begin empties the node for a subtest.
+func (s *spine) begin(t *testing.T) {
+	s.t = t
+	s.intercept(nil)
+	if err := s.Wipe(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.accesses, s.events = nil, nil
+}
+
+func (s *spine) intercept(around func(subject record.Subject, decide func(context.Context) error) error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.around = around
+}
+
+func (s *spine) Writes(version int) bool {
+	return s.Node.Writes(version) && !(s.older.Load() && version >= cluster.VersionMatching)
+}
+
+func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
+	done, err := s.Node.Backfilled(ctx, name)
+	return done && !s.backfilling.Load(), err
+}
+
+func (s *spine) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (decided backend.Decided, err error) {
+	decide := func(ctx context.Context) (err error) {
+		var m record.Mutation
+		decided, err = s.Node.Decide(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
+			m, err = rule(r)
+			return m, err
+		})
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err == nil && len(s.events) < 10_000 {
+			s.events = append(s.events, m.Events...)
+		}
+		return err
+	}
+	s.mu.Lock()
+	around := s.around
+	s.mu.Unlock()
+	if around == nil {
+		err = decide(ctx)
+		return decided, err
+	}
+	err = around(subject, decide)
+	return decided, err
+}
+
+// told counts the events of a type about a person.
+func (s *spine) told(kind, number string) (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.events {
+		if e.Type == kind && string(e.Subject) == number {
+			n++
+		}
+	}
+	return n
+}
+
+type spineLog struct{ *spine }
+
+func (spineLog) Ready() error { return nil }
+
+func (l spineLog) Append(entries ...audit.Entry) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range entries {
+		if e.Subjects = slices.Clone(e.Subjects); len(l.accesses) < 200 {
+			l.accesses = append(l.accesses, e)
+		}
+	}
+	return nil
+}
+
+func (s *spine) PutToken(context.Context, string, access.Caller) error { return nil }
+
+func (s *spine) Token(_ context.Context, id string) (access.Caller, bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	caller, known := s.callers[id]
+	return caller, known, nil
+}
+
+// await waits for a condition.
+func (s *spine) await(what string, holds func() bool) {
+	s.t.Helper()
+	testenv.Eventually(s.t, what, holds)
+}
+
+// pass advances the clock and runs the due timers.
+func (s *spine) pass(d time.Duration) {
+	s.t.Helper()
+	if err := s.AdvanceClock(s.t.Context(), d); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// ask makes a request as a persona of the sandbox, or as a mailbox. Headers are name and value in turn.
+func (s *spine) ask(as, method, path, body string, headers ...string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(method, path, strings.NewReader(body))
+	r.Header.Set("X-Request-ID", uuid.NewString())
+	r.Header.Set("Content-Type", "application/json")
+	if caller, known := access.PersonaCaller(as); known {
+		token := fmt.Sprintf("t%x", as)
+		s.mu.Lock()
+		s.callers[access.TokenID(token)] = caller
+		s.mu.Unlock()
+		r.Header.Set("Authorization", "Bearer "+token)
+	} else if as != "" {
+		r.Header.Set("Authorization", mailboxes.Sign(mailboxes.Mailbox{ID: as, Password: "password", SharedKey: "key"}, uuid.NewString(), "1", s.Now()))
+		r.Header.Set("Accept", "application/vnd.mesh.v2+json")
+	}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	w := httptest.NewRecorder()
+	s.handler.ServeHTTP(w, r)
+	return w
+}
+
+// expect checks a response's status, and pairs of a JSON path and its expected value.
+func (s *spine) expect(w *httptest.ResponseRecorder, status int, values ...string) gjson.Result {
+	s.t.Helper()
+	answer := gjson.Parse(w.Body.String())
+	if w.Code != status {
+		s.t.Fatalf("status %d, want %d: %.1500s", w.Code, status, w.Body)
+	}
+	for i := 0; i < len(values); i += 2 {
+		if got := answer.Get(values[i]).String(); got != values[i+1] {
+			s.t.Errorf("%s is %q, want %q: %.1500s", values[i], got, values[i+1], w.Body)
+		}
+	}
+	return answer
+}
+
+// load loads people as vertebra load does, one after the other.
+func (s *spine) load(lines ...string) {
+	s.t.Helper()
+	change := func(at record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+		_, err := s.Decide(s.t.Context(), at, record.RequestID{}, s.edge.Rule(at, txn.OldRule(rule)))
+		return err
+	}
+	for _, line := range lines {
+		seed, err := demographics.ParseSeedAt([]byte(line), s.Now())
+		if err == nil {
+			err = seed.LoadMerged(func() error {
+				return change(seed.Subject(), func(r record.Reader) (record.Mutation, error) {
+					d, err := demographics.Merge(r, seed)
+					return d.Mutation, err
+				})
+			}, change)
+		}
+		if err != nil {
+			s.t.Errorf("%#v: %s", err, line)
+		}
+	}
+}
+
+// measured returns the sum of a counter or a gauge.
+func (s *spine) measured(name string) (sum float64) {
+	families, err := s.metrics.Gather()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			if family.GetName() == name {
+				sum += m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			}
+		}
+	}
+	return sum
+}
+
+// nth returns the nth test NHS number.
+func nth(n int) string {
+	for last := 0; ; last++ {
+		if number, ok := fhir.NumberFor(fmt.Sprintf("9997%04d%d", n, last)); ok {
+			return string(number)
+		}
+	}
+}
+
+// details holds a patient's demographics. Given names are separated by spaces.
+type details struct{ number, family, given, gender, birth, postcode string }
+
+// line returns the patient's load line. The fields in members go into the Patient, and those in beside into the
+// enclosing object.
+func (d details) line(security, members, beside string) string {
+	return fmt.Sprintf(`{"resource":{"resourceType":"Patient","id":%q,"meta":{"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":%q}]},`+
+		`"name":[{"id":"n1","use":"usual","family":%q,"given":["%s"]}],"gender":%q,"birthDate":%q,"address":[{"id":"a1","use":"home","line":["7 Mill Row","Halifax"],"postalCode":%q}]%s},"pds":{%s}}`,
+		d.number, security, d.family, strings.ReplaceAll(d.given, " ", `","`), d.gender, d.birth, d.postcode, members, beside)
+}
+
+func (d details) plain() string { return d.line("U", "", "") }
+
+// but returns the details with a change.
+func (d details) but(change func(*details)) details {
+	change(&d)
+	return d
+}
+
+var (
+	winifred = details{nth(1), "Arkwright", "Winifred May", "female", "1938-04-09", "HX1 5ER"}
+	george   = details{nth(2), "Pickles", "George", "male", "1941-01-20", "BD8 7QX"}
+	georgeII = details{nth(3), "Pickles", "George", "male", "1941-01-20", "BD9 4RT"}
+	harold   = details{nth(4), "Ormerod", "Harold", "male", "1944-03-15", "OL14 5QG"}
+)
+
+// env returns the environment of an unnamed service on the node.
+func (s *spine) env() (env *service.Env) {
+	s.edge.Mount(func(e *service.Env) service.Module { env = e; return service.Module{} })
+	return env
+}
+
+// backfills returns the services' backfills with the given names.
+func backfills(names ...string) []cluster.Backfill {
+	all := api.NewNode().Complete(cluster.Config{}).Backfills
+	return slices.DeleteFunc(all, func(b cluster.Backfill) bool { return !slices.Contains(names, b.Name) })
+}

@@ -1,0 +1,116 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"vertebra/api"
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// Limits on the depth of Vertebra's own stack frames, including generated code, when a PATCH starts its transaction
+// function and when a GET reads its record. Shallow stacks keep a request easy to follow.
+const (
+	mostToRule   = 12
+	mostToRecord = 10
+)
+
+// TestCallsAreShallow samples the stacks of a serving node until one contains the target function.
+func TestCallsAreShallow(t *testing.T) {
+	// Not parallel: it reads the stacks of the whole process.
+	node, err := cluster.Start(t.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20})
+	if err == nil {
+		err = node.Ready(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	over := edge.NodeCluster{Node: node}
+	seed, err := demographics.ParseSeed(put(merging["a"], "Smith").GetPutPerson().GetJson())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		d, err := demographics.Load(v, seed)
+		return d.Mutation, err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	edge, err := api.New(api.Config{Cluster: over, Access: access.Sandbox{Tokens: personas{}}, Random: &counter{}, Audit: &writtenDown{},
+		Numbers: func() (fhir.Number, error) { return "", io.EOF }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	handler, err := edge.Handler()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		method, reaches string
+		most            int
+	}{
+		{http.MethodPatch, "vertebra/api/services/demographics.PatchRequest.Rule", mostToRule},
+		{http.MethodGet, "vertebra/storage.(*View).Get", mostToRecord},
+	} {
+		frames := stackOf(t, c.reaches, func() {
+			r := httptest.NewRequest(c.method, "/personal-demographics/FHIR/R4/Patient/"+merging["a"], strings.NewReader(`{"patches":[]}`))
+			r.Header = http.Header{"X-Request-Id": {"60E0B220-8136-4CA5-AE46-1D97EF59D068"}, "Content-Type": {"application/json-patch+json"}, "If-Match": {`W/"1"`}}
+			handler.ServeHTTP(httptest.NewRecorder(), r)
+		})
+		t.Logf("%s:\n%s", c.method, strings.Join(frames, "\n"))
+		if len(frames) > c.most {
+			t.Errorf("%s stands in %d functions when it reaches %s, at most %d are wanted", c.method, len(frames), c.reaches, c.most)
+		}
+	}
+}
+
+var frame = regexp.MustCompile(`(?m)^vertebra/[a-z0-9/]+\.[^\n]*\)$`)
+
+// stackOf repeats call until an HTTP handler goroutine is seen in the function reached, and returns Vertebra's frames
+// from there up.
+func stackOf(t *testing.T, reached string, call func()) (frames []string) {
+	stop := make(chan struct{})
+	var calls sync.WaitGroup
+	for range 4 {
+		calls.Go(func() {
+			for {
+				select {
+				case <-stop:
+					return
+				default:
+					call()
+				}
+			}
+		})
+	}
+	defer calls.Wait()
+	defer close(stop)
+	all := make([]byte, 4<<20)
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
+		for stack := range strings.SplitSeq(string(all[:runtime.Stack(all, true)]), "\n\n") {
+			if !strings.Contains(stack, "\n"+reached+"(") || !strings.Contains(stack, ".ServeHTTP(") {
+				continue
+			}
+			frames = frame.FindAllString(stack, -1)
+			at := slices.IndexFunc(frames, func(f string) bool { return strings.HasPrefix(f, reached+"(") })
+			return frames[at:]
+		}
+	}
+	t.Fatal(fmt.Sprint("no call was seen in ", reached))
+	return nil
+}
