@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// TestGeneratedIsCurrent generates into an empty folder and compares: a .proto
-// file that was changed without its code is found here.
+// TestGeneratedIsCurrent regenerates the code in a temporary directory and compares it with the committed files.
 func TestGeneratedIsCurrent(t *testing.T) {
 	out := t.TempDir()
 	command := exec.Command("go", "run", "./internal/generate", "-out", out)

@@ -33,26 +33,26 @@ type Client struct {
 	ShowToken bool
 }
 
-// Request is a call. Without a method it is a GET.
+// Request is an API request. The default method is GET.
 type Request struct {
 	Method, Target, Body string
 	// Header is added to the client's. Empty values are not sent.
 	Header map[string]string
 }
 
-// Answer is what a call returned.
+// Answer is the response to a Request.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
-	// Cut says that Body is only the start: the answer was too long, or broke off.
+	// Cut is set if Body is incomplete, because the response was too large or was aborted.
 	Cut  bool
 	Took time.Duration
-	// Curl makes the same call from a shell.
+	// Curl is the equivalent curl command.
 	Curl string
 }
 
-// Do makes a call.
+// Do sends a request and returns its response.
 func (c Client) Do(r Request) (answer Answer) {
 	ctx, cancel := context.WithTimeout(c.Browser.Context(), callTimeout)
 	defer cancel()
@@ -67,7 +67,7 @@ func (c Client) Do(r Request) (answer Answer) {
 	answer = Answer{Header: http.Header{}, Curl: c.Curl(r)}
 	began := time.Now()
 	defer func() {
-		// A handler breaks an answer off by panicking, and net/http is not here to recover.
+		// Handlers abort a response by panicking, and there is no http.Server here to recover.
 		if recover() != nil {
 			answer.Cut, answer.Status = true, cmp.Or(answer.Status, http.StatusInternalServerError)
 		}
@@ -77,7 +77,7 @@ func (c Client) Do(r Request) (answer Answer) {
 	return answer
 }
 
-// DoAll makes calls concurrently, and returns their answers in the same order.
+// DoAll sends requests concurrently, and returns the responses in the same order.
 func (c Client) DoAll(requests ...Request) []Answer {
 	answers := make([]Answer, len(requests))
 	var calls sync.WaitGroup
@@ -88,7 +88,7 @@ func (c Client) DoAll(requests ...Request) []Answer {
 	return answers
 }
 
-// headers are all that a request is sent with, a new request id among them.
+// headers returns all headers for r, including a new request ID.
 func (c Client) headers(r Request) map[string]string {
 	all := map[string]string{"X-Request-ID": uuid.NewString()}
 	maps.Copy(all, c.Header)
@@ -97,7 +97,7 @@ func (c Client) headers(r Request) map[string]string {
 	return all
 }
 
-// Curl is a request as a command line.
+// Curl formats r as a curl command.
 func (c Client) Curl(r Request) string {
 	words := []string{"curl"}
 	if r.Method != "" {
@@ -119,7 +119,7 @@ func (c Client) Curl(r Request) string {
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:@,+-]+$`)
 
-// Quote makes a text one word of a POSIX shell.
+// Quote quotes text as a single POSIX shell word.
 func Quote(text string) string {
 	if plainWord.MatchString(text) {
 		return text
@@ -132,8 +132,8 @@ const maxTokenBytes = 2048
 
 var tokenPattern = regexp.MustCompile(`(?is)^(?:.*"access_token"\s*:|["']?(?:authorization:\s*)?bearer\s)?\s*["']?([A-Za-z0-9._~+/=-]+)(?:["'].*)?$`)
 
-// Token finds an access token as it is pasted: alone, in quotes, in a header, or in the JSON of the token endpoint. It returns
-// "" where there is none.
+// Token extracts an access token from pasted text: bare, quoted, in a header or in a token response. It returns "" if
+// there is none.
 func Token(pasted string) string {
 	if found := tokenPattern.FindStringSubmatch(strings.Trim(pasted, " \t\r\n\u00a0\u200b\ufeff")); found != nil && len(found[1]) <= maxTokenBytes {
 		return found[1]
@@ -141,15 +141,15 @@ func Token(pasted string) string {
 	return ""
 }
 
-// OK reports whether the call succeeded and its answer is whole.
+// OK reports whether the response is successful and complete.
 func (a Answer) OK() bool { return a.Status/100 == 2 && !a.Cut }
 
-// Refused reports whether the caller may not have what was asked for.
+// Refused reports whether the status is 401 or 403.
 func (a Answer) Refused() bool {
 	return a.Status == http.StatusForbidden || a.Status == http.StatusUnauthorized
 }
 
-// Get returns a value of a JSON answer by its gjson path.
+// Get returns the value at a gjson path of the body.
 func (a Answer) Get(path string) gjson.Result { return gjson.GetBytes(a.Body, path) }
 
 // Resources returns the resources of one type in a Bundle.
@@ -157,7 +157,7 @@ func (a Answer) Resources(resourceType string) []gjson.Result {
 	return a.Get(`entry.#(resource.resourceType=="` + resourceType + `")#.resource`).Array()
 }
 
-// Reason is what an error answer says, as a sentence.
+// Reason returns the message of an error response, as a sentence.
 func (a Answer) Reason() string {
 	if a.Cut {
 		return "The answer was too long, or broke off."

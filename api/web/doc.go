@@ -1,11 +1,10 @@
-// Package web has what the record view (web/recordview) and the console (web/console) share: the frame of a page, the style
-// sheet and script, the headers that confine a page, and calls of a node's own HTTP interfaces in process.
+// Package web contains the code shared by the record view and the console: the page layout, static assets, security
+// headers, and an in-process client for the node's HTTP API.
 //
-// The contract:
-//   - Pages are rendered on the server and work without the script, which adds copy buttons and updates in place.
-//   - A page loads nothing but the embedded assets, is never cached, and takes no form from another origin.
-//   - Stored and typed text goes through html/template as text. No value is ever marked as safe HTML.
-//   - Pages read and change things through Client, so the checks and the audit log of the HTTP interfaces apply to them.
+//   - Pages are rendered on the server and work without JavaScript, which only adds copy buttons and live updates.
+//   - A page loads only embedded assets, is never cached, and rejects cross-origin forms.
+//   - html/template escapes all stored and user-supplied text. No value is ever marked as safe HTML.
+//   - Pages reach data only through [Client], so the API's access checks and audit log apply to them.
 //
-// DESIGN.md has the decisions.
+// DESIGN.md records the design decisions.
 package web

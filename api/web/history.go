@@ -12,29 +12,29 @@ const maxVersions = 100
 // History is the versions of a person's record, for the template "history".
 type History struct {
 	Name string
-	// Restricted says that only the labels of changes are shown, because a version of the record is restricted.
+	// Restricted is set if any version is restricted. Only the names of changed fields are then shown.
 	Restricted bool
 	Versions   []Version
 	Total      int
 }
 
-// Version is one of a person's record, with how it differs from the one before.
+// Version is one version of a record, with its changes from the previous one.
 type Version struct {
 	Number, When string
 	Changes      []Difference
-	// First says that no earlier one is kept.
+	// First is set for the oldest retained version.
 	First bool
 }
 
 // Difference is a detail that a version has changed.
 type Difference struct{ Label, Was, Now string }
 
-// ReadHistory takes a Bundle of type history, which has the newest version first. when words an instant.
+// ReadHistory converts a history Bundle, newest version first. when formats a timestamp.
 func ReadHistory(history Answer, when func(instant string) string) (h History) {
 	entries := history.Get("entry").Array()
 	details := make([][]Fact, len(entries))
 	for i, entry := range entries {
-		written, _ := time.Parse(time.RFC3339, entry.Get("response.lastModified").Str) // the node's own
+		written, _ := time.Parse(time.RFC3339, entry.Get("response.lastModified").Str) // the node formatted it
 		person := Patient{Result: entry.Get("resource"), Now: written}
 		if h.Restricted = h.Restricted || person.Restricted(); i == 0 {
 			h.Name = person.Name()

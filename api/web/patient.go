@@ -10,7 +10,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Patient is a FHIR Patient in the words of a page, on a given day.
+// Patient formats a FHIR Patient for display, as of the time Now.
 type Patient struct {
 	gjson.Result
 	Now time.Time
@@ -25,7 +25,7 @@ type Fact struct {
 // Number is the NHS number.
 func (p Patient) Number() string { return p.Get("id").Str }
 
-// Restricted reports whether the record conceals where the person is.
+// Restricted reports whether the record is restricted or very restricted.
 func (p Patient) Restricted() bool {
 	code := p.Get("meta.security.0.code").Str
 	return code != "" && code != "U"
@@ -39,7 +39,7 @@ func (p Patient) UsualName() gjson.Result {
 	return p.Get("name.0")
 }
 
-// Name is the usual name as banners have it: OKAFOR, Margaret Adaeze (Mrs).
+// Name returns the usual name in patient banner format: OKAFOR, Margaret Adaeze (Mrs).
 func (p Patient) Name() string {
 	if name := Name(p.UsualName()); name != "" {
 		return name
@@ -50,7 +50,7 @@ func (p Patient) Name() string {
 	return "No name recorded"
 }
 
-// Name writes a HumanName.
+// Name formats a FHIR HumanName.
 func Name(name gjson.Result) string {
 	text := Join(", ", strings.ToUpper(name.Get("family").Str), Join(" ", Texts(name.Get("given"))...))
 	if title := Join(" ", Texts(name.Get("prefix"))...); title != "" && text != "" {
@@ -59,7 +59,7 @@ func Name(name gjson.Result) string {
 	return text
 }
 
-// Address writes an Address.
+// Address formats a FHIR Address.
 func Address(address gjson.Result) string {
 	return Join(", ", append(Texts(address.Get("line")), address.Get("city").Str, address.Get("postalCode").Str)...)
 }
@@ -69,7 +69,7 @@ func Concept(concept gjson.Result) string {
 	return cmp.Or(concept.Get("text").Str, concept.Get("coding.0.display").Str, concept.Get("coding.0.code").Str)
 }
 
-// Organisation is the name of what a Reference refers to, or else its code.
+// Organisation returns the display name of a Reference, or else its identifier.
 func Organisation(reference gjson.Result) string {
 	return cmp.Or(reference.Get("display").Str, reference.Get("identifier.value").Str)
 }
@@ -101,7 +101,7 @@ func (p Patient) Born() string {
 // Died is the day of death, or empty.
 func (p Patient) Died() string { return Day(p.Get("deceasedDateTime").Str) }
 
-// Age is the age today or at death, in the unit that suits it. It is empty without whole dates.
+// Age returns the current age or the age at death, in a suitable unit. It is empty if a date is partial.
 func (p Patient) Age() string {
 	born, err := time.Parse(time.DateOnly, p.Get("birthDate").Str)
 	until, prefix := fhir.BritishTime(p.Now), ""
@@ -149,7 +149,7 @@ func (p Patient) Language() (language string, interpreter bool) {
 		Extension(communication, "interpreterRequired").Get("valueBoolean").Bool()
 }
 
-// Facts are the details beside name, birth, gender and death: always the same labels in the same order.
+// Facts returns the details other than name, birth, gender and death. The labels and their order are always the same.
 func (p Patient) Facts() []Fact {
 	fact := func(label string, items []gjson.Result, write func(gjson.Result) string) Fact {
 		f := Fact{Label: label}

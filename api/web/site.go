@@ -29,34 +29,34 @@ const maxFormBytes = 16 << 10
 // Link is a link to a page.
 type Link struct{ Text, URL string }
 
-// Page is a page's body with what the frame shows around it.
+// Page holds a page's body and the data for the surrounding layout.
 type Page struct {
 	// Title never names a person: browsers keep titles in their history.
 	Title string
 	// Links are the navigation, and Current is the URL of the one that this page belongs to.
 	Links   []Link
 	Current string
-	// Place says which system this is, User who is signed in, and SignOut where to post to end that. Each may be empty.
+	// Place names the system, User names the signed-in user, and SignOut is the sign-out URL. Each may be empty.
 	Place, User, SignOut string
 	Foot                 string
-	// Every is how often the script updates the page; 0 is never. It pauses after Rest without use, unless that is 0.
+	// Every is the refresh interval, or 0 for none. If Rest is set, refreshing pauses after that much inactivity.
 	Every, Rest time.Duration
 	// Body is the data of the page's template "main".
 	Body any
 }
 
-// Notice is the body of the page "notice", which says why there is nothing else to show.
+// Notice is the body of the "notice" page, which explains an error.
 type Notice struct {
 	Heading, Text string
 	Next          Link
 	Calls         []Answer
 }
 
-// Templates are pages by the names of their files, without the extension. They are safe for concurrent use.
+// Templates maps file names, without the extension, to page templates. It is safe for concurrent use.
 type Templates map[string]*template.Template
 
-// Parse parses each file in the folder "templates" as a page; parts.html has what several of them use. It panics on an error,
-// since the files are embedded.
+// Parse parses each file in the templates directory as a page, with the shared definitions in parts.html. It panics on
+// error, because the files are embedded.
 func Parse(files fs.FS) Templates {
 	frame := template.Must(template.New("").Funcs(template.FuncMap{
 		"split": strings.SplitAfter, "join": strings.Join, "isOption": func(word string) bool { return strings.HasPrefix(word, "-") && len(word) < 24 },
@@ -72,7 +72,8 @@ func Parse(files fs.FS) Templates {
 	return pages
 }
 
-// Render answers with a page. It is rendered whole first: half a record must not look like all of it.
+// Render writes a page. It renders to a buffer first, so that a failure cannot show a partial record as if it were
+// complete.
 func (t Templates) Render(w http.ResponseWriter, status int, name string, page Page) {
 	var b bytes.Buffer
 	if err := t[name].ExecuteTemplate(&b, "frame", page); err != nil {
@@ -82,11 +83,11 @@ func (t Templates) Render(w http.ResponseWriter, status int, name string, page P
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = b.WriteTo(w) // a browser that has gone needs no answer
+	_, _ = b.WriteTo(w) // the browser may have disconnected
 }
 
-// Confine adds the assets to a mux of pages, and returns it behind what every page needs: the security headers, a bound on
-// forms, and the refusal of forms from other origins.
+// Confine adds the static assets to mux, and wraps it with security headers, a form size limit and cross-origin
+// protection.
 func Confine(mux *http.ServeMux) http.Handler {
 	entries, _ := shared.ReadDir("assets") // embedded
 	for _, entry := range entries {
@@ -103,7 +104,8 @@ func Confine(mux *http.ServeMux) http.Handler {
 		h.Set("Content-Security-Policy", policy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Cache-Control", "no-store")
-		// With no-referrer, browsers send "Origin: null" with forms, which the protection above refuses over plain HTTP.
+		// With no-referrer, browsers send "Origin: null" with forms, which cross-origin protection rejects over plain
+		// HTTP.
 		h.Set("Referrer-Policy", "same-origin")
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		if r.Method == http.MethodPost && r.ParseForm() != nil {
@@ -114,8 +116,8 @@ func Confine(mux *http.ServeMux) http.Handler {
 	}))
 }
 
-// Origin is the scheme and host by which the browser asked. Behind a proxy that ends TLS, the proxy's header or the origin of a
-// form tells the scheme.
+// Origin returns the scheme and host that the browser used. Behind a TLS-terminating proxy, the scheme comes from the
+// X-Forwarded-Proto or Origin header.
 func Origin(r *http.Request) string {
 	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || strings.HasPrefix(r.Header.Get("Origin"), "https://") {
 		return "https://" + r.Host

@@ -12,7 +12,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Number writes an NHS number in its groups of 3, 3 and 4 digits.
+// Number formats an NHS number in groups of 3, 3 and 4 digits.
 func Number(digits string) string {
 	if len(digits) != 10 {
 		return digits
@@ -20,8 +20,8 @@ func Number(digits string) string {
 	return digits[:3] + " " + digits[3:6] + " " + digits[6:]
 }
 
-// Date writes a FHIR date or time as clinical systems in Britain do: 14-Mar-1962. It adds no precision, and returns any other text
-// as it is.
+// Date formats a FHIR date or time in the British clinical style, 14-Mar-1962, without adding precision. It returns
+// other text unchanged.
 func Date(text string) string {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return fhir.BritishTime(t).Format("02-Jan-2006, 15:04")
@@ -41,7 +41,7 @@ func Day(text string) string {
 	return day
 }
 
-// Count writes a number with its noun, whose plural ends in s.
+// Count formats a number and a noun, adding "s" for the plural.
 func Count(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
@@ -49,7 +49,7 @@ func Count(n int, noun string) string {
 	return Figure(float64(n)) + " " + noun
 }
 
-// Figure writes a number that is not negative: with commas between thousands, and with one decimal below ten.
+// Figure formats a non-negative number with thousands separators, or with one decimal if it is below ten.
 func Figure(value float64) string {
 	if value < 10 {
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", value), ".0")
@@ -61,7 +61,7 @@ func Figure(value float64) string {
 	return digits
 }
 
-// Latency writes seconds in the unit that suits them.
+// Latency formats a duration in seconds or milliseconds.
 func Latency(seconds float64) string {
 	if seconds >= 1 {
 		return Figure(seconds) + " s"

@@ -7,10 +7,10 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Code is the code of an issue in the service's own code system.
+// Code is an error code in the Spine-ErrorOrWarningCode system.
 type Code string
 
-// The codes of the catalogue (contract 1.3).
+// The error codes.
 const (
 	CodeResourceNotFound       Code = "RESOURCE_NOT_FOUND"
 	CodeInvalidatedResource    Code = "INVALIDATED_RESOURCE"
@@ -43,15 +43,14 @@ const (
 	CodeUnknownError           Code = "UNKNOWN_ERROR"
 )
 
-// row is a line of the catalogue.
+// row is an entry of the catalogue.
 type row struct {
 	status                  int
 	severity, kind, display string
 }
 
-// catalogue is the error catalogue of contract 1.3, line by line. Where the
-// contract gives a code two meanings, the line is the common one and the function
-// that makes the other says so. ok is false for a code that is not in it.
+// catalogue returns the entry for a code, or false if it is unknown. If a code has two meanings, the entry is for the
+// usual one.
 func catalogue(c Code) (r row, ok bool) {
 	const (
 		information = "information"
@@ -138,24 +137,24 @@ func NewIssue(c Code, diagnostics string) *fhir.Issue {
 	}
 }
 
-// ResourceNotFound: there is no such person.
+// ResourceNotFound returns the error for a patient that does not exist.
 func ResourceNotFound() *fhir.Issue { return NewIssue(CodeResourceNotFound, "") }
 
-// InvalidatedResource: the number was withdrawn and stands for nobody.
+// InvalidatedResource returns the error for an NHS number that has been invalidated.
 func InvalidatedResource() *fhir.Issue { return NewIssue(CodeInvalidatedResource, "") }
 
-// InvalidResourceID: the path's last part is not an NHS number.
+// InvalidResourceID returns the error for a path whose ID is not an NHS number.
 func InvalidResourceID() *fhir.Issue { return NewIssue(CodeInvalidResourceID, "") }
 
-// TooManyMatches answers a search that found more than it may return; HTTP 200.
+// TooManyMatches returns the issue for a search with too many results. Its status is 200.
 func TooManyMatches() *fhir.Issue { return NewIssue(CodeTooManyMatches, "") }
 
-// InvalidSearchData refuses what is searched by.
+// InvalidSearchData returns the error for invalid search criteria.
 func InvalidSearchData(reason string) *fhir.Issue {
 	return NewIssue(CodeInvalidSearchData, "Invalid search data provided - '"+reason+"'")
 }
 
-// AdditionalProperties refuses parameters that are not known. There is at least one.
+// AdditionalProperties returns the error for one or more unknown parameters.
 func AdditionalProperties(names ...string) *fhir.Issue {
 	verb := "was"
 	if len(names) > 1 {
@@ -166,89 +165,90 @@ func AdditionalProperties(names ...string) *fhir.Issue {
 		fhir.Shortened(strings.Join(names, "', '")), verb))
 }
 
-// MissingValue says which value is missing.
+// MissingValue returns the error for a missing required field.
 func MissingValue(path string) *fhir.Issue {
 	return NewIssue(CodeMissingValue, "Missing value - '"+path+"'")
 }
 
-// InvalidValue says which value cannot be.
+// InvalidValue returns the error for an invalid field.
 func InvalidValue(value, field string) *fhir.Issue {
 	return NewIssue(CodeInvalidValue, "Invalid value - '"+fhir.Shortened(value)+"' in field '"+field+"'")
 }
 
-// InvalidHeader says which request header cannot be.
+// InvalidHeader returns the error for an invalid request header.
 func InvalidHeader(value, header string) *fhir.Issue {
 	return NewIssue(CodeInvalidValue, "Invalid value - '"+fhir.Shortened(value)+"' in header '"+header+"'")
 }
 
-// UnsupportedValue refuses a value that the standard has and this service has not.
+// UnsupportedValue returns the error for a value that is valid FHIR but is not supported.
 func UnsupportedValue(value, field string) *fhir.Issue {
 	return NewIssue(CodeUnsupportedValue, "Unsupported value - '"+fhir.Shortened(value)+"' in field '"+field+"'")
 }
 
-// TooManyValues refuses a list that is too long; list is Python's way of writing it.
+// TooManyValues returns the error for a list that is too long. list is in Python syntax.
 func TooManyValues(list, field string) *fhir.Issue {
 	return NewIssue(CodeTooManyValues, "Too many values submitted - "+list+" in field '"+field+"'")
 }
 
-// TooFewValues refuses a list that lacks something.
+// TooFewValues returns the error for a list that is too short.
 func TooFewValues(list, field string) *fhir.Issue {
 	return NewIssue(CodeTooFewValues, "Too few values submitted - "+list+" in field '"+field+"'")
 }
 
-// InvalidUpdate refuses a change that cannot be made.
+// InvalidUpdate returns the error for an update that cannot be applied.
 func InvalidUpdate(reason string) *fhir.Issue {
 	return NewIssue(CodeInvalidUpdate, "Invalid update with error - "+reason)
 }
 
-// ForbiddenUpdate refuses a change that this caller, or everybody, may not make.
+// ForbiddenUpdate returns the error for an update that the caller may not make.
 func ForbiddenUpdate(reason string) *fhir.Issue {
 	return NewIssue(CodeForbiddenUpdate, "Forbidden update with error - "+reason)
 }
 
-// InvalidCreate refuses the data of a new person.
+// InvalidCreate returns the error for invalid data in a new patient.
 func InvalidCreate(reason string) *fhir.Issue {
 	return NewIssue(CodeInvalidCreate, "Invalid patient create data provided - '"+reason+"'")
 }
 
-// PreconditionFailed: a change came without If-Match.
+// PreconditionFailed returns the error for an update without If-Match.
 func PreconditionFailed() *fhir.Issue {
 	return NewIssue(CodePreconditionFailed, "Invalid request with error - If-Match header must be supplied to update this resource")
 }
 
-// VersionMismatch: If-Match names another version than the current one.
+// VersionMismatch returns the error for an If-Match header that does not name the current version.
 func VersionMismatch() *fhir.Issue { return NewIssue(CodeVersionMismatch, "") }
 
-// UnsupportedService: a known path, used in a way that it does not have.
+// UnsupportedService returns the error for an unsupported use of a known path.
 func UnsupportedService() *fhir.Issue { return NewIssue(CodeUnsupportedService, "") }
 
-// UnsupportedRequest: there is no such path; suffix is what follows the service's base.
+// UnsupportedRequest returns the error for an unknown path. suffix is relative to the service's base.
 func UnsupportedRequest(suffix string) *fhir.Issue {
 	return NewIssue(CodeUnsupportedRequest, "Unsupported path - '"+fhir.Shortened(suffix)+"'")
 }
 
-// Unauthorised: 401, with the reason that contract 1.2 lists.
+// Unauthorised returns the 401 error for missing or invalid credentials.
 func Unauthorised(reason string) *fhir.Issue { return NewIssue(CodeUnauthorised, reason) }
 
-// TooManyRequests: 429; the text depends on which limit it was.
+// TooManyRequests returns a 429 error. diagnostics describes the limit.
 func TooManyRequests(diagnostics string) *fhir.Issue {
 	return NewIssue(CodeTooManyRequests, diagnostics)
 }
 
-// ServiceUnavailable: 503; the outcome may be unknown, and the same request id asks
-// for it. The edge adds Retry-After: 5.
+// ServiceUnavailable returns a 503 error. The outcome may be unknown, so the client should retry with the same request
+// ID. The edge adds the Retry-After header.
 func ServiceUnavailable() *fhir.Issue {
 	return NewIssue(CodeServiceUnavailable, "The downstream domain processing has not completed within the configured timeout period. "+
 		"Using the same 'X-Request-ID' header, retry your request after the time specified by the 'Retry-After' response header.")
 }
 
-// UnknownError: 500, with the id by which the log can be searched.
+// UnknownError returns a 500 error with an ID that also appears in the log.
 func UnknownError(messageID string) *fhir.Issue {
 	return NewIssue(CodeUnknownError, "An unknown error occurred processing this request. Contact us for assistance diagnosing this issue: "+
 		"https://digital.nhs.uk/developer/help-and-support. (Message ID: "+messageID+")")
 }
 
-// WithStatus is a refusal that the catalogue has no code for.
+// WithStatus returns an INVALID_VALUE error with a custom status and issue type, for cases that have no code of their
+// own.
 func WithStatus(status int, kind, diagnostics string) *fhir.Issue {
 	issue := NewIssue(CodeInvalidValue, diagnostics)
 	issue.Status, issue.Type = status, kind

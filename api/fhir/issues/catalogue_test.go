@@ -9,7 +9,7 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The catalogue of contract 1.3: what each issue is answered with.
+// TestCatalogue pins the response for each issue.
 func TestCatalogue(t *testing.T) {
 	for _, c := range []struct {
 		issue *fhir.Issue

@@ -1,3 +1,3 @@
-// Package issues is the catalogue of errors that the demographics service writes out (contract 1.3), in which the edge
-// speaks too: what goes wrong before a service's own rules are reached reads the same for all of them.
+// Package issues is the error catalogue of the demographics service. The edge also uses it for errors that occur before
+// a request reaches a service.
 package issues

@@ -15,16 +15,16 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// notFHIR is what some of the examples have that no release of FHIR has, by the end of the path where it is.
+// notFHIR reports whether path is a known deviation from FHIR in the examples.
 func notFHIR(path string) bool {
 	return slices.ContainsFunc([]string{
-		"performer/identifier", // a list of them
-		"masterIdentifier",     // the same
+		"performer/identifier", // given as a list
+		"masterIdentifier",     // given as a list
 		"address/0",            // a placeholder
 	}, func(end string) bool { return strings.HasSuffix(path, end) })
 }
 
-// TestExamples has every example in both forms: written, read and written again it says the same.
+// Every example round-trips between JSON and XML.
 func TestExamples(t *testing.T) {
 	examples := testenv.External(t, "examples")
 	tried := 0
@@ -87,7 +87,7 @@ func sameJSON(t *testing.T, v Version, name string, resource *fhir.Value) {
 	}
 }
 
-// strict has no empty texts, and a list of one as the one: some examples leave the brackets out.
+// strict removes empty strings and unwraps one-item lists, because some examples omit the brackets.
 func strict(v *fhir.Value) *fhir.Value {
 	if v.Kind == fhir.KindArray && len(v.Items) == 1 {
 		return strict(v.Items[0])
@@ -104,7 +104,7 @@ func strict(v *fhir.Value) *fhir.Value {
 	return c
 }
 
-// tokens is what a document says: its elements with their attributes, in order.
+// tokens returns a document's elements and attributes, in order.
 func tokens(t *testing.T, document []byte) (all []string) {
 	t.Helper()
 	for d := xml.NewDecoder(bytes.NewReader(document)); ; {

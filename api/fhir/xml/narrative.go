@@ -7,13 +7,13 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The text of a resource is XHTML, which JSON has as a string. It is checked and passed on as it stands: without
-// prefixes, which would mean something only where they were declared.
+// A narrative is XHTML, which JSON holds as a string. It is validated and then copied verbatim. Namespace prefixes are
+// rejected, because their declarations might not be copied with it.
 
-// maxAttributes bounds the attributes of an element of XHTML, which are compared with each other.
+// maxAttributes limits the attributes of an XHTML element, and with it the quadratic check for duplicates.
 const maxAttributes = 64
 
-// narrative reads the div that has begun.
+// narrative reads the div whose start tag was just read.
 func (r *reader) narrative(start xml.StartElement) (*fhir.Value, *fhir.SyntaxError) {
 	begin, declared := r.begin, false
 	for _, a := range start.Attr {
@@ -47,7 +47,7 @@ func (r *reader) narrative(start xml.StartElement) (*fhir.Value, *fhir.SyntaxErr
 	return r.value(fhir.KindString, string(r.body[begin:r.decoder.InputOffset()]))
 }
 
-// plain refuses an element that is not of XHTML, has a prefix, or an attribute twice.
+// plain rejects an element that is not XHTML, has a prefix or repeats an attribute.
 func (r *reader) plain(start xml.StartElement) *fhir.SyntaxError {
 	name, _, _ := strings.Cut(string(r.body[r.begin:r.decoder.InputOffset()]), start.Name.Local)
 	if start.Name.Space != xhtmlSpace || name != "<" || len(start.Attr) > maxAttributes {
@@ -66,7 +66,8 @@ func (r *reader) plain(start xml.StartElement) *fhir.SyntaxError {
 	return nil
 }
 
-// asNarrative returns XHTML from JSON as XML can have it. Some programs leave out its namespace, and some the div.
+// asNarrative validates a narrative from JSON for embedding in XML. It adds the namespace and the div, which some
+// clients omit.
 func asNarrative(v Version, text string) (string, *fhir.SyntaxError) {
 	if text = strings.TrimSpace(text); !strings.Contains(text, "<") {
 		text = "<div>" + text + "</div>"

@@ -13,7 +13,7 @@ import (
 	"vertebra/api/fhir/schema"
 )
 
-// The namespaces that a document of FHIR has.
+// The namespaces used in FHIR documents.
 const (
 	fhirSpace   = "http://hl7.org/fhir"
 	xhtmlSpace  = "http://www.w3.org/1999/xhtml"
@@ -21,10 +21,10 @@ const (
 	xmlSpace    = "http://www.w3.org/XML/1998/namespace"
 )
 
-// Parse reads a resource from XML as its JSON is. Elements may come in any order. The error is a *fhir.SyntaxError.
+// Parse converts an XML resource to its JSON form. Elements may be in any order. Any error is a *fhir.SyntaxError.
 //
-// What it returns is within the bounds of fhir.ParseJSON. No document type is read, so there are no entities to expand:
-// time and memory are linear in the size of the body, which is the caller's to bound.
+// The limits of fhir.ParseJSON apply. Document type declarations are rejected, so there is no entity expansion, and
+// time and memory are linear in the input. The caller must limit the size of body.
 func (v Version) Parse(body []byte) (*fhir.Value, error) {
 	r := newReader(v, bytes.TrimPrefix(body, []byte("\ufeff")))
 	start, e := r.start()
@@ -34,7 +34,7 @@ func (v Version) Parse(body []byte) (*fhir.Value, error) {
 	if start == nil {
 		return nil, r.fail("no element")
 	}
-	// Only the root may say where a schema is.
+	// Only the root may have a schemaLocation.
 	var rest []xml.Attr
 	for _, a := range start.Attr {
 		if a.Name != (xml.Name{Space: schemaSpace, Local: "schemaLocation"}) {
@@ -57,11 +57,11 @@ type reader struct {
 	version Version
 	body    []byte
 	decoder *xml.Decoder
-	// beside is what a primitive has beside its value.
+	// beside is the type of a primitive's id and extensions.
 	beside *schema.Type
 	// begin is where the last token begins in body.
 	begin int64
-	// values counts what was made.
+	// values counts the values created.
 	values int
 }
 
@@ -73,7 +73,7 @@ func (r *reader) fail(reason string) *fhir.SyntaxError {
 	return &fhir.SyntaxError{Offset: int(r.decoder.InputOffset()), Reason: reason}
 }
 
-// under completes the path of an error on its way up.
+// under prepends step to the error's path.
 func under(step string, e *fhir.SyntaxError) *fhir.SyntaxError {
 	if e.Path != "" {
 		step += "/" + e.Path
@@ -82,7 +82,7 @@ func under(step string, e *fhir.SyntaxError) *fhir.SyntaxError {
 	return e
 }
 
-// next returns the next token whatever it is; nil at the end.
+// next returns the next token of any kind, or nil at the end.
 func (r *reader) next() (xml.Token, *fhir.SyntaxError) {
 	r.begin = r.decoder.InputOffset()
 	token, err := r.decoder.Token()
@@ -126,8 +126,8 @@ func (r *reader) start() (*xml.StartElement, *fhir.SyntaxError) {
 	return &start, nil
 }
 
-// spaced puts spaces where attributes have a tab or the end of a line in the document itself, as XML has it; the
-// decoder leaves them. Those that were written as characters by number stay.
+// spaced replaces literal tabs and line breaks in attribute values with spaces, which XML requires but encoding/xml
+// omits. Character references are preserved.
 func (r *reader) spaced(attributes []xml.Attr) {
 	for _, a := range attributes {
 		if !strings.ContainsAny(a.Value, "\t\n\r") {
@@ -144,7 +144,7 @@ func (r *reader) spaced(attributes []xml.Attr) {
 	}
 }
 
-// value makes a value, within the bound of all.
+// value creates a value and counts it towards fhir.MaxValues.
 func (r *reader) value(kind fhir.Kind, text string) (*fhir.Value, *fhir.SyntaxError) {
 	return &fhir.Value{Kind: kind, Text: text}, r.count()
 }
@@ -156,7 +156,7 @@ func (r *reader) count() *fhir.SyntaxError {
 	return nil
 }
 
-// resource reads a resource, whose element has begun.
+// resource reads the resource whose start tag was just read.
 func (r *reader) resource(start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
 	d := r.version.release.Resource(start.Name.Local)
 	if start.Name.Space != fhirSpace || d == nil {
@@ -169,7 +169,7 @@ func (r *reader) resource(start xml.StartElement, depth int) (*fhir.Value, *fhir
 	return found, e
 }
 
-// contained reads the resource that an element has in it.
+// contained reads the resource nested in an element.
 func (r *reader) contained(start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
 	if slices.ContainsFunc(start.Attr, func(a xml.Attr) bool { return !isDeclaration(a) }) {
 		return nil, r.fail("an attribute that is not one of its type")
@@ -195,7 +195,7 @@ func isDeclaration(a xml.Attr) bool {
 	return a.Name.Space == "xmlns" || a.Name.Space == "" && a.Name.Local == "xmlns"
 }
 
-// object reads an element that has elements; what it returns may be empty.
+// object reads a complex element. The result may be empty.
 func (r *reader) object(d *schema.Type, start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
 	if depth >= fhir.MaxDepth {
 		return nil, r.fail("nested too deep")
@@ -238,13 +238,13 @@ func (r *reader) object(d *schema.Type, start xml.StartElement, depth int) (*fhi
 			return nil, r.fail("too many members")
 		}
 	}
-	if withoutBlanks(object); len(object.Properties) == 0 { // most primitives have nothing beside their value
+	if withoutBlanks(object); len(object.Properties) == 0 { // most primitives have no id or extensions
 		return object, nil
 	}
 	return object, r.count()
 }
 
-// withoutBlanks drops the lists that only fill up another one: of values where all have extensions alone.
+// withoutBlanks removes arrays of only nulls, which result from repeated primitives with extensions but no values.
 func withoutBlanks(object *fhir.Value) {
 	kept := object.Properties[:0]
 	for _, p := range object.Properties {
@@ -306,7 +306,7 @@ func (r *reader) member(object *fhir.Value, e *schema.Element, start xml.StartEl
 	return r.fill(beside, len(had.Items)-1, further)
 }
 
-// fill puts a value at the end of a list, at a place before which null stands for what is not there; a nil value is null.
+// fill pads list with nulls up to index at, and appends value, or null if it is nil.
 func (r *reader) fill(list *fhir.Value, at int, value *fhir.Value) *fhir.SyntaxError {
 	for len(list.Items) < at || value == nil && len(list.Items) == at {
 		null, e := r.value(fhir.KindNull, "")
@@ -321,7 +321,7 @@ func (r *reader) fill(list *fhir.Value, at int, value *fhir.Value) *fhir.SyntaxE
 	return nil
 }
 
-// read reads an element as its type has it. further is the id and the extensions of a primitive.
+// read reads an element according to its type. further holds a primitive's id and extensions.
 func (r *reader) read(e *schema.Element, start xml.StartElement, depth int) (value, further *fhir.Value, failed *fhir.SyntaxError) {
 	switch {
 	case e.Kind == schema.Resource:
@@ -348,7 +348,7 @@ func (r *reader) read(e *schema.Element, start xml.StartElement, depth int) (val
 	return value, further, failed
 }
 
-// attributeValue takes the value of a primitive from its attributes; nil where it has none.
+// attributeValue removes and returns a primitive's value attribute, or nil if there is none.
 func (r *reader) attributeValue(e *schema.Element, start *xml.StartElement) (value *fhir.Value, failed *fhir.SyntaxError) {
 	var rest []xml.Attr
 	for _, a := range start.Attr {

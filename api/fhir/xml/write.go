@@ -11,8 +11,8 @@ import (
 	"vertebra/api/fhir/schema"
 )
 
-// Write returns a resource as XML, its elements in the order of FHIR's schema. What is empty is left out: XML has no
-// empty values. The error is a *fhir.SyntaxError, whose Offset says nothing.
+// Write returns a resource as XML, with its elements in schema order. It omits empty values, which FHIR XML cannot
+// represent. Any error is a *fhir.SyntaxError without a meaningful Offset.
 func (v Version) Write(resource *fhir.Value) ([]byte, error) {
 	w := writer{version: v, beside: v.release.PrimitiveExtras()}
 	if e := w.resource(resource, ` xmlns="`+fhirSpace+`"`); e != nil {
@@ -24,14 +24,14 @@ func (v Version) Write(resource *fhir.Value) ([]byte, error) {
 // writer writes one document.
 type writer struct {
 	version Version
-	// beside is what a primitive has beside its value.
+	// beside is the type of a primitive's id and extensions.
 	beside *schema.Type
 	out    []byte
 }
 
 func wrong(reason string) *fhir.SyntaxError { return &fhir.SyntaxError{Reason: reason} }
 
-// resource writes a resource under its type; declared are attributes that are ready.
+// resource writes a resource as an element named after its type. declared holds preformatted attributes.
 func (w *writer) resource(v *fhir.Value, declared string) *fhir.SyntaxError {
 	name := v.Get("resourceType").Str()
 	d := w.version.release.Resource(name)
@@ -42,13 +42,13 @@ func (w *writer) resource(v *fhir.Value, declared string) *fhir.SyntaxError {
 	return w.object(d, v, name)
 }
 
-// member is an element of an object that is written: its value, and what a primitive has beside it.
+// member is a field to be written: its schema position, its value, and a primitive's id and extensions.
 type member struct {
 	place         int
 	value, beside *fhir.Value
 }
 
-// members are the elements of an object in their order. Attributes are among them.
+// members returns an object's elements and attributes in schema order.
 func (w *writer) members(d *schema.Type, v *fhir.Value) (members []member, e *fhir.SyntaxError) {
 	if v.Kind != fhir.KindObject {
 		return nil, wrong("must be an object")
@@ -77,7 +77,7 @@ func (w *writer) members(d *schema.Type, v *fhir.Value) (members []member, e *fh
 	return members, nil
 }
 
-// object writes the rest of an element that has elements: its start tag is open.
+// object completes a complex element whose start tag is still open.
 func (w *writer) object(d *schema.Type, v *fhir.Value, name string) *fhir.SyntaxError {
 	members, e := w.members(d, v)
 	if e != nil {
@@ -103,20 +103,20 @@ func (w *writer) object(d *schema.Type, v *fhir.Value, name string) *fhir.Syntax
 	return nil
 }
 
-// end ends an element whose start tag was open up to a length of what is written.
+// end closes an element. open is the offset of the ">" of its start tag.
 func (w *writer) end(name string, open int) {
-	if len(w.out) == open+1 { // nothing came
+	if len(w.out) == open+1 { // no content
 		w.out = append(w.out[:open], "/>"...)
 		return
 	}
 	w.out = append(append(append(w.out, "</"...), name...), '>')
 }
 
-// member writes an element as often as it has values.
+// member writes one element for each value.
 func (w *writer) member(of *schema.Element, m member) *fhir.SyntaxError {
 	list := isArray(m.value) || isArray(m.beside)
 	switch {
-	case !list: // one value of an element that repeats stands for a list of one
+	case !list: // accept a single value for a repeating element
 		return w.element(of, m.value, m.beside)
 	case !of.Repeats:
 		return wrong("must not be a list")
@@ -133,7 +133,7 @@ func (w *writer) member(of *schema.Element, m member) *fhir.SyntaxError {
 
 func isArray(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindArray }
 
-// element writes one element, or nothing where there is nothing in it.
+// element writes one element, unless it is empty.
 func (w *writer) element(of *schema.Element, value, beside *fhir.Value) *fhir.SyntaxError {
 	begin := len(w.out)
 	if of.Kind == schema.XHTML {
@@ -190,7 +190,7 @@ func (w *writer) value(of *schema.Element, attribute string, v *fhir.Value) *fhi
 			w.out = append(w.out, "&lt;"...)
 		case r == '"':
 			w.out = append(w.out, "&quot;"...)
-		case r == '\t' || r == '\n' || r == '\r': // as themselves they would be read as spaces
+		case r == '\t' || r == '\n' || r == '\r': // a parser would normalise literal ones to spaces
 			w.out = append(strconv.AppendInt(append(w.out, "&#"...), int64(r), 10), ';')
 		case r < ' ' || r == '\ufffe' || r == '\uffff':
 			return wrong("a character that XML cannot have")

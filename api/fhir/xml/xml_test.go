@@ -16,7 +16,7 @@ func patient(elements string) string {
 	return `<Patient xmlns="http://hl7.org/fhir">` + elements + `</Patient>`
 }
 
-// TestBothForms holds a resource in JSON against the same in XML, read and written.
+// TestBothForms converts between equivalent JSON and XML in both directions.
 func TestBothForms(t *testing.T) {
 	tests := []struct{ name, json, xml string }{
 		{"a primitive with an extension", `"birthDate":"2019-10-02","_birthDate":{"extension":[{"url":"u","valueDateTime":"2019-10-02T20:12:00+00:00"}]}`,
@@ -59,7 +59,7 @@ func TestBothForms(t *testing.T) {
 	}
 }
 
-// TestReadAsSentByOthers has documents that are right and that this package would write otherwise.
+// Valid documents are accepted even if Write would format them differently.
 func TestReadAsSentByOthers(t *testing.T) {
 	tests := []struct{ name, xml, json string }{
 		{"any order", patient(`<gender value="female"/><active value="true"/><name><given value="A"/><family value="B"/><given value="C"/></name>`),
@@ -81,7 +81,7 @@ func TestReadAsSentByOthers(t *testing.T) {
 	}
 }
 
-// TestRefusedXML has what a reader must refuse, and the path that it must name.
+// Invalid documents are rejected with the right path.
 func TestRefusedXML(t *testing.T) {
 	nested := func(n int) string {
 		return patient(strings.Repeat(`<extension url="u">`, n) + `<valueCode value="x"/>` + strings.Repeat("</extension>", n))
@@ -134,7 +134,7 @@ func TestRefusedXML(t *testing.T) {
 	}
 }
 
-// TestWrittenFromJSON has what JSON can say and XML cannot, and what is said loosely.
+// TestWrittenFromJSON covers lenient JSON, and JSON that XML cannot represent.
 func TestWrittenFromJSON(t *testing.T) {
 	tests := []struct{ name, json, xml, path string }{
 		{"nothing in it", `"gender":"","name":[{}],"contact":[],"address":[{"line":[""]}],"active":null,"contained":[{}]`, "", ""},
@@ -174,7 +174,7 @@ func TestWrittenFromJSON(t *testing.T) {
 	}
 }
 
-// TestBoundOfValues: what is read may be as large as JSON may be, and no larger.
+// XML has the same limit on values as JSON.
 func TestBoundOfValues(t *testing.T) {
 	for _, names := range []int{1, 100} {
 		r := newReader(STU3, []byte(patient(`<name>`+strings.Repeat(`<given value="a"/>`, names)+`</name>`)))
@@ -189,7 +189,7 @@ func TestBoundOfValues(t *testing.T) {
 	}
 }
 
-// maker makes resources of any type at random: whatever the table says that there can be.
+// maker generates random resources from the schema.
 type maker struct {
 	random *rand.Rand
 	v      Version
@@ -207,7 +207,7 @@ func (m *maker) resource(depth int) *fhir.Value {
 	}
 }
 
-// object has at least one element, or it would not be written.
+// object generates a non-empty object, because an empty one would not be written.
 func (m *maker) object(d *schema.Type, depth int) *fhir.Value {
 	o := fhir.NewObject()
 	for len(o.Properties) == 0 {
@@ -283,7 +283,7 @@ func TestAnyResourceComesBack(t *testing.T) {
 	}
 }
 
-// FuzzParse reads anything. What is accepted is JSON that any service would accept, and can be written again.
+// Any accepted input converts to valid JSON, and can be written again.
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{
 		patient(`<id value="a"/><text><status value="generated"/><div xmlns="http://www.w3.org/1999/xhtml"><p>a</p></div></text><active value="true"/>` +

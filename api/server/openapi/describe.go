@@ -15,21 +15,21 @@ import (
 // object is a JSON object of a document.
 type object = map[string]any
 
-// Document is a description in JSON.
+// Document is an API description in JSON.
 type Document struct{ text string }
 
-// On returns the text, with examples that are dated on that day.
+// On returns the document's text, with the dates in its examples set to day.
 func (d Document) On(day time.Time) string {
 	return strings.ReplaceAll(d.text, "{{today}}", day.UTC().Format(time.DateOnly))
 }
 
-// Documents is the interface in both forms.
+// Documents holds the API description in both formats.
 type Documents struct{ Swagger, OpenAPI3 Document }
 
-// Describe completes the description that the .proto files generate.
+// Describe merges the service files into the Swagger document generated from the .proto files.
 func Describe(generated string) (Documents, error) { return describe(generated, serviceFiles) }
 
-// description is the interface in neither form.
+// description is the format-independent model of the API.
 type description struct {
 	tags    []object
 	schemas object
@@ -40,18 +40,18 @@ type description struct {
 type route struct {
 	operation
 	method, path, id, tag string
-	// statuses are those of success.
+	// statuses lists the success statuses.
 	statuses []int
 	examples []numbered
 }
 
-// numbered is an example with its place in the file, and its body also where that is another's.
+// numbered is an example with its position in the file, and with BodyOf resolved.
 type numbered struct {
 	example
 	step int
 }
 
-// name is that of the method: the id without its tag, and without the number of a further path.
+// name returns the method name: the operation ID without its tag or additional binding number.
 func (r *route) name() string {
 	return strings.TrimRight(strings.TrimPrefix(r.id, r.tag+"_"), "0123456789")
 }
@@ -92,7 +92,7 @@ func describe(generated string, files fs.FS) (Documents, error) {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}
 	d.addMetadataRoutes()
-	d.tags = slices.DeleteFunc(d.tags, func(tag object) bool { // a service that is gRPC alone
+	d.tags = slices.DeleteFunc(d.tags, func(tag object) bool { // drop gRPC-only services
 		return !slices.ContainsFunc(d.routes, func(r *route) bool { return r.tag == tag["name"] })
 	})
 	swagger, err := json.MarshalIndent(d.swagger(), "", "  ")
@@ -106,16 +106,16 @@ func describe(generated string, files fs.FS) (Documents, error) {
 	return Documents{Document{string(swagger) + "\n"}, Document{string(openAPI3) + "\n"}}, nil
 }
 
-// none is the name of no schema, and of no security scheme.
+// none means that an operation has no body schema, or no security scheme.
 const none = "none"
 
-// fhirOperation is what holds for an operation of which no file says anything.
+// fhirOperation returns the defaults for an operation.
 func fhirOperation() operation {
 	types := []string{"application/fhir+json"}
 	return operation{Security: "bearer", Reads: body{"Resource", types}, Answers: body{"Resource", types}, Refuses: body{"OperationOutcome", types}}
 }
 
-// add lays the file of a service over the routes of its tags.
+// add applies a service file to the routes of its tags.
 func (d *description) add(s service) error {
 	for _, tag := range slices.Sorted(maps.Keys(s.Tags)) {
 		at := slices.IndexFunc(d.tags, func(t object) bool { return t["name"] == tag })
@@ -167,8 +167,8 @@ func (d *description) add(s service) error {
 	return nil
 }
 
-// overlay takes what a file says in place of what the route has. A route without a body gets none by that, and a parameter of
-// the path is added only where the path has it.
+// overlay overrides r with the fields set in o. It never adds a body to a route without one, or a path parameter that
+// the path lacks.
 func (r *route) overlay(o operation) {
 	r.Summary, r.Description, r.Security = cmp.Or(o.Summary, r.Summary), cmp.Or(o.Description, r.Description), cmp.Or(o.Security, r.Security)
 	r.Also = append(r.Also, o.Also...)

@@ -21,7 +21,7 @@ func TestWhatAFileAdds(t *testing.T) {
 	const put, get = "paths./recalls/{id}.put.", "paths./recalls/{id}.get."
 	for name, test := range map[string]struct {
 		file string
-		// swagger and openAPI3 are JSON by its path, "" for none.
+		// swagger and openAPI3 map paths to the expected JSON, or to "" if absent.
 		swagger, openAPI3 map[string]string
 		refusal           string
 	}{
@@ -66,7 +66,7 @@ func TestWhatAFileAdds(t *testing.T) {
 	}
 }
 
-// What linters and generators insist on, for machines that have none of them.
+// TestDocumentsHoldTogether checks the rules that OpenAPI linters and generators enforce, without needing those tools.
 func TestDocumentsHoldTogether(t *testing.T) {
 	d, err := Describe(vertebrav1.OpenAPI())
 	if err != nil {

@@ -1,11 +1,11 @@
-// Package openapi describes the HTTP interface of a node, as Swagger 2.0 and as OpenAPI 3.0.
+// Package openapi describes a node's HTTP API as Swagger 2.0 and OpenAPI 3.0.
 //
-// Both documents have two sources:
-//   - What the .proto files generate: routes, their parameters and their comments. A new route is in both documents by that
-//     alone, as FHIR JSON behind a bearer token.
-//   - A file for each service in the folder services, with what a .proto file cannot say: media types, headers, schemas,
-//     routes that are plain HTTP, and examples. service.go has its form.
+// Both documents combine two sources:
+//   - The .proto files supply routes, parameters and comments. A new route appears automatically, with FHIR JSON bodies
+//     and bearer authentication.
+//   - One YAML file per service adds media types, headers, schemas, plain HTTP routes and examples. The types in
+//     service.go define its format.
 //
-// The statuses of an operation are those of its examples, so a test that sends the examples has checked them. The examples
-// of a file work on a new sandbox, in the order in which they stand.
+// An operation's success statuses come from its examples, so the test that sends the examples also checks the statuses.
+// A file's examples must work in order on a new sandbox.
 package openapi

@@ -14,7 +14,7 @@ import (
 
 const (
 	formType = "application/x-www-form-urlencoded"
-	// binary is the name of the schema of a body that is any bytes.
+	// binary is the schema name for a body of arbitrary bytes.
 	binary = "binary"
 
 	bearerText  = "A token of /oauth2/token; in a sandbox also one of /sandbox/v1/token."
@@ -30,7 +30,7 @@ func info() object {
 			"The examples work on a new sandbox (`vertebra dev`): x-sandbox has their order and the persona whose token each needs."}
 }
 
-// schema refers to the body's schema among those below a path of the document.
+// schema returns a reference to the body's schema. below is the prefix of the reference.
 func (b body) schema(below string) object {
 	if b.Schema == binary {
 		return object{"type": "string", "format": "binary"}
@@ -38,7 +38,7 @@ func (b body) schema(below string) object {
 	return object{"$ref": below + b.Schema}
 }
 
-// paths renders each route: what both forms have in common here, and the rest by complete.
+// paths renders the parts of each route that both formats share, and calls complete for the rest.
 func (d *description) paths(complete func(r *route, o object)) map[string]object {
 	paths := map[string]object{}
 	for _, r := range d.routes {
@@ -62,7 +62,7 @@ func (d *description) paths(complete func(r *route, o object)) map[string]object
 	return paths
 }
 
-// render returns the parameter and its type, which the forms have in different places.
+// render returns the parameter and its schema separately, because the two formats nest them differently.
 func (p parameter) render() (o, schema object) {
 	o, schema = object{"name": p.Name, "in": p.In, "required": p.Required}, object{"type": "string"}
 	if p.Description != "" {
@@ -74,7 +74,7 @@ func (p parameter) render() (o, schema object) {
 	return o, schema
 }
 
-// swagger is the description as Swagger 2.0.
+// swagger renders d as Swagger 2.0.
 func (d *description) swagger() object {
 	const schemas = "#/definitions/"
 	paths := d.paths(func(r *route, o object) {
@@ -91,7 +91,7 @@ func (d *description) swagger() object {
 		}
 		switch {
 		case r.Reads.Schema == none:
-		case r.Reads.Types[0] == formType: // in this form each field is a parameter
+		case r.Reads.Types[0] == formType: // Swagger lists form fields as parameters
 			o["consumes"] = r.Reads.Types
 			fields, _ := d.schemas[r.Reads.Schema].(object)["properties"].(object)
 			for _, name := range slices.Sorted(maps.Keys(fields)) {
@@ -122,7 +122,7 @@ func (d *description) swagger() object {
 	}
 }
 
-// openAPI3 is the description as OpenAPI 3.0, with the examples.
+// openAPI3 renders d as OpenAPI 3.0, with examples.
 func (d *description) openAPI3() object {
 	const schemas = "#/components/schemas/"
 	content := func(b body) map[string]object {
@@ -189,11 +189,11 @@ func (d *description) openAPI3() object {
 	}
 }
 
-// parameters3 are the route's parameters in OpenAPI 3, each with its value in each example.
+// parameters3 renders the route's parameters for OpenAPI 3, with their example values.
 func (r *route) parameters3() []object {
 	all := []object{}
 	for _, p := range r.Parameters {
-		if p.Name == "Authorization" { // the security scheme says it
+		if p.Name == "Authorization" { // covered by the security scheme
 			continue
 		}
 		o, schema := p.render()
@@ -201,7 +201,7 @@ func (r *route) parameters3() []object {
 		values := object{}
 		for _, e := range r.examples {
 			value := cmp.Or(e.Parameters[p.Name], p.Example)
-			if p.Name == "X-Request-ID" { // of its own, or the example would be taken for a retry of an earlier one
+			if p.Name == "X-Request-ID" { // unique, so that the example is not treated as a retry
 				value = fmt.Sprintf("60e0b220-8136-4ca5-ae46-%.6x", sha256.Sum256([]byte(e.Name)))
 			}
 			if value == "" {
@@ -217,7 +217,7 @@ func (r *route) parameters3() []object {
 	return all
 }
 
-// inOrder is a JSON object whose members keep their order: generators take the first media type.
+// inOrder is a JSON object with ordered fields. Code generators use the first media type.
 type inOrder struct {
 	names   []string
 	members map[string]object
@@ -232,7 +232,7 @@ func (o inOrder) MarshalJSON() ([]byte, error) {
 	return []byte("{" + strings.Join(members, ",") + "}"), nil
 }
 
-// encode is the JSON of a value. One that has none gives no text, which is an error when the whole document is encoded.
+// encode returns value as JSON. On error it returns "", which makes encoding the whole document fail.
 func encode(value any) string {
 	text, _ := json.Marshal(value)
 	return string(text)

@@ -12,13 +12,13 @@ import (
 //go:embed services/*.yaml
 var serviceFiles embed.FS
 
-// service is the file of one service.
+// service is the content of a service's YAML file.
 type service struct {
-	// Tags are the services of the .proto files that it describes, each with a title for people. A tag that no .proto file has
-	// is described by Description.
+	// Tags maps the gRPC services that the file describes to their display titles. Description is used for a tag that
+	// is in no .proto file.
 	Tags        map[string]string
 	Description string
-	// Defaults hold for all operations, where Operations says nothing else. Parameters of both are taken.
+	// Defaults applies to all operations unless Operations overrides it. Parameters are merged.
 	Defaults operation
 	// Operations are keyed by the name of the method.
 	Operations map[string]operation
@@ -26,19 +26,19 @@ type service struct {
 	Examples   []example
 }
 
-// operation is what a file adds to a generated operation.
+// operation holds a file's additions to a generated operation.
 type operation struct {
-	// Route declares an operation that no .proto file has: its method, a blank and its path.
+	// Route declares an operation that is in no .proto file, in the form "METHOD /path".
 	Route, Summary, Description string
 	// Security is the name of a scheme, or "none".
 	Security string
-	// Parameters are added, or replace the generated ones of their names.
+	// Parameters are added, replacing generated ones with the same name.
 	Parameters []parameter
-	// Reads is the body of the request, Answers that of a success and Refuses that of an error.
+	// The bodies of the request, a successful response and an error response.
 	Reads, Answers, Refuses body
-	// Also are statuses of success that no example has.
+	// Also lists success statuses that no example produces.
 	Also []int
-	// Headers are those of a successful answer, with what they mean.
+	// Headers maps the headers of a successful response to their descriptions.
 	Headers map[string]string
 }
 
@@ -48,36 +48,36 @@ type body struct {
 	Types  []string
 }
 
-// parameter is one in the path, the query or a header.
+// parameter is a path, query or header parameter.
 type parameter struct {
 	Name, In, Description string
 	Required              bool
-	// Type is "array" for one that may be repeated. Any other is text.
+	// Type is "array" for a repeatable parameter. All others are strings.
 	Type string
-	// Example is the value in all examples that do not name another.
+	// Example is the default value in examples.
 	Example string
 }
 
-// example is a request that works.
+// example is a request that succeeds on a sandbox.
 type example struct {
 	// Name is unique among all services.
 	Name, Summary, Operation string
-	// As is the persona of the sandbox whose token is sent. "mailbox" signs for the mailbox in the path, and "assertion" stands for
-	// an application that signs with its key.
+	// As is the sandbox persona that sends the request. "mailbox" signs as the mailbox in the path, and "assertion"
+	// signs with an application's key.
 	As         string
 	Parameters map[string]string
 	// Body is in the operation's first media type; a form is written as a JSON object. {{today}} stands for the date. BodyOf names
 	// an earlier example whose body is sent.
 	Body   string
 	BodyOf string `yaml:"bodyOf"`
-	// Status is that of the answer; 200 if it is left out.
+	// Status is the expected response status. The default is 200.
 	Status int
-	// Gives has values that later examples use but the server chooses, each with its place in the answer: a path in the JSON with
-	// dots between its parts, or "header:" and a name. Of a Location or Content-Location it is the last element.
+	// Gives maps server-chosen values that later examples use to their location in the response: a dotted JSON path, or
+	// "header:" and a name. For Location and Content-Location, the value is the last path segment.
 	Gives map[string]string
 }
 
-// readServices reads the files of a folder. A key that the form does not have is an error.
+// readServices parses the service files, and rejects unknown keys.
 func readServices(files fs.FS) ([]service, error) {
 	names, err := fs.Glob(files, "services/*.yaml")
 	if err != nil {

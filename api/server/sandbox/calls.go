@@ -12,10 +12,10 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// lastYear is the last that a clock can be moved to: nanoseconds since 1970 end in 2262.
+// lastYear limits the clock, because Unix nanoseconds overflow in 2262.
 const lastYear = 2250
 
-// clock moves the cluster's clock, or empties every store and starts time afresh.
+// clock advances the cluster's clock, or resets both the data and the clock.
 func (c Config) clock(ctx context.Context, r *http.Request) (any, error) {
 	var request struct {
 		Advance Duration `json:"advance"`
@@ -100,7 +100,7 @@ func (c Config) application(ctx context.Context, r *http.Request) (any, error) {
 	return struct{}{}, err
 }
 
-// maxPatients bounds the people of one answer.
+// maxPatients limits the patients in one response.
 const maxPatients = 1000
 
 // patients lists some of the synthetic people.
@@ -114,12 +114,12 @@ func (c Config) patients(ctx context.Context, r *http.Request) (any, error) {
 	}
 	people, err := c.People(ctx, n)
 	if people == nil {
-		people = []Person{} // [] and not null: there are none
+		people = []Person{} // encode as [], not null
 	}
 	return map[string][]Person{"patients": people}, err
 }
 
-// fault makes something go wrong with a node.
+// fault injects a fault into a node.
 func (c Config) fault(ctx context.Context, r *http.Request) (any, error) {
 	var request Fault
 	if err := read(r, &request); err != nil {

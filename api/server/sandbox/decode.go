@@ -14,8 +14,7 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// decode reads JSON strictly: valid, no member twice, none that is not known. The
-// error names the member, below field.
+// decode parses JSON, rejecting duplicate and unknown fields. field is the prefix for paths in errors.
 func decode(field string, body []byte, value any) error {
 	if _, err := fhir.ParseJSON(body); err != nil {
 		return bad(field, err.Error())
@@ -43,11 +42,11 @@ func join(field, rest string) string {
 	return field + "." + rest
 }
 
-// Duration is an ISO 8601 duration of weeks, days, hours, minutes and seconds.
-// Years and months are refused: they have no length of their own.
+// Duration is an ISO 8601 duration in weeks, days, hours, minutes and seconds. Years and months are rejected, because
+// their length varies.
 type Duration time.Duration
 
-// longest is the most that a clock is moved at a time: a hundred years.
+// longest limits a single advance of the clock.
 const longest = 100 * 365 * 24 * time.Hour
 
 // UnmarshalJSON implements json.Unmarshaler.

@@ -1,13 +1,10 @@
-// Package sandbox is the HTTP interface under /sandbox/v1 with which a sandbox is
-// filled, emptied, moved in time and given tokens. It exists on nodes started with
-// `vertebra dev` only: whoever makes the handler decides that.
+// Package sandbox serves the routes under /sandbox/v1, which seed and reset a sandbox, advance its clock, issue tokens
+// and inject faults. They are mounted only by `vertebra dev`.
 //
-// The contract:
-//   - JSON in and out, strictly: a member that is not known, or is there twice, is
-//     an error, since a test that misspells one has to find out.
-//   - An error is {"error":"..."} and names the member at fault; 400 when the
-//     request is wrong, 503 when the cluster cannot do it now.
-//   - POST /seed answers when all of it is readable and searchable on every node.
-//   - What is loaded goes through the rules of the service that it belongs to.
-//   - Nothing is logged.
+// Requests and responses are JSON. Unknown and duplicate fields are errors, so that a typo in a test is noticed. An
+// error has the form {"error":"..."} and names the field. Its status is 400 for an invalid request, and 503 if the
+// cluster is unavailable.
+//
+// Seed data passes through each service's own rules, and is readable and searchable on every node when the request
+// returns. The package does not log.
 package sandbox

@@ -17,16 +17,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// Prefix is where the sandbox answers.
+// Prefix is the base path of the sandbox routes.
 const Prefix = "/sandbox/v1/"
 
 // maxBodyBytes bounds a request: a seed of ten thousand people.
 const maxBodyBytes = 64 << 20
 
-// Store is the whole cluster's data.
+// Store controls the cluster's data as a whole.
 type Store interface {
-	// Reset empties every store, stored answers to repeated requests included; registered
-	// applications and issued tokens stay.
+	// Reset deletes all data, including the stored outcomes for retries. It keeps applications and tokens.
 	Reset(ctx context.Context) error
 	// Settled returns when everything written before the call is readable and searchable
 	// on every node.
@@ -37,12 +36,12 @@ type Store interface {
 type Clock interface {
 	// Advance moves it forward and returns when every timer due by then has run.
 	Advance(ctx context.Context, d time.Duration) error
-	// Reset makes time start afresh.
+	// Reset undoes all advances.
 	Reset(ctx context.Context) error
 	Now() time.Time
 }
 
-// Applications is where registered applications are kept.
+// Applications stores application registrations.
 type Applications interface {
 	// PutApplication returns when the application is known on every node.
 	PutApplication(ctx context.Context, a Application) error
@@ -56,7 +55,7 @@ type Application struct {
 	Keys []json.RawMessage `json:"keys"`
 }
 
-// Person is somebody to try a search with.
+// Person holds the details needed to search for a synthetic patient.
 type Person struct {
 	NHSNumber string   `json:"nhsNumber"`
 	Family    string   `json:"family"`
@@ -64,22 +63,21 @@ type Person struct {
 	BirthDate string   `json:"birthDate"`
 }
 
-// Fault is something that goes wrong with a node.
+// Fault describes a fault to inject into a node.
 type Fault struct {
 	Node string `json:"node"`
-	// Kind is stop, start, isolate, heal or slow-disk. To heal is to end isolation and
-	// slowness, not to start what was stopped.
+	// Kind is stop, start, isolate, heal or slow-disk. Healing ends isolation and slowness, but does not start a
+	// stopped node.
 	Kind string `json:"kind"`
-	// Delay is what each fsync of a slow disk takes longer.
+	// Delay is the time added to each fsync of a slow disk.
 	Delay Duration `json:"delay"`
 }
 
-// ErrFault: a fault that cannot be, with the reason: Config.Fault says so where the
-// request is wrong and not the cluster.
+// ErrFault is wrapped by Config.Fault errors that are caused by an invalid request.
 var ErrFault = errors.New("no such fault here")
 
-// Config is what the handler works on. Cluster, Store, Clock, Tokens and Random
-// are required; a call whose part is nil is answered 501.
+// Config holds the handler's dependencies. Cluster, Store, Clock, Tokens and Random are required. A route whose
+// optional dependency is nil returns 501.
 type Config struct {
 	// Cluster is where people are loaded.
 	Cluster backend.Cluster
@@ -91,13 +89,13 @@ type Config struct {
 	Clock        Clock
 	Tokens       access.Tokens
 	Applications Applications
-	// Adult makes a person, in the form of a seed, for a bare NHS number.
+	// Adult generates the seed entry of a synthetic adult with the given NHS number.
 	Adult func(number fhir.Number) []byte
 	// People returns up to n of the synthetic people.
 	People func(ctx context.Context, n int) ([]Person, error)
-	// Fault makes something go wrong; it returns when that has happened.
+	// Fault injects a fault, and returns once it is in effect.
 	Fault func(ctx context.Context, f Fault) error
-	// Remember is given the numbers for which a seed had people made up, for People to list.
+	// Remember receives the numbers of the patients that a seed generated, so that People can list them.
 	Remember func(ctx context.Context, made []fhir.Number) error
 	Random   io.Reader
 }
@@ -129,7 +127,7 @@ var (
 	errNoSuchCall = errors.New("no such call: POST seed, clock, token, applications, fault; GET patients")
 )
 
-// bad is what the client did wrong, and where.
+// bad returns the error for an invalid field.
 func bad(field, reason string) error { return &service.SeedError{Field: field, Reason: reason} }
 
 func write(w http.ResponseWriter, value any, err error) {
@@ -139,7 +137,7 @@ func write(w http.ResponseWriter, value any, err error) {
 		w.WriteHeader(statusOf(err))
 		value = map[string]string{"error": textOf(err)}
 	}
-	_ = json.NewEncoder(w).Encode(value) // a client that has gone needs no answer
+	_ = json.NewEncoder(w).Encode(value) // the client may have disconnected
 }
 
 func statusOf(err error) int {
@@ -154,7 +152,7 @@ func statusOf(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-// textOf names the fault: an issue's own text is its diagnostics.
+// textOf returns an error's text, including an issue's diagnostics.
 func textOf(err error) string {
 	var issue *fhir.Issue
 	if errors.As(err, &issue) && issue.Diagnostics != "" {
@@ -172,5 +170,5 @@ func read(r *http.Request, value any) error {
 	return decode("", body, value)
 }
 
-// Rule decides one change of a seed.
+// Rule is a transaction function.
 type Rule = func(record.Reader) (record.Mutation, error)

@@ -24,7 +24,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// world is everything that a sandbox works on, in memory.
+// world implements the sandbox's dependencies in memory.
 type world struct {
 	cluster  apitest.Cluster
 	steps    []string
@@ -71,8 +71,7 @@ func post(h http.Handler, call, body string) (int, string) {
 	return answer.Code, strings.TrimSpace(answer.Body.String())
 }
 
-// TestSeed: what was loaded is there, the stores were emptied before and settled
-// after, and who was made up is known.
+// A seed resets, loads and then waits, and remembers the generated patients.
 func TestSeed(t *testing.T) {
 	w, h := newWorld()
 	w.cluster.Applied = func(m record.Mutation) error {
@@ -119,7 +118,7 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-// TestRefusals: a request that is wrong changes nothing and is told where.
+// An invalid request changes nothing, and its error names the field.
 func TestRefusals(t *testing.T) {
 	for _, c := range []struct {
 		call, body string
@@ -161,8 +160,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestFault: what is asked for reaches the sandbox, and what cannot be is the caller's
-// mistake.
+// A fault request reaches Config.Fault, and an impossible one is a client error.
 func TestFault(t *testing.T) {
 	var got sandbox.Fault
 	h := sandbox.Handler(sandbox.Config{Fault: func(_ context.Context, f sandbox.Fault) error {
@@ -188,7 +186,7 @@ func TestFault(t *testing.T) {
 	}
 }
 
-// TestClock: durations are ISO 8601, and a reset empties before time starts afresh.
+// Durations use ISO 8601, and a reset clears the data before the clock.
 func TestClock(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"PT72H": 72 * time.Hour, "P200D": 200 * 24 * time.Hour, "P1DT2H3M4.5S": 26*time.Hour + 3*time.Minute + 4500*time.Millisecond, "P2W": 336 * time.Hour,
@@ -209,7 +207,7 @@ func TestClock(t *testing.T) {
 	}
 }
 
-// TestPersonas: who is told of a persona gets a token for it.
+// Every listed persona can get a token.
 func TestPersonas(t *testing.T) {
 	for _, persona := range access.Personas() {
 		_, h := newWorld()
@@ -219,7 +217,7 @@ func TestPersonas(t *testing.T) {
 	}
 }
 
-// TestToken: the token that is given out stands for the persona, as overridden.
+// A token has the persona's identity, with the request's overrides.
 func TestToken(t *testing.T) {
 	w, h := newWorld()
 	code, body := post(h, "token", `{"persona":"user:prescriber","ods":"RX1","roles":["R8001"],"scopes":["a"]}`)

@@ -18,8 +18,7 @@ import (
 // maxPeople bounds the patients of a seed.
 const maxPeople = 100_000
 
-// seed empties the stores when asked to and fills them. Everything is checked
-// before anything is changed.
+// seed loads seed data, after an optional reset. It validates the whole seed before changing anything.
 func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
 	var request struct {
 		Reset bool                       `json:"reset"`
@@ -54,8 +53,8 @@ func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
 	return map[string]int{"patients": len(seed.Patients), "relatedPersons": len(related)}, c.Store.Settled(ctx)
 }
 
-// check reads what all services share of a seed, makes people up for the patients that are bare NHS numbers, and has each
-// service check its part.
+// check parses the shared fields of a seed, generates patients for bare NHS numbers, and lets each service validate its
+// own fields.
 func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, madeUp []fhir.Number, seedings []service.Seeding, err error) {
 	untaken := maps.Clone(members)
 	seed = service.Seed{Now: c.Clock.Now(), Take: func(member string, value any) error {
@@ -101,8 +100,8 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 	return seed, madeUp, seedings, nil
 }
 
-// change makes one change of a seed. It has a request id of its own, so that the cluster
-// finds out what became of it where a leader was lost, and the seed is not left half made.
+// change runs one transaction of a seed. Its request ID lets the cluster retry after a leader change, so that the seed
+// is not left incomplete.
 func (c Config) change(ctx context.Context, subject record.Subject, fn txn.Func) error {
 	var request record.RequestID
 	if _, err := io.ReadFull(c.Random, request[:]); err != nil {

@@ -30,26 +30,26 @@ type auditPage struct {
 	// TokenCommand gets an auditor's token in a sandbox.
 	TokenCommand     string
 	Problem, Command string
-	// Answer is nil until a question was asked.
+	// Answer is nil until the form is submitted.
 	Answer *web.Answer
-	// Total counts accesses. More says that there are more rows than these.
+	// Total counts the accesses. More is set if Rows was truncated.
 	Rows  []accessRow
 	Total int
 	More  bool
 }
 
-// accessRow is the accesses of one caller within one minute that had the same reason and outcome. One look at a record is
-// several calls.
+// accessRow groups one caller's accesses with the same minute, reason and outcome, because viewing a record takes
+// several requests.
 type accessRow struct {
 	accessKind
 	Operations, People []string
 	Accesses           int
 }
 
-// accessKind is what the accesses of a row share. Refusal is empty for those that succeeded.
+// accessKind is the grouping key of a row. Refusal is empty for successful accesses.
 type accessKind struct{ Minute, User, Caller, Reason, Refusal string }
 
-// audit asks who looked at a person, or at whom a user looked. The question is written down with its reason.
+// audit queries the audit log by patient or by user. The query and its reason are themselves audited.
 func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
 	field := func(name string) string { return strings.Join(strings.Fields(r.PostFormValue(name)), " ") }
 	p := auditPage{Number: field("number"), User: field("user"), Reason: field("reason"), Credential: field("credential"), Gateway: c.config.Gateway,
@@ -129,7 +129,7 @@ func accessesIn(export []byte) (rows []accessRow, total int) {
 	return rows, len(counted)
 }
 
-// utc writes a FHIR instant as the console writes times.
+// utc formats a FHIR instant in UTC.
 func utc(instant string) string {
 	if t, err := time.Parse(time.RFC3339, instant); err == nil {
 		return t.UTC().Format(time.DateTime)

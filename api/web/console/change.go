@@ -13,16 +13,16 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// changePage is the body of the page "change": the forms, or with an intent its dry run.
+// changePage is the body of the "change" page, which shows either the forms or a dry run.
 type changePage struct {
 	placement.Status
 	placement.Intent
-	// Title says the change in words, and Subject is what has to be typed to confirm it.
+	// Title describes the change, and Subject is the text that the operator must type to confirm it.
 	Title, Subject, Command string
 	Outlook                 placement.Outlook
-	// Refusal is why the change cannot be made. Problem is why a confirmation did not make it.
+	// Refusal is the reason why the change is impossible. Problem is the reason why a confirmation was rejected.
 	Refusal, Problem string
-	// Seen stands for the outlook, so that a confirmation is of what was shown.
+	// Seen is a hash of the dry run, which ties a confirmation to the result that was shown.
 	Seen string
 }
 

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/web"
 )
 
-// Where a chart's plot lies, in per cent of the chart. The template has the same figures.
+// The plot area, in per cent of the chart. The template repeats these values.
 const (
 	plotLeft, plotWidth = 16.0, 84.0
 	plotTop, plotHeight = 8.0, 80.0
@@ -18,7 +18,7 @@ const (
 // chart is three lines over time on a logarithmic scale. Its paths are in a box of 1000 by 1000.
 type chart struct {
 	Title string
-	// Description says in words what the lines show.
+	// Description is the chart's text alternative.
 	Description   string
 	Lines         []line
 	Levels, Times []tick

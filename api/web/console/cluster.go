@@ -13,25 +13,25 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// verdict is the state of the cluster in a heading and a sentence. Class is that of its panel.
+// verdict summarises the cluster's health. Class is the CSS class of its panel.
 type verdict struct{ Class, Heading, Lead string }
 
-// finding is a problem of the status with what to do about it.
+// finding is a cluster problem with advice for the operator.
 type finding struct {
 	placement.Problem
 	Advice  []string
 	Command string
 }
 
-// nodeRow is a node with what this node's metrics know of it. Texts are empty where they know nothing.
+// nodeRow is a node's status, with measurements from this node's metrics where available.
 type nodeRow struct {
 	placement.NodeStatus
-	// Word and Class are its state.
+	// Word and Class are the label and CSS class of its state.
 	Word, Class    string
 	Lag, RoundTrip string
 }
 
-// certificate is the end of one that this node uses.
+// certificate describes the expiry of one of this node's certificates.
 type certificate struct {
 	File, Ends string
 	DaysLeft   int
@@ -47,7 +47,7 @@ type clusterPage struct {
 	Certificates []certificate
 	Traffic      traffic
 	Command      string
-	// Changed says that the operator has just confirmed a change.
+	// Changed is set just after the operator has confirmed a change.
 	Changed bool
 }
 
@@ -68,7 +68,7 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 	c.pages.Render(w, http.StatusOK, "cluster", page)
 }
 
-// node shows one node, and above all whether it may be stopped.
+// node shows one node, including whether it is safe to stop.
 func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Status) {
 	rows, _ := c.measured(s)
 	at := slices.IndexFunc(rows, func(n nodeRow) bool { return n.ID == r.PathValue("id") })
@@ -81,7 +81,7 @@ func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Statu
 		nodeRow
 		All      []nodeRow
 		Findings []finding
-		// Stops is what would take no writes without it.
+		// Stops lists the shards that would lose their majority without the node.
 		Stops   []placement.Loss
 		Shards  []placement.ShardStatus
 		Command string
@@ -97,7 +97,7 @@ func stops(s placement.Status, node string) []placement.Loss {
 }
 
 func verdictOf(s placement.Status) verdict {
-	var needed []string // nodes that answer, and must go on doing so
+	var needed []string // live nodes that some shard's majority depends on
 	missing := false
 	for _, n := range s.Members() {
 		missing = missing || !n.Up
@@ -125,7 +125,8 @@ func verdictOf(s placement.Status) verdict {
 	return verdict{"", "Healthy", lead}
 }
 
-// findings are the problems of one node, or all for "". The first about a node that does not answer says what to do.
+// findings returns a node's problems, or all problems if node is empty. The first for each unreachable node includes
+// advice.
 func findings(r *http.Request, s placement.Status, node string) (all []finding) {
 	advised := map[string]bool{}
 	for _, p := range s.Problems {
@@ -155,7 +156,7 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 	return all
 }
 
-// measured returns the nodes, those that do not answer first, and this node's certificates, the first to end first.
+// measured returns the nodes, unreachable ones first, and this node's certificates in order of expiry.
 func (c *Console) measured(s placement.Status) (rows []nodeRow, certificates []certificate) {
 	lag, roundTrip := map[string]float64{}, map[string]float64{}
 	led := map[string]bool{} // a node reports a lag of 0 for shards that it does not lead
@@ -209,16 +210,16 @@ func (n nodeRow) DiskPercent() uint64 {
 	return 100 * n.Busy.DiskUsedBytes / max(n.Busy.DiskUsedBytes+n.Busy.DiskFreeBytes, 1)
 }
 
-// DiskFree is the room on it.
+// DiskFree returns the node's free disk space, formatted.
 func (n nodeRow) DiskFree() string { return web.Figure(float64(n.Busy.DiskFreeBytes)/(1<<30)) + " GiB" }
 
 // CPUPercent is the share of the node's cores in use.
 func (n nodeRow) CPUPercent() int { return int(100*n.Busy.CPU + 0.5) }
 
-// Lasted is for how long something has been so, by the cluster's clock.
+// Lasted formats the time elapsed on the cluster's clock.
 func (p clusterPage) Lasted(since time.Time) string { return duration(p.At.Sub(since)) }
 
-// duration writes a time in its two largest units.
+// duration formats d with its two largest units.
 func duration(d time.Duration) string {
 	switch seconds := int(max(d, 0).Seconds()); {
 	case seconds < 60:

@@ -16,7 +16,7 @@ import (
 //go:embed templates
 var templates embed.FS
 
-// Path is where the admin port has the console.
+// Path is the console's base path on the admin port.
 const Path = "/console/"
 
 // The paths of the other pages.
@@ -31,18 +31,18 @@ const (
 // updateEvery is how often an open page about the cluster is updated.
 const updateEvery = 3 * time.Second
 
-// Config is what a console is made of.
+// Config configures a Console.
 type Config struct {
-	// Admin answers the calls of the admin port.
+	// Admin is the admin port's API handler.
 	Admin http.Handler
 	// Preview is the dry run of a change.
 	Preview func(placement.Intent) (placement.Outlook, error)
-	// Metrics are all of the node's. They are gathered when a page is asked for.
+	// Metrics holds all the node's metrics, which are gathered on demand.
 	Metrics prometheus.Gatherer
-	// Ready returns why the node takes no requests, or nil.
+	// Ready returns an error if the node is not accepting requests.
 	Ready func() error
 	Node  string
-	// Sandbox says that any caller gets a token, Gateway that the node knows no tokens.
+	// Sandbox is set if any caller can get a token. Gateway is set if a gateway authenticates callers instead.
 	Sandbox, Gateway bool
 }
 
@@ -57,7 +57,7 @@ type Console struct {
 	clients atomic.Pointer[string]
 }
 
-// New returns a console. It has no figures of requests before Watch.
+// New returns a console. It shows no traffic until Watch is called.
 func New(config Config) *Console {
 	c := &Console{config: config, pages: web.Parse(templates)}
 	mux := http.NewServeMux()
@@ -77,7 +77,7 @@ func New(config Config) *Console {
 	return c
 }
 
-// Watch tells the console of the node's port for clients, and samples the metrics of its calls until stop is called.
+// Watch sets the URL of the node's client port, and samples its request metrics until stop is called.
 func (c *Console) Watch(calls prometheus.Gatherer, url string) (stop func()) {
 	c.clients.Store(&url)
 	done, ended := make(chan struct{}), make(chan struct{})
@@ -97,7 +97,7 @@ func (c *Console) Watch(calls prometheus.Gatherer, url string) (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-// clientsURL is where the node's port for clients is, or empty.
+// clientsURL returns the URL of the client port, or "" before Watch.
 func (c *Console) clientsURL() string {
 	if url := c.clients.Load(); url != nil {
 		return *url
@@ -105,7 +105,7 @@ func (c *Console) clientsURL() string {
 	return ""
 }
 
-// page is the frame around a body.
+// page returns the layout data for a body.
 func (c *Console) page(r *http.Request, title, current string, body any) web.Page {
 	p := web.Page{Title: title, Current: current, Body: body, Place: c.config.Node, Foot: "Answered by " + c.config.Node + ". Times are UTC, as in the logs.",
 		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath}, {Text: "Dead letters", URL: lettersPath},
@@ -122,12 +122,12 @@ func (c *Console) page(r *http.Request, title, current string, body any) web.Pag
 	return p
 }
 
-// notice answers with a page that says why there is nothing else.
+// notice responds with an error page.
 func (c *Console) notice(w http.ResponseWriter, r *http.Request, status int, heading, text string) {
 	c.pages.Render(w, status, "notice", c.page(r, heading, "", web.Notice{Heading: heading, Text: text, Next: web.Link{Text: "See the cluster", URL: Path}}))
 }
 
-// call makes a call of the admin port: a POST if it has a body.
+// call sends a request to the admin API. It uses POST if there is a body.
 func (c *Console) call(r *http.Request, target string, body any, header map[string]string) web.Answer {
 	request := web.Request{Target: target, Header: header}
 	if body != nil {
@@ -148,7 +148,7 @@ func command(r *http.Request, line string) string {
 	return line
 }
 
-// status returns how the cluster stands, or why the node cannot tell.
+// status returns the cluster's status, or the reason why it is unavailable.
 func (c *Console) status(r *http.Request) (s placement.Status, problem string) {
 	answer := c.call(r, "/cluster/v1/status", nil, nil)
 	if !answer.OK() || json.Unmarshal(answer.Body, &s) != nil {
@@ -174,7 +174,7 @@ func (c *Console) withStatus(serve func(http.ResponseWriter, *http.Request, plac
 	}
 }
 
-// start says what the port is for, and how things stand in a line.
+// start serves the admin port's start page, with a one-line health summary.
 func (c *Console) start(w http.ResponseWriter, r *http.Request) {
 	body := struct {
 		Node, Clients, Census string

@@ -75,7 +75,7 @@ func TestVerdictAndAdvice(t *testing.T) {
 		if !strings.Contains(page, c.want) || strings.Contains(page, c.not) || !strings.Contains(pageOf(t, console, nodesPath+"n3"), c.ofNode) {
 			t.Errorf("%+v: %.6000s", c, page)
 		}
-		for _, p := range s.Problems { // as the command words them
+		for _, p := range s.Problems { // the same text as the status command
 			if !strings.Contains(strings.ToLower(page), "<h2><bdi>"+strings.ToLower(p.Text)) {
 				t.Errorf("%+v: no finding %q", c, p.Text)
 			}
@@ -98,7 +98,7 @@ func TestMeter(t *testing.T) {
 			seconds.WithLabelValues("people", operation).Observe(took)
 			answered.WithLabelValues("people", operation, status).Inc()
 		}
-		call("Patch", "503", 5) // before the first sample, and so of no time that is known
+		call("Patch", "503", 5) // before the first sample, so in no interval
 		c := consoleOf(statusOf(t, 2, 1))
 		defer c.Watch(registry, "")()
 		pass := func(samples int) {

@@ -1,11 +1,11 @@
-// Package console is the start page of a node's admin port, and the console under /console/: how the cluster stands, the
-// requests of this node, changes with a dry run, dead letters, the audit log, and the versions of a record.
+// Package console serves the admin port's start page and the operator console under /console/. It shows cluster status,
+// this node's traffic, dead letters, the audit log and record history, and makes topology changes.
 //
-// The contract:
-//   - It reads and changes through the admin port's own calls, in process, as the commands do. Reaching the port is the right to
-//     use it; the audit log asks for an auditor's token besides.
-//   - The words for what is wrong are those of placement.Status, which `vertebra cluster status` prints.
-//   - A change is made only after its dry run was shown, its subject was typed, and the dry run still has the same result.
-//   - Only the pages of the audit log and of versions show a person, in answer to a POST. Neither tells where a restricted
-//     person is.
+//   - It calls the same admin routes as the command line, in process. Access to the port is the only permission needed,
+//     except that the audit log also requires an auditor's token.
+//   - Problems use the wording of placement.Status, which `vertebra cluster status` also prints.
+//   - A change is made only if the operator has seen its dry run and typed its target, and the dry run's result is
+//     unchanged.
+//   - Only the audit and history pages show patient data, and only in response to a POST. Neither shows a restricted
+//     patient's address.
 package console

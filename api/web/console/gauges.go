@@ -7,11 +7,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// gaugeRest is how many times as long as it took to gather the gauges they are used again. On an encrypted disk gathering looks
-// at every file, and open consoles must not keep a core busy with that.
+// gaugeRest is the time for which gauges are cached, as a multiple of the time taken to gather them. With encryption,
+// gathering inspects every file, and open consoles must not keep a core busy.
 const gaugeRest = 50
 
-// gauges are the node's, as last gathered.
+// gauges caches the node's gauge values.
 type gauges struct {
 	mu    sync.Mutex
 	all   []gauge
@@ -24,7 +24,8 @@ type gauge struct {
 	value  float64
 }
 
-// read returns the gauges. While one caller gathers them, others get the last ones: a disk that hangs holds up one page.
+// read returns the gauges. While one caller gathers them, others get the cached values, so a hung disk blocks only one
+// page.
 func (g *gauges) read(metrics prometheus.Gatherer) (all []gauge) {
 	began := time.Now()
 	g.mu.Lock()
@@ -36,7 +37,7 @@ func (g *gauges) read(metrics prometheus.Gatherer) (all []gauge) {
 	if fresh {
 		return last
 	}
-	families, _ := metrics.Gather() // with an error it still returns what it could gather
+	families, _ := metrics.Gather() // partial results are still useful
 	for _, family := range families {
 		for _, metric := range family.GetMetric() {
 			if metric.GetGauge() != nil {

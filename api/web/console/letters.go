@@ -13,7 +13,7 @@ const maxLetters = 100
 
 type letter struct{ ID, To, Kind, Since, Reason, Command string }
 
-// letters lists the deliveries that were given up. A POST sends one again.
+// letters lists dead letters. A POST resends one.
 func (c *Console) letters(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodPost {
 		if sent := c.call(r, "/admin/v1/events/resend", map[string]string{"id": r.PostFormValue("id")}, nil); !sent.OK() {

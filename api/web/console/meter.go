@@ -22,10 +22,10 @@ const (
 	maxSlow   = 8
 )
 
-// kinds are the lines of the charts, by their classes in the style sheet.
+// kinds lists the series in the charts, with their CSS classes.
 var kinds = [...]struct{ Class, Name string }{{"read", "Reads"}, {"search", "Searches"}, {"write", "Writes"}}
 
-// Metrics tell an operation's name and not its effect. Names begin with a verb, and all other verbs write.
+// Metrics have only an operation's name, so it is classified by its leading verb. All other verbs count as writes.
 var (
 	readName   = regexp.MustCompile(`/(Read|Get|View|List|Describe|Download|Validate|Verify|Prepare|Pseudonymise|Reidentify|UserInfo|Leaders|refused|unrouted)`)
 	searchName = regexp.MustCompile(`/(Search|Find|Track|Count|Lookup)`)
@@ -41,7 +41,7 @@ func kindOf(operation string) int {
 	return 2
 }
 
-// tally counts calls. Refused ones were answered 4xx, failed ones 5xx.
+// tally counts all requests, and those with 4xx and 5xx responses.
 type tally struct {
 	calls, refused, failed float64
 	// within counts, for each upper bound in seconds, the calls that took no longer. The last bound is infinite.
@@ -85,10 +85,10 @@ func labelsOf[Label interface {
 	return labels
 }
 
-// totalsOf reads what the API has counted since the start, by service/operation.
+// totalsOf returns the API's cumulative counts, keyed by service/operation.
 func totalsOf(metrics prometheus.Gatherer) map[string]tally {
 	totals := map[string]tally{}
-	families, _ := metrics.Gather() // with an error it still returns what it could gather
+	families, _ := metrics.Gather() // partial results are still useful
 	for _, family := range families {
 		for _, metric := range family.GetMetric() {
 			labels := labelsOf(metric.GetLabel())
@@ -114,11 +114,11 @@ func totalsOf(metrics prometheus.Gatherer) map[string]tally {
 	return totals
 }
 
-// meter keeps an hour of this node's requests, from samples of the API's counters. It costs calls nothing, and knows no more
-// about them than the metrics do. Its size is bounded by keptFor and the number of operations.
+// meter keeps an hour of traffic statistics by sampling the API's metrics, so it adds no cost to requests. Its size is
+// bounded by keptFor and the number of operations.
 type meter struct {
 	mu sync.Mutex
-	// recent are the samples of the last minute and the one before, oldest first.
+	// recent holds the samples that span the last minute, oldest first.
 	recent []sample
 	points []point
 }
@@ -128,7 +128,7 @@ type sample struct {
 	totals map[string]tally
 }
 
-// point is what happened between two samples.
+// point summarises the interval between two samples.
 type point struct {
 	at            time.Time
 	rate, p99     [len(kinds)]float64
@@ -137,7 +137,7 @@ type point struct {
 	slowest slowCall
 }
 
-// slowCall says that Calls calls of an operation took between Low and High seconds, shortly before At.
+// slowCall records that Calls requests for an operation took between Low and High seconds, shortly before At.
 type slowCall struct {
 	Operation        string
 	At               time.Time
@@ -175,7 +175,7 @@ type traffic struct {
 	Charts []chart
 	// Operations are those of the last minute, the most frequent first.
 	Operations []operationRow
-	// Calls and Failed are of the time that the charts cover, which Period names.
+	// Calls and Failed are the totals for Period, the range of the charts.
 	Calls, Failed float64
 	Period        string
 	Slow          []slowCall
@@ -186,7 +186,7 @@ type operationRow struct {
 	Rate, P50, P99, Refused, Failed float64
 }
 
-// traffic reports up to now. The charts shade the last stretch of the length lostFor.
+// traffic returns the statistics up to now. The charts shade the final lostFor, during which a node was lost.
 func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -211,7 +211,7 @@ func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
 	}
 	slices.SortFunc(t.Slow, func(a, b slowCall) int { return cmp.Or(cmp.Compare(b.Low, a.Low), b.At.Compare(a.At)) })
 	t.Slow = t.Slow[:min(len(t.Slow), maxSlow)]
-	// The charts of a young node cover less, or its lines would be a sliver.
+	// Shorten the time axis on a recently started node, so that its data fills the chart.
 	minutes := min(2*(int(now.Sub(m.points[0].at).Minutes())/2+1), int(keptFor.Minutes()))
 	t.Period = fmt.Sprintf("%d minutes", minutes)
 	t.Charts = charts(m.points, now, time.Duration(minutes)*time.Minute, lostFor)

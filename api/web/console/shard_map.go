@@ -15,7 +15,7 @@ const maxColumns = 24
 type shardMap struct {
 	Columns []column
 	Centres []centre
-	// Grouped says that columns stand for several shards. Span is the width of the table in cells.
+	// Grouped is set if a column represents several shards. Span is the table's width in cells.
 	Grouped bool
 	Span    int
 }
@@ -38,7 +38,7 @@ type mapRow struct {
 	Cells []cell
 }
 
-// cell is what a node is to a column. Sign is shown, and Words are read aloud.
+// cell shows a node's role in a column's shards, as a symbol and as text for screen readers.
 type cell struct {
 	Class, Sign, Words string
 	Span               int
@@ -86,7 +86,7 @@ func mapOf(s placement.Status) (m shardMap) {
 	return m
 }
 
-// cell shows the gravest of what a node is to the column's shards.
+// cell returns the node's most significant state among the column's shards.
 func (c column) cell(node string, moves []placement.MoveStatus) cell {
 	kinds := []cell{
 		{"", "", "none", c.Span}, {"v", "○", "follows without a vote", c.Span}, {"v", "●", "follows", c.Span}, {"l", "L", "leads", c.Span},

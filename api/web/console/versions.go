@@ -10,12 +10,12 @@ import (
 // versionsPage is the body of the page "versions".
 type versionsPage struct {
 	Number, Problem, Command string
-	// Answer is nil until a question was asked.
+	// Answer is nil until the form is submitted.
 	Answer *web.Answer
 	web.History
 }
 
-// versions shows what each kept version of a person's record changed.
+// versions shows the changes in each retained version of a patient's record.
 func (c *Console) versions(w http.ResponseWriter, r *http.Request) {
 	p, status := versionsPage{Number: r.PostFormValue("number")}, http.StatusOK
 	switch number, ok := fhir.ReadNumber(p.Number); {

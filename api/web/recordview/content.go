@@ -15,7 +15,7 @@ type contentSearch struct {
 	panel[contentHit]
 	Words string
 	Total int
-	// NotSearched are the sections in which the words may stand all the same, with the reason.
+	// NotSearched lists the sections that were skipped, with the reasons.
 	NotSearched []web.Fact
 }
 
@@ -24,7 +24,7 @@ type contentHit struct {
 	Passages      []string
 }
 
-// findContent leads to the record with a search for the typed words, or without one where there are none.
+// findContent redirects to the record with the submitted search words, which may be empty.
 func (v *view) findContent(w http.ResponseWriter, r *http.Request, s session, about string) {
 	about, _, _ = strings.Cut(about, "\n")
 	words := strings.Join(strings.Fields(r.PostFormValue("content")), " ")
@@ -36,7 +36,7 @@ func (v *view) findContent(w http.ResponseWriter, r *http.Request, s session, ab
 	http.Redirect(w, r, s.seal(personPath, about+"\n"+words)+"#content", http.StatusSeeOther)
 }
 
-// searchContent searches a record. A summary that the person wants to be asked about is left out until it has been opened.
+// searchContent searches a record. It skips a summary that needs the patient's permission until the user has opened it.
 func searchContent(client web.Client, number, words string, summary summary) contentSearch {
 	found := contentSearch{Words: words}
 	if words == "" {

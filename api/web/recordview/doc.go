@@ -1,11 +1,11 @@
-// Package recordview is the start page of a node's port for clients, and the record view under /records/: sign in, find a
-// person, read their record.
+// Package recordview serves the client port's start page and the record view under /records/, where a user signs in,
+// finds a patient and reads the record.
 //
-// The contract:
-//   - All that a page shows comes from the node's HTTP API, called with the user's token. The package knows no service, so the
-//     access rules, restrictions, limits and the audit log apply as they do to any client.
-//   - No URL and no title has a name or an NHS number. URLs carry them encrypted with a key that only the session's cookie has.
-//   - The node keeps no session: any node of a cluster answers any request.
-//   - "None recorded", "not shown to you" and "could not be read" are three different answers in every panel.
-//   - It changes no record, except that a sandbox makes its example on request.
+//   - All data comes from the node's HTTP API, called with the user's token. Access rules, redaction, rate limits and
+//     the audit log therefore apply as for any client.
+//   - No URL or title contains a name or an NHS number in plain text. URLs are encrypted with a key that exists only in
+//     the session cookie.
+//   - Sessions have no server-side state, so any node can serve any request.
+//   - Every panel distinguishes empty, forbidden and failed results.
+//   - The pages are read-only, except that a sandbox creates its example patient on request.
 package recordview

@@ -15,7 +15,7 @@ var exampleFiles embed.FS
 // exampleNumber is the NHS number in those files.
 const exampleNumber = "9995000008"
 
-// exampleSteps give a sandbox one person with something in every panel: the people that it makes up have only their details.
+// exampleSteps creates a patient with data in every panel. Other synthetic patients have only demographics.
 var exampleSteps = []struct{ file, persona, target string }{
 	{"person", "user:clinician", "/sandbox/v1/seed"},
 	{"summary", "user:clinician", summariesPath + "/Bundle"},
@@ -24,7 +24,7 @@ var exampleSteps = []struct{ file, persona, target string }{
 	{"vaccination", "app:imms", vaccinationsPath},
 }
 
-// example opens the example's record as a clinician, and first makes it unless the sandbox has a person of that number.
+// example signs in as a clinician and opens the example record, creating it if needed.
 func (v *view) example(w http.ResponseWriter, r *http.Request) {
 	v.making.Lock() // a double click must not make it twice
 	defer v.making.Unlock()

@@ -20,21 +20,21 @@ type findPage struct {
 	Problem string
 	// Matches agree with all that was typed. Close ones were found by sound, or by a former name.
 	Matches, Close []hit
-	// TooMany says that a search for what was typed found more people than the API lists; TooManyClose that one by sound did.
+	// TooMany is set if an exact search had too many matches, and TooManyClose if a fuzzy search did.
 	TooMany, TooManyClose bool
-	// BySound says that a search by sound was made.
+	// BySound is set if a fuzzy search was run.
 	BySound bool
-	// Failed is a search that gave no answer: the lists may lack the right person.
+	// Failed is the first failed search, if any. The results may then lack the right patient.
 	Failed *web.Answer
 	Calls  []web.Answer
 }
 
-// hit is a person who was found.
+// hit is a search result.
 type hit struct {
 	web.Patient
 	URL   string
 	Score float64
-	// FamilyName and GivenNames are the usual name, and the flags say which parts differ from what was typed.
+	// FamilyName and GivenNames come from the usual name. The flags mark the parts that differ from the query.
 	FamilyName, GivenNames                    string
 	FamilyDiffers, GivenDiffers, BirthDiffers bool
 	Address                                   string
@@ -59,8 +59,8 @@ func (v *view) findForm(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// find takes the search form and redirects to its result, so that the browser's Back and Reload work. In a sandbox it signs the
-// visitor in as a clinician, also where the cookie is of an earlier sandbox.
+// find handles the search form, and redirects to the result so that Back and Reload work. In a sandbox, it signs in as
+// a clinician if the cookie is missing or stale.
 func (v *view) find(w http.ResponseWriter, r *http.Request) {
 	s, signedIn := sessionOf(r)
 	if v.Access == Sandbox && (!signedIn || v.client(r, s).Do(web.Request{Target: "/oauth2/userinfo"}).Status == http.StatusUnauthorized) {
@@ -84,7 +84,7 @@ func (v *view) find(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// found searches for each way in which the line can be read, exactly and by sound, and lists each person once.
+// found runs exact and fuzzy searches for the interpretations of line, and lists each patient once.
 func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line string) {
 	t := readTyped(line, v.Now())
 	body := findPage{Line: line, Problem: t.problem}
@@ -111,7 +111,7 @@ func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line str
 			body.TooManyClose = true
 		case tooMany:
 			body.TooMany = true
-		case answer.Status == http.StatusBadRequest && i > 0: // an unlikely reading that the API does not take, such as a long family name
+		case answer.Status == http.StatusBadRequest && i > 0: // the API rejected an unlikely interpretation
 		case !answer.OK() && body.Failed == nil:
 			body.Failed = &body.Calls[i]
 		}
@@ -147,10 +147,10 @@ type search struct {
 	bySound bool
 }
 
-// searches are the requests for what was typed, the exact ones first: at most twelve.
+// searches returns up to twelve requests for the query, exact ones first.
 func (t typed) searches(now time.Time) (all []search) {
 	births := t.births
-	if births == nil { // the API wants a birth date, and takes a range
+	if births == nil { // the API requires a birth date, but accepts a range
 		births = []span{{first: time.Date(1800, 1, 1, 0, 0, 0, 0, time.UTC), last: now.AddDate(0, 0, 1)}}
 	}
 	add := func(n name, bySound bool) {
@@ -186,14 +186,14 @@ func (t typed) searches(now time.Time) (all []search) {
 	return all
 }
 
-// hit reads an entry of the search's answer, and notes where the person differs from what was typed.
+// hit converts a Bundle entry, and marks where it differs from the query.
 func (s search) hit(entry gjson.Result, now time.Time) hit {
 	h := hit{Patient: web.Patient{Result: entry.Get("resource"), Now: now}, Score: entry.Get("search.score").Float()}
 	h.FamilyName, h.GivenNames = strings.ToUpper(h.UsualName().Get("family").Str), web.Join(" ", web.Texts(h.UsualName().Get("given"))...)
 	if addresses := h.Current("address"); len(addresses) > 0 {
 		h.Address = web.Address(addresses[0])
 	}
-	// A name differs unless one of the typed words begins it, whichever part that word was taken for.
+	// Compare with every typed word, whether it was parsed as a family or a given name.
 	differs := func(have string) bool {
 		have = strings.Map(plainRune, have)
 		return !slices.ContainsFunc(append([]string{s.name.family}, s.name.given...), func(word string) bool {

@@ -7,8 +7,8 @@ import (
 	"vertebra/api/web"
 )
 
-// operatorPanels are made of operators' calls, for which a user's token gives no right. Only a sandbox has them: its admin port is
-// open to the same visitor.
+// operatorPanels holds the panels that need the admin API, which a user's token does not cover. They appear only in a
+// sandbox, whose admin port is open to the same user.
 type operatorPanels struct {
 	// HistoryCall and EventsCall are empty where they were not made.
 	HistoryCall, EventsCall panel[struct{}]

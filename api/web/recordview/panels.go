@@ -21,10 +21,10 @@ type prescription struct {
 	Steps []step
 }
 
-// step is a stage on a prescription's way. State is done, now or todo.
+// step is a stage in a prescription's progress. State is done, now or todo.
 type step struct{ Name, When, State string }
 
-// stages says how far each open business status is on the way.
+// stages maps each open business status to its stage.
 var stages = map[string]int{"0000": 0, "9000": 0, "9001": 0, "0001": 1, "0002": 2, "0003": 3}
 
 func readPrescription(task gjson.Result) prescription {
@@ -74,7 +74,7 @@ func (p prescription) Medicines() string {
 	return cmp.Or(strings.Join(names, "; "), "No items")
 }
 
-// pointer says where a record is held.
+// pointer describes a record that is held elsewhere.
 type pointer struct {
 	Type, Description, Custodian, Date string
 	// Addresses are shown as text: a record is fetched with the credentials of a clinical system, not by a browser.
@@ -106,11 +106,11 @@ func readVaccination(v gjson.Result) vaccination {
 	return one
 }
 
-// accesses are the looks at a patient's own record within Period.
+// accesses lists the accesses to the signed-in patient's record within Period.
 type accesses struct {
 	panel[visit]
 	Period string
-	// Incomplete says that the API left older ones out.
+	// Incomplete is set if the API omitted older accesses.
 	Incomplete bool
 }
 
@@ -121,7 +121,8 @@ type visit struct {
 	Refused      bool
 }
 
-// readAccesses asks who looked. The API refuses a time with too many accesses, so shorter ones are tried in turn.
+// readAccesses fetches the access record. The API rejects a period with too many accesses, so it tries shorter ones in
+// turn.
 func readAccesses(client web.Client, subject string, now time.Time) (a accesses) {
 	var answer web.Answer
 	for _, period := range []struct {

@@ -12,11 +12,11 @@ import (
 	"vertebra/api/web"
 )
 
-// numberSystem begins an NHS number in the searches of the API.
+// numberSystem is the prefix of an NHS number in search parameters.
 const numberSystem = "https://fhir.nhs.uk/Id/nhs-number|"
 
-// How often an open record is updated, and after how long without use that pauses. Each update is several entries in the
-// person's access record, so outside of a sandbox they are rare.
+// The refresh intervals of an open record, and the idle time after which refreshing pauses. Each refresh adds several
+// audit entries, so they are infrequent outside a sandbox.
 const (
 	updateEvery        = time.Minute
 	sandboxUpdateEvery = 5 * time.Second
@@ -28,7 +28,7 @@ type personPage struct {
 	web.Patient
 	Read   []web.Answer
 	Alerts []string
-	// Own says that the user is the person.
+	// Own is set if the user is the patient.
 	Own, Sandbox bool
 	Console      string
 
@@ -44,13 +44,13 @@ type personPage struct {
 	operatorPanels
 }
 
-// panel is a list with the calls that it came from. Without calls it was not asked for.
+// panel is a list and the responses that it came from. Calls is empty if it was not requested.
 type panel[T any] struct {
 	Calls []web.Answer
 	Items []T
 }
 
-// Failed returns the last call if it gave no list.
+// Failed returns the last response if it was unsuccessful, and otherwise nil.
 func (p panel[T]) Failed() *web.Answer {
 	if n := len(p.Calls); n > 0 && !p.Calls[n-1].OK() {
 		return &p.Calls[n-1]
@@ -58,7 +58,7 @@ func (p panel[T]) Failed() *web.Answer {
 	return nil
 }
 
-// panelOf reads each resource of a type in an answer.
+// panelOf builds a panel from the resources of one type in a response.
 func panelOf[T any](answer web.Answer, resourceType string, read func(gjson.Result) T) panel[T] {
 	p := panel[T]{Calls: []web.Answer{answer}}
 	if answer.OK() {
@@ -72,8 +72,8 @@ func panelOf[T any](answer web.Answer, resourceType string, read func(gjson.Resu
 // moment is an entry of the timeline. At is a FHIR date or time.
 type moment struct{ At, What, Detail string }
 
-// person shows a record. The URL has the NHS number, and behind a blank the ground on which the summary was opened, if it was.
-// A second line has the words that are searched for.
+// person shows a record. about is the NHS number, optionally followed by a space and the reason for opening the
+// summary, and by a newline and the search words.
 func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about string) {
 	about, words, _ := strings.Cut(about, "\n")
 	asked, ground, _ := strings.Cut(about, " ")
@@ -101,8 +101,8 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	p := personPage{Patient: web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, Read: []web.Answer{read},
 		Own: s.Patient, Sandbox: v.Access == Sandbox, Console: v.Console}
 	p.Alerts = alerts(p.Patient, asked)
-	// Calls that are certain to be refused are not made: they would stand as refusals in the audit log. Of a restricted person
-	// the page asks for nothing in which a pharmacy or a clinic would give the place away.
+	// Skip requests that are certain to be denied, because they would appear in the audit log. For a restricted
+	// patient, also skip data in which a pharmacy or clinic could reveal the location.
 	switch subject := numberSystem + p.Number(); {
 	case p.Own:
 		p.Accesses = readAccesses(client, numberSystem+asked, v.Now())
@@ -138,7 +138,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	v.pages.Render(w, http.StatusOK, "person", page)
 }
 
-// alerts are what a clinician has to know before speaking to the person, the gravest first.
+// alerts returns the warnings that a clinician needs before speaking to the patient, most serious first.
 func alerts(p web.Patient, asked string) (all []string) {
 	if p.Died() != "" {
 		all = append(all, "Died "+p.Died())
@@ -158,7 +158,7 @@ func alerts(p web.Patient, asked string) (all []string) {
 	return all
 }
 
-// timeline puts all that has a date in one list, newest first.
+// timeline returns all dated items, newest first.
 func (p personPage) timeline() (all []moment) {
 	add := func(at, what, detail string) {
 		if at != "" {
@@ -190,7 +190,7 @@ func (p personPage) timeline() (all []moment) {
 		}
 	}
 	add(born, "Born", "")
-	// Dates and times order as text, but for times of one day in different zones.
+	// Text order is chronological, except for nearby times in different zones.
 	slices.SortStableFunc(all, func(a, b moment) int { return cmp.Compare(b.At, a.At) })
 	return all
 }

@@ -6,7 +6,7 @@ import (
 	"vertebra/api/web"
 )
 
-// issueWords say the codes of data quality as a person at a desk would.
+// issueWords maps data-quality codes to descriptions for users.
 var issueWords = map[string]string{
 	"no-birth-date": "No full birth date", "default-birth-date": "The birth date looks like a default", "placeholder-name": "The name looks like a placeholder",
 	"no-address": "No home address", "no-postcode": "No postcode", "pseudo-postcode": "The postcode stands for none", "no-mobile": "No mobile number",
@@ -18,7 +18,7 @@ func findIssues(number string) web.Request {
 	return web.Request{Target: "/data-quality/v1/Patient/" + number}
 }
 
-// readIssues says what is wrong with the details.
+// readIssues builds the panel of data-quality issues.
 func readIssues(answer web.Answer) panel[string] {
 	p := panel[string]{Calls: []web.Answer{answer}}
 	for _, code := range web.Texts(answer.Get("issues.#.code")) {

@@ -29,7 +29,7 @@ func askReferrals(target string) web.Request {
 	return web.Request{Target: referralsPath + target, Header: map[string]string{"X-Correlation-ID": uuid.NewString()}}
 }
 
-// ownReferrals are all of a patient's.
+// ownReferrals returns all referrals and bookings of the signed-in patient.
 func ownReferrals(client web.Client, subject string) (p panel[referral]) {
 	for _, kind := range []string{"ServiceRequest", "Appointment"} {
 		one := panelOf(client.Do(askReferrals("/"+kind+query("patient:identifier", subject))), kind, readReferral)
@@ -40,13 +40,15 @@ func ownReferrals(client web.Client, subject string) (p panel[referral]) {
 	return p
 }
 
-// referralAddress finds what is asked for in a pointer's address. The rest of it is its author's text, and is never called.
+// referralAddress extracts the resource path from a pointer's URL. The rest of the URL is untrusted, and is never
+// requested.
 var referralAddress = regexp.MustCompile(referralsPath + `(/(?:ServiceRequest|Appointment)/[0-9a-f-]{36})$`)
 
 // mostReferrals bounds the calls of one page.
 const mostReferrals = 20
 
-// pointedReferrals are the open ones that a person's pointers lead to: a healthcare worker cannot search for them.
+// pointedReferrals follows a patient's pointers to the open referrals, because healthcare workers cannot search for
+// them.
 func pointedReferrals(client web.Client, pointers panel[pointer], number string) panel[referral] {
 	p := panel[referral]{Calls: slices.Clone(pointers.Calls)}
 	var requests []web.Request
@@ -61,7 +63,7 @@ func pointedReferrals(client web.Client, pointers panel[pointer], number string)
 		switch {
 		case answer.Status >= 500:
 			failed = append(failed, answer)
-		case answer.OK() && slices.Contains(about, "Patient/"+number): // anybody's pointer may name another person's
+		case answer.OK() && slices.Contains(about, "Patient/"+number): // a pointer could name another patient's referral
 			p.Calls, p.Items = append(p.Calls, answer), append(p.Items, readReferral(gjson.ParseBytes(answer.Body)))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 const (
 	cookieName = "vertebra-session"
-	// sealedBlock is the step in which sealed texts grow, so that the length of a URL tells little.
+	// sealedBlock is the padding unit of encrypted text, so that a URL's length reveals little.
 	sealedBlock = 32
 )
 
@@ -24,14 +24,14 @@ const (
 // user who changes the rest misleads only their own browser.
 type session struct {
 	Token string `json:"token"`
-	// Key encrypts what URLs carry.
+	// Key encrypts the data in URLs.
 	Key [16]byte `json:"key"`
 	// Role is the id of the role that the user acts in, and Organisation the code of its organisation.
 	Role         string `json:"role,omitempty"`
 	Organisation string `json:"organisation,omitempty"`
-	// User is how pages name the user. It is never an NHS number.
+	// User is the user's display name. It is never an NHS number.
 	User string `json:"user"`
-	// Patient says that the token is a patient's, for their own record.
+	// Patient is set for a patient's token.
 	Patient bool `json:"patient,omitempty"`
 }
 
@@ -47,14 +47,14 @@ func sessionOf(r *http.Request) (s session, ok bool) {
 	return s, true
 }
 
-// begin gives the session a new key, and the browser its cookie, which lasts until the browser is closed.
+// begin generates the session's key and sets a cookie that lasts until the browser closes.
 func (s *session) begin(w http.ResponseWriter, r *http.Request) {
 	_, _ = rand.Read(s.Key[:]) // never fails
 	text, _ := json.Marshal(s) // strings and numbers
 	setCookie(w, r, base64.RawURLEncoding.EncodeToString(text), 0)
 }
 
-// endSession deletes the cookie, which makes all URLs of the session worthless, and sends the browser on.
+// endSession deletes the cookie, which invalidates the session's URLs, and redirects to next.
 func endSession(w http.ResponseWriter, r *http.Request, next string) {
 	setCookie(w, r, "", -1)
 	http.Redirect(w, r, next, http.StatusSeeOther)
@@ -71,7 +71,7 @@ func (s session) cipher() cipher.AEAD {
 	return aead
 }
 
-// seal returns the URL of a page that is about a text. The page's path is authenticated with it.
+// seal returns page with the encrypted text appended. The page's path is authenticated too.
 func (s session) seal(page, text string) string {
 	padded := append([]byte(text), make([]byte, sealedBlock-len(text)%sealedBlock)...)
 	return page + base64.RawURLEncoding.EncodeToString(s.cipher().Seal(nil, nil, padded, []byte(page)))

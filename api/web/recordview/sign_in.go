@@ -14,16 +14,16 @@ import (
 type signInForm struct {
 	Sandbox bool
 	Problem string
-	// Ended says that the last token is no longer valid.
+	// Ended is set if the previous token is no longer valid.
 	Ended bool
 	// Roles are those to choose from, once a token turns out to have several.
 	Roles []access.UserRole
 }
 
-// clinicianPersona is the user that a sandbox's visitors are unless they sign in.
+// clinicianPersona is a sandbox's default user.
 const clinicianPersona = "user:clinician"
 
-// endedURL is where a browser goes whose token the API no longer takes.
+// endedURL is the redirect target when the API rejects the session's token.
 const endedURL = signInPath + "?ended"
 
 func (v *view) askToSignIn(w http.ResponseWriter, r *http.Request, status int, form signInForm) {
@@ -31,7 +31,7 @@ func (v *view) askToSignIn(w http.ResponseWriter, r *http.Request, status int, f
 	v.pages.Render(w, status, "sign-in", v.page(r, "Sign in", findPath, form))
 }
 
-// signIn takes a token, the choice of a role for the session's token, or in a sandbox a person to sign in as.
+// signIn handles the sign-in form, which supplies a token, a choice of role or, in a sandbox, a persona.
 func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	var s session
 	switch pasted := web.Token(r.PostFormValue("token")); {
@@ -85,7 +85,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, findPath, http.StatusSeeOther)
 }
 
-// persona asks the sandbox for the token of one of its personas. Where that fails it answers the browser.
+// persona returns a session for a sandbox persona. On failure it writes an error page.
 func (v *view) persona(w http.ResponseWriter, r *http.Request, name string) (s session, ok bool) {
 	answer := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
 	if !answer.OK() {

@@ -13,15 +13,16 @@ import (
 // startPage is the body of the page "start".
 type startPage struct {
 	Config
-	// NotReady is why the node takes no requests.
+	// NotReady is the reason why the node is not accepting requests, if any.
 	NotReady error
 	Clock    string
-	// Searches are what to type to find a made-up person, and Read, Find and Correct are requests about that person.
+	// Searches holds example queries for a synthetic patient. Read, Find and Correct are curl commands for the same
+	// patient.
 	Searches            []string
 	Read, Find, Correct string
 }
 
-// start shows what this is and how the node stands. Only a sandbox shows a person.
+// start serves the start page with the node's status. Only a sandbox shows an example patient.
 func (v *view) start(w http.ResponseWriter, r *http.Request) {
 	body := startPage{Config: v.Config, NotReady: v.Ready(), Clock: web.Date(v.Now().Format(time.RFC3339))}
 	if body.NotReady != nil {
@@ -45,7 +46,7 @@ func (v *view) start(w http.ResponseWriter, r *http.Request) {
 		body.Searches = []string{strings.ToLower(given+" "+family) + born.Format(" 2 1 06"), web.Number(number), strings.ToLower(family)}
 		body.Read = client.Curl(read)
 		body.Find = client.Curl(web.Request{Target: patientsPath + query("family", family, "birthdate", "eq"+born.Format(time.DateOnly))})
-		if !p.Get(`telecom.#(use=="temp")`).Exists() { // a second one would be refused
+		if !p.Get(`telecom.#(use=="temp")`).Exists() { // a second temporary contact would be rejected
 			body.Correct = client.Curl(web.Request{Method: http.MethodPatch, Target: read.Target,
 				Header: map[string]string{"If-Match": answer.Header.Get("ETag"), "Content-Type": "application/json-patch+json"},
 				Body:   `{"patches":[{"op":"add","path":"/telecom/-","value":{"system":"email","use":"temp","value":"try.me@example.com"}}]}`})

@@ -15,7 +15,7 @@ import (
 
 const summariesPath = "/summary-care-record/FHIR/R4"
 
-// grounds are those on which a summary is opened whose person wants to be asked, with the reason that the audit log gets.
+// grounds maps each basis for opening a summary that needs permission to the reason recorded in the audit log.
 var grounds = map[string]string{
 	"agreed":    "record view: the person agreed to the summary being viewed",
 	"emergency": "record view: emergency, the person could not be asked",
@@ -24,10 +24,10 @@ var grounds = map[string]string{
 // summary is a person's summary record, section by section.
 type summary struct {
 	panel[section]
-	// Exists says that there is one, and MustAsk that it stays closed until the user names a ground.
+	// Exists is set if the patient has a summary. MustAsk is set if the user must give a reason to open it.
 	Exists, MustAsk bool
 	Date            string
-	// Allergies are those that the summary lists. AllergyNote is what it says of them besides, such as that none are known.
+	// Allergies lists the recorded allergies. AllergyNote is a statement such as "no known allergies".
 	Allergies   []string
 	AllergyNote string
 }
@@ -36,7 +36,7 @@ type summary struct {
 type section struct {
 	Title  string
 	Blocks []block
-	// Damaged says that the narrative is not well formed, and may go on behind what is shown.
+	// Damaged is set if the narrative is malformed, so that Blocks may be incomplete.
 	Damaged bool
 }
 
@@ -58,7 +58,7 @@ func findSummary(subject string) web.Request {
 	return web.Request{Target: summariesPath + "/DocumentReference" + query("patient", subject)}
 }
 
-// openSummary takes the ground on which the user opens a summary, or the words that are searched for: the record has both forms.
+// openSummary handles both forms on the record page: the reason for opening a summary, and the content search.
 func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, about string) {
 	if r.PostFormValue("ground") == "" {
 		v.findContent(w, r, s, about)
@@ -72,8 +72,8 @@ func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, ab
 	http.Redirect(w, r, s.seal(personPath, number+"\n"+words), http.StatusSeeOther)
 }
 
-// readSummary fetches the summary that findSummary found. Of a restricted person it keeps only allergies and medicines: other
-// sections name the practice.
+// readSummary fetches the summary that findSummary located. For a restricted patient it keeps only allergies and
+// medicines, because other sections name the practice.
 func readSummary(client web.Client, found web.Answer, ground string, restricted bool) (s summary) {
 	s.Calls = []web.Answer{found}
 	references := found.Resources("DocumentReference")
@@ -115,12 +115,13 @@ func readSummary(client web.Client, found web.Answer, ground string, restricted 
 	return s
 }
 
-// noteAllergies takes each paragraph of a section for an allergy, and each row of its tables by the column Description.
+// noteAllergies records each paragraph and table row of a section as an allergy, using the Description column if there
+// is one.
 func (s *summary) noteAllergies(part section) {
 	var lines []string
 	for _, b := range part.Blocks {
 		lines = append(lines, b.Text)
-		if len(b.Head) == 1 && len(b.Rows) == 0 { // a heading of nothing is the content itself
+		if len(b.Head) == 1 && len(b.Rows) == 0 { // a heading without rows is the content
 			lines = append(lines, b.Head[0])
 		}
 		column := slices.IndexFunc(b.Head, func(head string) bool { return strings.EqualFold(head, "Description") })

@@ -28,7 +28,7 @@ func TestNarratives(t *testing.T) {
 	}
 }
 
-// FuzzNarrative: whatever the markup around a word, the word is shown, or the section says that it is damaged.
+// Whatever markup surrounds a word, either the word is shown or the section is marked as malformed.
 func FuzzNarrative(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 3, 4, 5}, []byte{6, 7, 8})
 	f.Add([]byte{0}, []byte{1, 2})

@@ -24,15 +24,15 @@ const (
 	oldestAge = 115
 )
 
-// typed is what a line in the search field was read as.
+// typed is a parsed search line.
 type typed struct {
 	number fhir.Number
-	// names are the ways in which the words can be a name, the likeliest first.
+	// names holds the interpretations of the words as a name, most likely first.
 	names []name
-	// births are the spans in which the person may be born: two where the century is open, none without a date.
+	// births holds the possible ranges of the birth date: two if the century is ambiguous, and none without a date.
 	births                         []span
 	postcode, phone, email, gender string
-	// problem says why no search can be made.
+	// If set, problem explains why the line cannot be searched.
 	problem string
 }
 
@@ -41,7 +41,7 @@ type name struct {
 	given  []string
 }
 
-// span is a range of days, both ends included, and how to say it.
+// span is an inclusive range of days, with a description.
 type span struct {
 	first, last time.Time
 	words       string
@@ -53,7 +53,7 @@ const (
 	gapPattern   = `[-/., ]+`
 )
 
-// The patterns apply to text in lower case that has a blank at each end.
+// The patterns expect lower-case text with a space at each end.
 var (
 	emailPattern    = regexp.MustCompile(`[^ ,;<]+@[^ ,;>]+`)
 	phonePattern    = regexp.MustCompile(`[ ,:](\(?(?:(?:\+|00)44(?:[-( ]*0)?(?:[-(). ]{0,2}\d){10}|(?:\+|00)[1-9](?:[-(). ]{0,2}\d){9,12}|0[1-9](?:[-(). ]{0,2}\d){9}))\b`)
@@ -64,7 +64,7 @@ var (
 	labelPattern    = regexp.MustCompile(`\b(?:d\.?o\.?b\.?|born|nhs(?: ?(?:no\.?|number))?|tel|phone|postcode)[: ]+([ \d(+])|\((?:mr|mrs|ms|miss|mx|dr)\)|^ (?:mr|mrs|ms|miss|mx|dr)\.? `)
 )
 
-// dateForms are the spellings of a birth date, in the order in which they are tried. order says what each group is.
+// dateForms lists the birth date formats in the order tried. order gives the meaning of each capture group.
 var dateForms = []struct {
 	order   string
 	pattern *regexp.Regexp
@@ -82,8 +82,8 @@ var dateForms = []struct {
 	{"y", regexp.MustCompile(`\b((?:18|19|20)\d{2})\b`)},
 }
 
-// readTyped reads a line as a clinician types it. It takes out what has a form of its own, the least ambiguous first; the words
-// that remain are the name.
+// readTyped parses a free-text search line. It extracts recognisable items, least ambiguous first, and treats the
+// remaining words as the name.
 func readTyped(line string, now time.Time) (t typed) {
 	if utf8.RuneCountInString(line) > maxTypedCharacters {
 		return typed{problem: fmt.Sprintf("That is more than %d characters. A name and a birth date are enough.", maxTypedCharacters)}
@@ -149,7 +149,7 @@ func readTyped(line string, now time.Time) (t typed) {
 	return t
 }
 
-// plainRune undoes what keyboards and word processors do to text.
+// plainRune converts r to lower case, and normalises typographic punctuation and invisible characters.
 func plainRune(r rune) rune {
 	switch {
 	case strings.ContainsRune("‘’ʼ`", r):
@@ -164,7 +164,7 @@ func plainRune(r rune) rune {
 	return unicode.ToLower(r)
 }
 
-// readBirth returns the spans that the parts of a date stand for; nil if they are no date, or one in the future.
+// readBirth returns the ranges that a date can mean, or nil if it is invalid or in the future.
 func readBirth(order string, parts []string, today time.Time) (spans []span) {
 	part := func(letter byte) int {
 		i := strings.IndexByte(order, letter)
@@ -174,11 +174,11 @@ func readBirth(order string, parts []string, today time.Time) (spans []span) {
 		if month, err := time.Parse("Jan", parts[i][:min(len(parts[i]), 3)]); err == nil {
 			return int(month.Month())
 		}
-		n, _ := strconv.Atoi(parts[i]) // the pattern took digits
+		n, _ := strconv.Atoi(parts[i]) // the pattern matched only digits
 		return n
 	}
 	day, month, years := part('d'), part('m'), []int{part('y')}
-	if order == "dmy" && month > 12 { // only the American order makes a date of it
+	if order == "dmy" && month > 12 { // valid only in American order
 		day, month = month, day
 	}
 	if len(parts[strings.IndexByte(order, 'y')]) == 2 {
@@ -233,7 +233,7 @@ func readNames(text string) (names []name) {
 	return names
 }
 
-// reading says back what was understood, with the name read in one way.
+// reading returns the parsed query for display, with n as the name.
 func (t typed) reading(n name) (facts []web.Fact) {
 	add := func(label, value string) {
 		if value != "" {

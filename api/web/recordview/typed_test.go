@@ -73,7 +73,7 @@ func TestTypedLines(t *testing.T) {
 	}
 }
 
-// FuzzTyped: every line is a number, a problem, or a few searches in which what was typed stays within its parameters.
+// Every line yields an NHS number, an error or a few searches, and cannot inject query parameters.
 func FuzzTyped(f *testing.F) {
 	for _, line := range []string{"margaret okafor 14 3 62", "a&_max-results=1#b, c", "oka* ls1 6ae +44 7700 900123 a@b", "\xff 1 1 20 a b c d"} {
 		f.Add(line)

@@ -23,10 +23,10 @@ const (
 	signOutPath = "/records/sign-out"
 )
 
-// patientsPath is where the API has people.
+// patientsPath is the API's Patient endpoint.
 const patientsPath = "/personal-demographics/FHIR/R4/Patient"
 
-// organisationHeader says for which organisation a caller asks.
+// organisationHeader names the organisation that a caller acts for.
 const organisationHeader = "NHSD-End-User-Organisation-ODS"
 
 // Access is how callers are identified at a node.
@@ -42,18 +42,18 @@ const (
 	Gateway Access = "gateway"
 )
 
-// Config is what the pages are made of.
+// Config configures the pages.
 type Config struct {
-	// API answers the pages' calls, and every request that is not for a page.
+	// API serves the pages' own requests, and every request that is not for a page.
 	API    http.Handler
 	Access Access
-	// Node and DataCentre say which node answers.
+	// Node and DataCentre identify this node.
 	Node, DataCentre string
-	// Console is the URL of the admin port, for a sandbox; empty where visitors are not told.
+	// Console is the URL of the admin port. It is set only in a sandbox.
 	Console string
-	// Operator answers operators' calls, in a sandbox; nil elsewhere.
+	// Operator is the admin API's handler. It is set only in a sandbox.
 	Operator http.Handler
-	// Ready returns why the node takes no requests, or nil.
+	// Ready returns an error if the node is not accepting requests.
 	Ready func() error
 	// Now is the cluster's time.
 	Now func() time.Time
@@ -99,7 +99,7 @@ func Handler(c Config) http.Handler {
 	})
 }
 
-// page is the frame around a body.
+// page returns the layout data for a body.
 func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 	p := web.Page{Title: title, Current: current, Body: body, Links: []web.Link{{Text: "Start", URL: "/"}},
 		Foot: "Answered by " + web.Join(" in ", v.Node, v.DataCentre) + ". Times are British."}
@@ -123,7 +123,7 @@ func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 	return p
 }
 
-// notice answers with a page that says why there is nothing else. Unless it says otherwise, it leads to the search.
+// notice responds with an error page. By default it links to the search.
 func (v *view) notice(w http.ResponseWriter, r *http.Request, status int, n web.Notice) {
 	if n.Next.URL == "" {
 		n.Next = web.Link{Text: "Find a person", URL: findPath}
@@ -137,13 +137,13 @@ func (v *view) client(r *http.Request, s session) web.Client {
 	if s.Token != "" {
 		header["Authorization"] = "Bearer " + s.Token
 	}
-	if r.Header.Get("Vertebra-Refresh") != "" { // so that auditors can tell these from a new look
+	if r.Header.Get("Vertebra-Refresh") != "" { // lets auditors distinguish automatic refreshes
 		header["Vertebra-Reason"] = "record view: update of an open page"
 	}
 	return web.Client{Handler: v.API, Browser: r, Header: header, ShowToken: v.Access == Sandbox}
 }
 
-// sealed makes a handler of a page whose URL ends in something that the session sealed.
+// sealed returns a handler that decrypts the last segment of the URL and passes it to serve.
 func (v *view) sealed(serve func(http.ResponseWriter, *http.Request, session, string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		s, signedIn := sessionOf(r)
@@ -161,7 +161,8 @@ func (v *view) sealed(serve func(http.ResponseWriter, *http.Request, session, st
 	}
 }
 
-// query writes parameters for a URL, from names and values in turn. Colons, slashes and commas stay, which keeps commands legible.
+// query builds a query string from alternating names and values. It leaves colons, slashes and commas unescaped, for
+// readable commands.
 func query(pairs ...string) string {
 	var parts []string
 	for i := 0; i < len(pairs); i += 2 {

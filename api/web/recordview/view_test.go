@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// scripted is a strict node whose API answers a user with two roles and one person, and for each path that ends in a key of
-// others that status. It returns a function that asks it with the last cookie, and the roles that the API was called in.
+// scripted serves the pages over a fake API with one patient and a user with two roles. others maps path suffixes to
+// forced statuses. It returns a function that sends a request with the latest cookie, and the role that the API last
+// saw.
 func scripted(others map[string]int) (ask func(method, target, form string) *httptest.ResponseRecorder, role *string) {
 	role = new(string)
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -70,7 +71,7 @@ func TestSignInWithSeveralRoles(t *testing.T) {
 	}
 }
 
-// A failure or a refusal never reads as "none".
+// A failed or denied request is never shown as an empty result.
 func TestWhatCouldNotBeReadIsNotNothing(t *testing.T) {
 	for _, c := range []struct {
 		line, path string

@@ -10,9 +10,8 @@ import (
 // object is a JSON object of the description.
 type object = map[string]any
 
-// describe completes the OpenAPI description with what holds for every route and
-// which annotations would have to repeat at each: headers, media types, the shape
-// of errors. A body is FHIR JSON and not the google.api.HttpBody that carries it.
+// describe adds the headers, media types and error format that all routes share, which annotations would have to
+// repeat. It describes bodies as FHIR JSON instead of google.api.HttpBody.
 func describe(path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -65,7 +64,7 @@ func describeOperation(method string, operation object) {
 	}
 }
 
-// headers are the request headers of an operation.
+// headers returns the request headers of an operation.
 func headers(method string, operation object) []any {
 	header := func(name, description string, required bool) any {
 		return object{"name": name, "in": "header", "type": "string", "required": required, "description": description}

@@ -1,4 +1,3 @@
-// Command generate makes the Go code and the OpenAPI description out of the
-// .proto files below the folder api/proto, which it has to be started in. It
-// writes into the folder given by -out, api/proto itself by default.
+// Command generate generates Go code and an OpenAPI document from the .proto files. It must run in api/proto, and
+// writes there unless -out is set.
 package main

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// call is a direct call. One worker runs its method and writes its answer.
+// call is a direct call. One worker runs its method and writes its response.
 type call struct {
 	conn *conn
 	id   uint32
@@ -25,7 +25,7 @@ type call struct {
 	cancel  context.CancelFunc
 
 	// The connection's lock guards these.
-	credit          int64 // the client's updates of the stream's window, less what was sent
+	credit          int64 // stream window updates received, minus bytes sent
 	header, trailer metadata.MD
 	headerSent      bool
 	ended           bool // the stream is closed: no frame may follow
@@ -168,7 +168,7 @@ func (call *call) end() {
 	call.conn.writable.Broadcast()
 }
 
-// reset ends an open call and tells the client.
+// reset ends an open call and sends RST_STREAM.
 func (call *call) reset(code http2.ErrCode) {
 	if c := call.conn; !call.ended {
 		call.end()
@@ -199,7 +199,7 @@ func (call *call) sendBlock(b block, endStream bool) {
 	}
 }
 
-// sendMessage queues the header and a message, as fast as the client takes it.
+// sendMessage queues the headers and a message, subject to flow control.
 func (call *call) sendMessage(message mem.BufferSlice) {
 	c := call.conn
 	call.sendHeader()

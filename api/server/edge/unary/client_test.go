@@ -30,7 +30,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// rig is a server in a synctest bubble. Its messages are texts, and a request says what is to be done: see answer.
+// rig is a server in a synctest bubble. Each request is a string that selects the method's behaviour.
 type rig struct {
 	t        *testing.T
 	listener *bufconn.Listener
@@ -40,8 +40,8 @@ type rig struct {
 		Stop()
 		GracefulStop()
 	}
-	release chan struct{} // lets calls that wait go on
-	// direct counts direct calls, waiting the methods that wait, and unfreed the answers whose buffers are held.
+	release chan struct{} // unblocks waiting methods
+	// The numbers of direct calls, blocked methods and unfreed response buffers.
 	direct, waiting, unfreed atomic.Int64
 }
 
@@ -82,7 +82,7 @@ func startRig(t *testing.T, model bool) *rig {
 	go func() { _ = r.server.Serve(r.listener) }()
 	t.Cleanup(func() {
 		r.server.Stop()
-		pass(2 * time.Second) // gRPC's writer lingers for one
+		pass(2 * time.Second) // gRPC's writer lingers for a second
 		if n := r.waiting.Load(); n != 0 {
 			t.Errorf("%d methods outlive the server", n)
 		}
@@ -118,7 +118,7 @@ func (r *rig) stream(_ any, s grpc.ServerStream) error {
 	return s.SendMsg(reply)
 }
 
-// filler is an answer in which a misplaced piece shows.
+// filler returns a pattern in which misplaced bytes are detectable.
 func filler(size int) string { return strings.Repeat("abcdefghijklmnopqrstuvw", size/23+1)[:size] }
 
 func (r *rig) answer(ctx context.Context, request string) (string, error) {
@@ -213,9 +213,9 @@ type client struct {
 	paused chan chan struct{}
 
 	mu           sync.Mutex
-	window       int64 // of the connection, for answers
+	window       int64 // connection window for responses
 	streamWindow int64
-	credit       int64 // of the connection, for requests
+	credit       int64 // connection window for requests
 	answers      map[uint32]*answer
 	pings, pongs int
 	lastPing     [8]byte
@@ -223,7 +223,7 @@ type client struct {
 	closed       bool
 }
 
-// answer is what came on a stream.
+// answer holds the frames received on a stream.
 type answer struct {
 	blocks []string
 	data   []byte
@@ -243,7 +243,7 @@ func framed(message string) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
 }
 
-// open connects and says nothing.
+// open connects without sending anything.
 func (r *rig) open() *client {
 	conn, err := r.listener.Dial()
 	if err != nil {
@@ -279,7 +279,7 @@ func (c *client) settings(settings ...http2.Setting) {
 	c.send()
 }
 
-// send writes the frames so far at once, and waits until the server has done what it can.
+// send writes the pending frames together, and waits until the server is idle.
 func (c *client) send() {
 	frames := bytes.Clone(c.unsent.Bytes())
 	c.unsent.Reset()

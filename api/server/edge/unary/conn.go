@@ -7,51 +7,51 @@ import (
 	"sync"
 )
 
-// HTTP/2's own sizes.
+// Sizes defined by HTTP/2.
 const (
 	frameHeadBytes = 9
-	frameBytes     = 16 << 10 // of a frame's payload; every peer accepts that, and gRPC's server no more
+	frameBytes     = 16 << 10 // the default maximum payload, which gRPC's server also uses
 	firstWindow    = 1<<16 - 1
 	tableBytes     = 4096 // of HPACK's dynamic table
 )
 
-// conn is a client's connection as gRPC's server sees it: the direct calls are missing from what it reads (read.go),
-// and their answers go between the frames that it writes (write.go).
+// conn is a client connection as gRPC's server sees it. Read removes the frames of direct calls, and their responses
+// are interleaved with the frames passed to Write.
 //
-// One goroutine at a time has the turn to read and owns in; one at a time writes to the socket. Neither holds mu
-// meanwhile, which guards everything else.
+// At most one goroutine reads the socket, and it owns in. At most one writes to it. Neither holds mu during I/O. mu
+// guards all other state.
 type conn struct {
 	net.Conn
 	server *Server
-	ctx    context.Context // has the peer, and never ends
+	ctx    context.Context // carries the peer; never cancelled
 	in     input
 
 	mu  sync.Mutex
-	err error // why the connection is over
+	err error // the permanent error, once the connection has failed
 
 	closing, closed bool
 
-	reading   bool      // a goroutine has the turn
+	reading   bool      // a goroutine is reading the socket
 	forwarded []byte    // frames that gRPC has yet to read
-	readable  sync.Cond // there are some, or the turn is free
+	readable  sync.Cond // signals forwarded frames, or the end of a read
 
 	out      output
-	writable sync.Cond // there is window or room, or a call has ended
+	writable sync.Cond // signals window or queue space, or the end of a call
 
 	calls     map[uint32]*call    // direct calls whose streams are open
 	running   int                 // direct calls that have not returned, cancelled ones too
-	streams   map[uint32]struct{} // open streams of gRPC's
-	lastTaken uint32              // the latest direct call
+	streams   map[uint32]struct{} // open streams that gRPC serves
+	lastTaken uint32              // stream ID of the latest direct call
 	draining  bool                // gRPC has sent GOAWAY
-	pings     int                 // how many more are answered here
+	pings     int                 // pings that may still be acknowledged without gRPC
 	client    settings
 }
 
-// settings are the client's.
+// settings holds the client's HTTP/2 settings.
 type settings struct {
 	streamWindow int64
 	headerBytes  int64
-	smallTable   bool // the next header block has to announce that, which gRPC's encoder alone can
+	smallTable   bool // requires a table size update, which only gRPC's encoder can send
 
 	received, acknowledged int // SETTINGS frames
 }
@@ -67,8 +67,8 @@ func newConn(ctx context.Context, s *Server, socket net.Conn) *conn {
 	return c
 }
 
-// Close implements net.Conn. A server that stops gracefully closes a connection when its own streams have ended, so
-// Close then waits for the direct calls. gRPC reads on meanwhile, and Server.Stop or a second Close ends the wait.
+// Close implements net.Conn. In a graceful stop, gRPC calls it as soon as its own streams have ended, so it waits for
+// the direct calls while gRPC keeps reading. Server.Stop or a second Close ends the wait.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	patient := c.out.graceful && !c.closing
@@ -95,7 +95,7 @@ func (c *conn) fail(err error) {
 	c.writable.Broadcast()
 }
 
-// leave tells the server once nothing is left of the connection. mu is held.
+// leave removes c from the server once it is closed and its calls have returned. mu is held.
 func (c *conn) leave() {
 	if c.closed && c.running == 0 {
 		c.server.forget(c)

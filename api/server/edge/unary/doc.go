@@ -1,9 +1,10 @@
-// Package unary answers small unary gRPC calls without gRPC's transport, on connections that gRPC's server keeps.
+// Package unary is a fast path for small unary gRPC calls. It bypasses gRPC's transport on connections that a
+// grpc.Server otherwise owns.
 //
-// A call is direct if its header and its whole message arrive together and nothing about it is unusual. It then has no
-// stream object, no receive queue and no writing goroutine: a worker runs the method and writes the answer with one
-// system call. Every other frame goes on to gRPC's server, which also does the handshake, keepalive and shutdown. A
-// client cannot tell which of the two answered, and a method sees the same context.
+// A call is direct if it is ordinary, and its headers and whole message arrive together. It then needs no stream
+// object, receive queue or writer goroutine: a worker runs the method and writes the response with one system call. All
+// other frames go to the grpc.Server, which also handles the handshake, keepalive and shutdown. Clients and methods see
+// the same behaviour on both paths.
 //
-// The package knows no service. DESIGN.md says how the two share a connection.
+// DESIGN.md explains how the two paths share a connection.
 package unary

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// cutFrame looks at the frame that b begins with, where http2.Framer would consume and copy it. The header is set if b
-// has that much.
+// cutFrame parses the frame at the start of b. Unlike http2.Framer, it does not consume or copy it. h is valid even if
+// the payload is incomplete.
 func cutFrame(b []byte) (h http2.FrameHeader, payload []byte, whole bool) {
 	if len(b) < frameHeadBytes {
 		return h, nil, false
@@ -22,7 +22,7 @@ func cutFrame(b []byte) (h http2.FrameHeader, payload []byte, whole bool) {
 	return h, b[:h.Length], true
 }
 
-// appendHead begins a frame.
+// appendHead appends a frame header.
 func appendHead(b []byte, length int, kind http2.FrameType, flags http2.Flags, id uint32) []byte {
 	b = append(b, byte(length>>16), byte(length>>8), byte(length), byte(kind), byte(flags))
 	return binary.BigEndian.AppendUint32(b, id)

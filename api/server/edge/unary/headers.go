@@ -20,7 +20,7 @@ const (
 	detailsHeader = "grpc-status-details-bin"
 )
 
-// request is what the header block of a call says.
+// request is the parsed header block of a call.
 type request struct {
 	path        string
 	contentType string
@@ -28,8 +28,8 @@ type request struct {
 	metadata    metadata.MD
 }
 
-// parseRequest accepts the header blocks that ordinary clients send. It refuses none: those for which it reports false
-// are left to gRPC, with its rules and its words.
+// parseRequest parses the header blocks that ordinary clients send. It returns false for any other, which gRPC then
+// accepts or rejects.
 func parseRequest(fields []hpack.HeaderField) (r request, ok bool) {
 	r.metadata = make(metadata.MD, max(0, len(fields)-4))
 	values := make([]string, len(fields))
@@ -97,7 +97,7 @@ func reserved(name string) bool {
 	return strings.HasPrefix(name, ":")
 }
 
-// parseTimeout reads up to eight digits and a unit. It reports false for a time that is over, or too long to hold.
+// parseTimeout parses a grpc-timeout value: up to eight digits and a unit. It returns false for zero or on overflow.
 func parseTimeout(text string) (time.Duration, bool) {
 	if len(text) < 2 || len(text) > 9 {
 		return 0, false
@@ -120,11 +120,11 @@ func decodeBinary(text string) (string, bool) {
 	return string(value), err == nil
 }
 
-// block is a header block of an answer. It neither reads nor changes HPACK's dynamic table, which is gRPC's;
-// hpack.Encoder cannot be kept from that without telling the client to empty the table.
+// block is a response header block. It must not use the HPACK dynamic table, which gRPC owns. hpack.Encoder can avoid
+// the table only by making the client clear it.
 type block struct {
 	encoded []byte
-	size    int64 // as the client's limit counts it
+	size    int64 // as defined for SETTINGS_MAX_HEADER_LIST_SIZE
 }
 
 // field adds a literal field without indexing (RFC 7541, 6.2.2).
@@ -142,7 +142,7 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(append(b, prefix), uint64(len(s)-prefix)), s...)
 }
 
-// response adds the fields that begin every answer, by their places in the static table.
+// response adds the status and content type, using the HPACK static table.
 func (b block) response(contentType string) block {
 	const status200, contentTypeName = "\x88", "\x0f\x10"
 	b.encoded = appendString(append(b.encoded, status200+contentTypeName...), contentType)
@@ -165,7 +165,7 @@ func (b block) metadata(md metadata.MD) block {
 	return b
 }
 
-// status adds the fields that end an answer. The status's details replace any in the trailer.
+// status adds the trailers. The status's details replace any in trailer.
 func (b block) status(s *status.Status, trailer metadata.MD) block {
 	b = b.field("grpc-status", strconv.Itoa(int(s.Code())))
 	if s.Message() != "" {
@@ -173,7 +173,7 @@ func (b block) status(s *status.Status, trailer metadata.MD) block {
 	}
 	if p := s.Proto(); len(p.GetDetails()) > 0 {
 		delete(trailer, detailsHeader)
-		if details, err := proto.Marshal(p); err == nil { // else the code and the message still go
+		if details, err := proto.Marshal(p); err == nil { // on error, still send the code and message
 			b = b.field(detailsHeader, base64.RawStdEncoding.EncodeToString(details))
 		}
 	}

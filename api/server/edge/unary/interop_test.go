@@ -25,7 +25,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// gathering sends what is written within a millisecond in one piece, so that a call is direct whenever it can be.
+// gathering coalesces the writes of one millisecond, so that every eligible call is direct.
 type gathering struct {
 	net.Conn
 	mu      sync.Mutex
@@ -50,7 +50,7 @@ func (g *gathering) send() {
 		p := g.unsent
 		g.unsent = nil
 		g.mu.Unlock()
-		_, _ = g.Conn.Write(p) // the reader finds out
+		_, _ = g.Conn.Write(p) // the reader sees any error
 		g.mu.Lock()
 	}
 	g.sending = false
@@ -83,8 +83,8 @@ func mutualTLS(t *testing.T) *tls.Config {
 	}
 }
 
-// TestInterop runs gRPC's interoperability cases, but for those of Google's credentials and of load balancing: one by
-// one, and then all at once on one connection. A case that fails ends the process.
+// TestInterop runs gRPC's interoperability cases, except those for Google credentials and load balancing, first
+// sequentially and then concurrently on one connection. A failing case exits the process.
 func TestInterop(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		bubble(t, fmt.Sprint("TLS ", secure), func(t *testing.T) {

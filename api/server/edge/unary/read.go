@@ -15,12 +15,14 @@ import (
 
 const (
 	readBytes = 32 << 10
-	// mostRunning bounds the direct calls of a connection. gRPC gets those beyond, and counts cancelled calls until
-	// they return, so a client gains no more than this by cancelling.
+	// mostRunning limits a connection's running direct calls. Further calls go to gRPC, which counts cancelled calls
+	// until they return, so rapid resets gain a client at most this many.
 	mostRunning = 128
-	// pingsPerAnswer: clients ping on receiving data, to size their windows. gRPC forgives that many after an answer of its own.
+	// pingsPerAnswer is the number of pings acknowledged here after a direct response. Clients ping on receiving data
+	// to size their windows, and gRPC tolerates as many after its own responses.
 	pingsPerAnswer = 3
-	// signOfLife is how often gRPC gets a frame from a client that makes only direct calls. Else it would take it for silent.
+	// signOfLife is the interval at which gRPC gets a dummy frame while a client makes only direct calls, so that its
+	// keepalive sees activity.
 	signOfLife = time.Second
 	// frameIgnored is a type of frame that is reserved for experiments.
 	frameIgnored http2.FrameType = 0xff
@@ -36,16 +38,16 @@ var (
 type input struct {
 	socket  *bufio.Reader
 	framer  *http2.Framer // reads socket
-	greeted bool          // the client's preface has passed
-	lastID  uint32        // of a stream
-	taken   int           // bytes of direct calls that the client has not been given back
+	greeted bool          // the client preface has been forwarded
+	lastID  uint32        // highest stream ID so far
+	taken   int           // direct request bytes not yet returned to the client's window
 
 	decoder    *hpack.Decoder
 	fields     []hpack.HeaderField // of the latest header block, up to the first that is over the limit
 	fieldsRoom int
 	checked    int // how many of fields are known to be valid
 
-	// Header blocks are encoded anew for gRPC, which has not seen those that filled the client's table.
+	// Header blocks are re-encoded for gRPC, whose HPACK table lacks the entries from direct calls.
 	encoder *hpack.Encoder
 	block   bytes.Buffer
 
@@ -68,7 +70,7 @@ func (in *input) open(socket io.Reader, headerBytes int) {
 	in.decoder.SetMaxStringLength(headerBytes)
 }
 
-// Read implements net.Conn. Direct calls begin within it.
+// Read implements net.Conn. It starts direct calls, and returns all other frames.
 func (c *conn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +96,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readTurn reads until there are frames for gRPC and no more have arrived. mu is held, but released meanwhile.
+// readTurn reads until it has frames for gRPC and no more are buffered. It releases mu while reading.
 func (c *conn) readTurn() {
 	in := &c.in
 	if len(c.forwarded) == 0 {
@@ -126,7 +128,7 @@ func (c *conn) readTurn() {
 	c.readable.Broadcast()
 }
 
-// buffered returns what can be read without waiting.
+// buffered returns the bytes that can be read without blocking.
 func (in *input) buffered() []byte {
 	b, _ := in.socket.Peek(in.socket.Buffered())
 	return b
@@ -212,7 +214,7 @@ func (in *input) pass(peeked []byte) error {
 	return err
 }
 
-// control heeds a frame that carries no part of a call, and reports whether gRPC is to be spared it.
+// control processes a control frame, and reports whether it must be hidden from gRPC.
 func (c *conn) control(frame http2.Frame) (spared bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -250,7 +252,7 @@ func (c *conn) control(frame http2.Frame) (spared bool) {
 	return call != nil
 }
 
-// ordinary reports whether gRPC has accepted the connection and its settings, and direct calls can keep to them.
+// ordinary reports whether gRPC has acknowledged all the client's settings, and direct calls can honour them.
 func (s *settings) ordinary() bool {
 	return s.acknowledged > 0 && s.acknowledged == s.received && !s.smallTable
 }
@@ -389,20 +391,20 @@ func (in *input) malformed() bool {
 	return false
 }
 
-// forwardFields forwards the latest header block, valid or not: gRPC judges it.
+// forwardFields forwards the latest header block for gRPC to validate.
 func (in *input) forwardFields(id uint32, endStream bool) {
 	for _, f := range in.fields {
-		_ = in.encoder.WriteField(f) // to memory
+		_ = in.encoder.WriteField(f) // writes to a bytes.Buffer
 	}
 	in.forward = appendBlock(in.forward, id, in.block.Bytes(), endStream)
 	in.block.Reset()
 }
 
-// messageHeadBytes precede a message: whether it is compressed, and its length.
+// messageHeadBytes is the size of a gRPC message prefix: a compression flag and a length.
 const messageHeadBytes = 5
 
-// wholeMessage returns a copy of the message that b begins with and the length of its frames, if those are all that
-// the stream will ever bring: one message, not compressed, not padded.
+// wholeMessage returns a copy of the message at the start of b, and the length of its frames. It succeeds only if they
+// are unpadded, hold one uncompressed message and end the stream.
 func wholeMessage(b []byte, id uint32) (message []byte, frames int, ok bool) {
 	for {
 		h, payload, whole := cutFrame(b[frames:])

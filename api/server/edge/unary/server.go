@@ -13,23 +13,23 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// Config is what holds for a call whichever way it is answered. NewServer passes it on to gRPC's server.
+// Config holds the settings shared by direct calls and gRPC's server.
 type Config struct {
 	// Credentials secure connections; nil leaves them plain.
 	Credentials credentials.TransportCredentials
 	Codec       encoding.CodecV2
-	// Interceptor surrounds every unary call; it may be nil.
+	// If set, Interceptor wraps every unary call.
 	Interceptor grpc.UnaryServerInterceptor
 	// MessageBytes bounds a request, HeaderBytes its metadata, and Streams the open calls of a connection.
 	MessageBytes, HeaderBytes, Streams int
-	// WindowBytes is what a client may have on its way, on a stream and on a connection: at least 64 KiB.
+	// WindowBytes is the receive window of each stream and connection. It must be at least 64 KiB.
 	WindowBytes int
-	// Context makes the context of a direct call, as a tap does for gRPC's calls. It must not block, and may be nil.
+	// If set, Context derives the context of a direct call, as a tap handle does for gRPC. It must not block.
 	Context func(ctx context.Context, header metadata.MD) context.Context
 }
 
-// Server is a grpc.Server whose small unary calls are answered directly. Its methods are safe for concurrent use, but
-// services are registered before Serve.
+// Server is a grpc.Server with a fast path for small unary calls. It is safe for concurrent use, but services must be
+// registered before Serve.
 type Server struct {
 	*grpc.Server
 	config  Config
@@ -39,7 +39,7 @@ type Server struct {
 
 	mu      sync.Mutex
 	conns   map[*conn]struct{} // until they are closed and their calls have returned
-	gone    sync.Cond          // one has left conns
+	gone    sync.Cond          // signals a removal from conns
 	stopped bool
 }
 
@@ -49,8 +49,8 @@ type method struct {
 	service any
 }
 
-// NewServer returns a server without services. The options are for what Config does not have: of them, taps, stats
-// handlers, chained interceptors and a limit on answers do not see direct calls.
+// NewServer returns a server with no services. Use options only for settings that Config lacks. Tap handles, stats
+// handlers, chained interceptors and send size limits do not apply to direct calls.
 func NewServer(c Config, options ...grpc.ServerOption) *Server {
 	s := &Server{config: c, methods: map[string]method{}, conns: map[*conn]struct{}{}}
 	s.gone.L = &s.mu
@@ -82,7 +82,7 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, service any) {
 	}
 }
 
-// GracefulStop has clients leave, and returns when all calls have.
+// GracefulStop stops accepting calls, and waits for the running ones to finish.
 func (s *Server) GracefulStop() {
 	s.Server.GracefulStop()
 	s.mu.Lock()

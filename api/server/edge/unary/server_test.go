@@ -17,7 +17,7 @@ func bubble(t *testing.T, name string, test func(*testing.T)) {
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
-// compare has a script talk to both servers, and returns how many calls were direct.
+// compare runs a script against both servers, checks that they agree, and returns the number of direct calls.
 func compare(t *testing.T, script func(*client)) int64 {
 	t.Helper()
 	var outcomes [2]string
@@ -43,7 +43,7 @@ func compare(t *testing.T, script func(*client)) int64 {
 	return direct
 }
 
-// TestSameAsGRPC: the same frames get the same answers from gRPC's server alone, and the ordinary calls are direct.
+// Responses match those of a plain gRPC server, and ordinary calls take the direct path.
 func TestSameAsGRPC(t *testing.T) {
 	call := func(message string, more ...string) func(*client) {
 		return func(c *client) { c.call(message, more...) }
@@ -166,7 +166,7 @@ func TestNoCallBeforeTheHandshake(t *testing.T) {
 	}
 }
 
-// TestNoCallHoldsUpAnother: not one that waits in its method, nor one whose answer the client does not take.
+// Neither a blocked method nor an unread response delays other calls.
 func TestNoCallHoldsUpAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -187,7 +187,7 @@ func TestNoCallHoldsUpAnother(t *testing.T) {
 	})
 }
 
-// TestEndOfACall: however a call ends, its context is cancelled and its answer is freed.
+// However a call ends, its context is cancelled and its response is freed.
 func TestEndOfACall(t *testing.T) {
 	for name, end := range map[string]func(*rig, *client, []uint32){
 		"cancelled": func(_ *rig, c *client, ids []uint32) {
@@ -220,8 +220,8 @@ func TestEndOfACall(t *testing.T) {
 	}
 }
 
-// TestWindows: direct calls and streams with answers of any size share the windows of a client that opens them at
-// random, cancels some calls, and never gives more than it has received. The client checks every frame.
+// Direct calls and streams respect flow control while a client grants window at random and cancels some calls. The
+// client checks every frame.
 func TestWindows(t *testing.T) {
 	for seed := range uint64(20) {
 		bubble(t, fmt.Sprint(seed), func(t *testing.T) {
@@ -262,7 +262,7 @@ func TestWindows(t *testing.T) {
 	}
 }
 
-// TestStall: gRPC writes what direct calls have borrowed, and stops reading since it cannot answer. The update is still found.
+// A window update is still read after gRPC has stalled on borrowed window and stopped reading.
 func TestStall(t *testing.T) {
 	stalled := func(t *testing.T) (*client, uint32) {
 		c := newRig(t).dial()
@@ -309,7 +309,7 @@ func TestStall(t *testing.T) {
 	})
 }
 
-// TestRequestsAreGivenBack: calls that wait do not use up the window for requests.
+// Blocked calls do not exhaust the receive window.
 func TestRequestsAreGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRig(t).dial()
@@ -321,7 +321,7 @@ func TestRequestsAreGivenBack(t *testing.T) {
 	})
 }
 
-// TestClientThatDoesNotRead: answers stay in their own buffers, and a client that provokes frames is not read on.
+// If a client does not read, responses are not copied to the queue, and the server eventually stops reading.
 func TestClientThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -351,7 +351,7 @@ func TestLimitOfStreams(t *testing.T) {
 	bubble(t, "counts both kinds", func(t *testing.T) {
 		r := newRig(t)
 		c := r.dial()
-		for range 2 { // ended calls count no more
+		for range 2 { // ended calls no longer count
 			for i := range testStreams {
 				c.begin([]string{"/test/Unary", "/test/Stream"}[i%2], "wait")
 			}
@@ -466,7 +466,7 @@ func TestGracefulStop(t *testing.T) {
 	})
 }
 
-// FuzzHeaders: any header block, given as lines of names and values, and any data are answered as gRPC's server answers them.
+// Any header block and data get the same response as from a plain gRPC server.
 func FuzzHeaders(f *testing.F) {
 	for _, more := range [][]string{nil, {"grpc-timeout", "15S"}, {"a-bin", "AP8=", "a-bin", "AA"}, {"grpc-encoding", "identity", "user-agent", "x"}} {
 		f.Add(strings.Join(requestOf("/test/Unary", more...), "\n"), framed("context"))
@@ -476,7 +476,7 @@ func FuzzHeaders(f *testing.F) {
 		pairs := strings.Split(lines, "\n")
 		if len(lines) > 4000 || len(data) > 4000 || strings.Contains(lines, "grpc-timeout") && (strings.Contains(string(data), "wait") || strings.Contains(string(data), "early")) ||
 			strings.Contains(string(data), "deaf") || strings.Contains(string(data), "size") {
-			t.Skip() // a deadline races with its method's error, and windows cut answers at different places
+			t.Skip() // not deterministic: deadlines race, and windows split responses differently
 		}
 		synctest.Test(t, func(t *testing.T) {
 			compare(t, func(c *client) { c.data(c.headers(pairs[:len(pairs)&^1]), data) })
@@ -484,7 +484,7 @@ func FuzzHeaders(f *testing.F) {
 	})
 }
 
-// FuzzFrames: whatever follows the handshake, in two pieces, the server sends valid frames, serves other clients and can stop.
+// Whatever bytes follow the handshake, the server sends valid frames, serves other clients and can stop.
 func FuzzFrames(f *testing.F) {
 	var block []byte
 	for pair := range slices.Chunk(requestOf("/test/Unary"), 2) {
@@ -505,7 +505,7 @@ func FuzzFrames(f *testing.F) {
 			defer close(r.release)
 			c := r.dial()
 			c.reusesIDs = true
-			c.window, c.streamWindow = math.MaxInt64/2, math.MaxInt64/2 // the client does not know what it grants
+			c.window, c.streamWindow = math.MaxInt64/2, math.MaxInt64/2 // the fuzzed frames may grant any window
 			for _, frames := range [][]byte{first, second} {
 				c.unsent.Write(frames)
 				c.send()

@@ -2,7 +2,7 @@ package unary
 
 import "sync"
 
-// idleWorkers is how many goroutines wait for work at most. A new one grows its stack first, a tenth of a read.
+// idleWorkers limits the idle goroutines. Reuse avoids stack growth, which is about a tenth of the cost of a read.
 const idleWorkers = 256
 
 // workers is a worker pool without a queue. The worker that finished last is used first: its stack is in the cache.

@@ -9,30 +9,30 @@ import (
 )
 
 const (
-	// queueBytes is how much may wait for the socket before senders wait too.
+	// queueBytes is the size of the write queue at which senders block.
 	queueBytes = 32 << 10
-	// batchBytes is how much is worth a system call while other calls are about to answer.
+	// batchBytes is the queue size below which a flush first yields, so that other calls can share the system call.
 	batchBytes = 4 << 10
 )
 
-// output is the state of writing a connection. Only whole frames and whole header blocks are queued, so those of
-// gRPC and of direct calls can follow each other in any order.
+// output is a connection's write state. Only whole frames and header blocks are queued, so gRPC's output and direct
+// responses can be interleaved freely.
 //
-// Both draw on the one window of the connection, and gRPC cannot be told that its window has shrunk. So direct calls
-// borrow from it, and the client's updates repay them before gRPC gets the rest. If gRPC writes what was borrowed
-// before that, its Write stalls.
+// Both use the connection's send window, but HTTP/2 has no frame that would shrink gRPC's view of it. Direct calls
+// therefore borrow from the window, and the client's updates repay the loan before gRPC sees the rest. If gRPC tries to
+// use borrowed bytes, its Write stalls.
 type output struct {
 	buffers *sync.Pool
 	queued  *[]byte // nil when empty
-	writing bool    // a goroutine is writing, and sees to what is queued meanwhile
+	writing bool    // a goroutine is writing, and will also flush later frames
 
-	window   int64 // what the client accepts
-	borrowed int64 // by how much gRPC's idea of it is too large
+	window   int64 // the real send window
+	borrowed int64 // the amount by which gRPC overestimates it
 	stalled  bool
 	watched  bool // readWhileStalled runs
 
-	partial  []byte // what gRPC has written of a frame or a header block
-	graceful bool   // its latest GOAWAY was not for an error
+	partial  []byte // an incomplete frame or header block from gRPC
+	graceful bool   // gRPC's latest GOAWAY had no error
 }
 
 // buffer returns the queued frames. The caller appends to them and passes the result to queue.
@@ -54,7 +54,7 @@ func (o *output) length() int {
 	return len(*o.queued)
 }
 
-// credit takes an update of the window, and returns gRPC's part of it.
+// credit applies a window update, and returns the part to forward to gRPC.
 func (o *output) credit(bytes int64) int64 {
 	repaid := min(bytes, o.borrowed)
 	o.window += bytes
@@ -62,7 +62,7 @@ func (o *output) credit(bytes int64) int64 {
 	return bytes - repaid
 }
 
-// flush writes what is queued, unless another goroutine will. mu is held, but released meanwhile.
+// flush writes the queue, unless another goroutine is writing. It releases mu during the write.
 func (c *conn) flush() {
 	if c.out.writing || c.out.queued == nil {
 		return
@@ -76,7 +76,7 @@ func (c *conn) flush() {
 	c.writeQueued()
 }
 
-// flushAside is flush for a goroutine that must not wait for the socket.
+// flushAside is like flush, but writes in another goroutine.
 func (c *conn) flushAside() {
 	if c.out.writing || c.out.queued == nil {
 		return
@@ -106,8 +106,8 @@ func (c *conn) writeQueued() {
 	c.writable.Broadcast()
 }
 
-// throttle sends a frame that the reader has queued. A client that provokes such frames and does not read them is not
-// read either; answers alone never fill the queue that far. mu is held.
+// throttle flushes a frame that the reader has queued, and blocks the reader if the client provokes such frames without
+// reading them. Responses alone never reach this limit. mu is held.
 func (c *conn) throttle() {
 	c.flushAside()
 	for c.err == nil && c.out.length() > 4*queueBytes+c.server.config.HeaderBytes {
@@ -115,7 +115,7 @@ func (c *conn) throttle() {
 	}
 }
 
-// await sends what is queued, or else waits for window or room. The caller then checks again. mu is held.
+// await flushes the queue, or else waits for window or queue space. The caller must recheck its condition. mu is held.
 func (c *conn) await() {
 	if c.out.writing || c.out.queued == nil {
 		c.writable.Wait()
@@ -124,7 +124,7 @@ func (c *conn) await() {
 	}
 }
 
-// Write implements net.Conn. One goroutine of gRPC's calls it, with frames that are cut anywhere.
+// Write implements net.Conn. gRPC calls it from one goroutine, and p may end within a frame.
 func (c *conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -149,7 +149,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// wholeUnit is the length of the frame or header block that b begins with; 0 if some of it is missing.
+// wholeUnit returns the length of the frame or header block at the start of b, or 0 if it is incomplete.
 func wholeUnit(b []byte) (n int) {
 	for {
 		h, payload, whole := cutFrame(b[n:])
@@ -163,7 +163,7 @@ func wholeUnit(b []byte) (n int) {
 	}
 }
 
-// relay queues a frame or a header block of gRPC's. mu is held.
+// relay queues a frame or header block from gRPC. mu is held.
 func (c *conn) relay(unit []byte) {
 	for c.err == nil && c.out.length() >= 2*queueBytes {
 		c.await()
@@ -186,7 +186,7 @@ func (c *conn) relay(unit []byte) {
 		if h.Flags.Has(http2.FlagSettingsAck) {
 			c.client.acknowledged++
 		}
-	case http2.FrameGoAway: // a client sends calls beyond the last stream again, so that must cover the direct ones
+	case http2.FrameGoAway: // the last stream ID must cover direct calls, or the client would resend them
 		c.draining, c.out.graceful = true, http2.ErrCode(binary.BigEndian.Uint32(payload[4:])) == http2.ErrCodeNo
 		last := max(binary.BigEndian.Uint32(payload), c.lastTaken)
 		c.out.queue(append(binary.BigEndian.AppendUint32(append(c.out.buffer(), unit[:frameHeadBytes]...), last), payload[4:]...))
@@ -214,7 +214,7 @@ func (c *conn) relayData(h http2.FrameHeader, data []byte) {
 	c.out.queue(append(appendHead(c.out.buffer(), len(data), http2.FrameData, h.Flags, h.StreamID), data...))
 }
 
-// readWhileStalled looks for the update that ends a stall: gRPC stops reading when it cannot write.
+// readWhileStalled keeps reading until a window update ends the stall, because gRPC stops reading when it cannot write.
 func (c *conn) readWhileStalled() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
