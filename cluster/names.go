@@ -9,97 +9,97 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// What the services above name of a shard.
+// Types of package shard that services use.
 type (
-	// Ask is one of several decisions that are taken together (Node.DecideAll).
+	// Ask is one transaction in a batch; see Node.DecideAll.
 	Ask = shard.Ask
-	// Answer is what became of an Ask.
+	// Answer is the result of an [Ask].
 	Answer = shard.Answer
-	// Decided is what came of a decision.
+	// Decided is the result of a transaction.
 	Decided = shard.Decided
-	// Freshness is how new what is read has to be.
+	// Freshness is a read's consistency requirement.
 	Freshness = shard.Freshness
-	// Place is where a shard is: an index of its log.
+	// Place is a position in one shard's log.
 	Place = shard.Place
-	// Position is where several shards are, as clients carry it from a write to their next read.
+	// Position is the token that a client passes back to read its own writes.
 	Position = shard.Position
-	// RetryError says how long to wait before a call is made again.
+	// RetryError is an error with a suggested retry delay.
 	RetryError = shard.RetryError
-	// Recalled says how what people were given is found.
+	// Recalled describes how records are indexed for recalls.
 	Recalled = shard.Recalled
 	// ShardID numbers a shard; 0 is the control group.
 	ShardID = shard.ShardID
-	// View is what one shard looks like at one position.
+	// View is a consistent snapshot of one shard.
 	View = shard.View
 )
 
-// What the services above name of the jobs that shards have.
+// Types of package jobs that services use.
 type (
-	// Backfill gives records what earlier builds did not write.
+	// Backfill creates derived data for records written by older releases.
 	Backfill = jobs.Backfill
-	// DeadLetter is a delivery that its target does not take.
+	// DeadLetter is a delivery that has permanently failed.
 	DeadLetter = jobs.DeadLetter
-	// RecentEvent says that a subject had an event.
+	// RecentEvent is an event's type and time, without its content.
 	RecentEvent = jobs.RecentEvent
-	// Delivery is an event on its way to one target.
+	// Delivery is one event addressed to one target.
 	Delivery = jobs.Delivery
-	// Event is an event with its place in a log.
+	// Event is a committed event.
 	Event = jobs.Event
-	// EventID is an event's place.
+	// EventID identifies an event by its position in a shard's log.
 	EventID = jobs.EventID
-	// Job is a task that runs.
+	// Job performs the side effects of a TimerTask.
 	Job = jobs.Job
-	// Outbox says where events go.
+	// Outbox configures event delivery.
 	Outbox = jobs.Outbox
-	// TaskKind sorts tasks that must not hold each other up.
+	// TaskKind is a class of jobs with its own concurrency limit.
 	TaskKind = jobs.TaskKind
-	// TimerRule says what is done with a record that comes due.
+	// TimerRule is the transaction function that runs when a record's timer fires.
 	TimerRule = jobs.TimerRule
-	// TimerTask does something outside of the cluster when a record comes due.
+	// TimerTask handles a timer that has external side effects.
 	TimerTask = jobs.TimerTask
-	// Follower is kept current with a table of the control group.
+	// Follower is an in-memory cache of a control group table.
 	Follower = jobs.Follower
 )
 
-// What others name of a node's part in the control group.
+// Types of package control that other packages use.
 type (
-	// Comparison is how far the comparison of one shard's replicas is.
+	// Comparison reports the progress of a consistency check of one shard's replicas.
 	Comparison = control.Comparison
-	// Formed is what a cluster was formed with.
+	// Formed holds the settings with which a cluster was bootstrapped.
 	Formed = control.Formed
-	// Network is how a node reaches the others of its cluster.
+	// Network configures communication with the other nodes of a cluster.
 	Network = control.Network
-	// RefusedError says why something that was asked for must not be done as things are.
+	// RefusedError explains why an operator command is not allowed in the cluster's current state.
 	RefusedError = control.RefusedError
-	// Telling is what every node tells every other one again and again.
+	// Telling configures a periodic, best-effort exchange of data between nodes.
 	Telling = control.Telling
 )
 
-// What others name of a node's data folder.
+// Types of package folder that other packages use.
 type (
-	// EncryptionStatus says how a node's files are encrypted.
+	// EncryptionStatus describes how a node's files are encrypted.
 	EncryptionStatus = folder.EncryptionStatus
-	// Identity is the node that a data folder belongs to.
+	// Identity identifies the node that owns a data directory.
 	Identity = folder.Identity
 )
 
-// The errors of data folders, which have their meaning there.
+// Errors documented in package folder.
 var (
 	ErrDamaged = folder.ErrDamaged
 	ErrNoNode  = folder.ErrNoNode
 )
 
-// ReadIdentity returns the node that the data folder of a stopped one belongs to; see folder.ReadIdentity.
+// ReadIdentity reads the identity from a stopped node's data directory; see folder.ReadIdentity.
 func ReadIdentity(dir string, keys *sealed.Keyring) (Identity, error) {
 	return folder.ReadIdentity(dir, keys)
 }
 
-// ReadReplicas has a function look at each replica in the folder of a node that does not run; see folder.ReadReplicas.
+// ReadReplicas calls look for each replica in a stopped node's data directory; see folder.ReadReplicas.
 func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *storage.Shard) error) error {
 	return folder.ReadReplicas(dir, keys, look)
 }
 
-// The errors of the control group, which have their meaning there.
+// Errors documented in package control.
 var (
 	ErrCopied      = control.ErrCopied
 	ErrNoSuchShard = control.ErrNoSuchShard
@@ -109,7 +109,7 @@ var (
 	ErrTooOld      = control.ErrTooOld
 )
 
-// The errors of jobs, which have their meaning there.
+// Errors documented in package jobs.
 var (
 	ErrLater           = jobs.ErrLater
 	ErrNoDeadLetter    = jobs.ErrNoDeadLetter
@@ -118,7 +118,7 @@ var (
 	ErrUndeliverable   = jobs.ErrUndeliverable
 )
 
-// AgeUnknown is the age of what may be of any.
+// AgeUnknown is the age of a view whose staleness has no known bound.
 const AgeUnknown = shard.AgeUnknown
 
 // The levels of Freshness.
@@ -128,13 +128,13 @@ const (
 	Positioned   = shard.Positioned
 )
 
-// LeaseGiven is for how long a read lease can last.
+// LeaseGiven is the maximum duration of a read lease.
 const LeaseGiven = shard.LeaseGiven
 
-// SpanSnapshot is the span of the copying of a shard.
+// SpanSnapshot is the name of the trace span for a snapshot transfer.
 const SpanSnapshot = shard.SpanSnapshot
 
-// The cluster versions from which on services write what older builds cannot read.
+// Cluster versions that services check before writing data that older releases cannot read.
 const (
 	VersionFirstSignals    = shard.VersionFirstSignals
 	VersionMerges          = shard.VersionMerges
@@ -157,7 +157,7 @@ const (
 	VersionUnidentified    = shard.VersionUnidentified
 )
 
-// The errors of shards, which have their meaning there.
+// Errors documented in package shard.
 var (
 	ErrBadPosition    = shard.ErrBadPosition
 	ErrClosed         = shard.ErrClosed
@@ -173,5 +173,5 @@ var (
 	ErrUnknownQuery   = shard.ErrUnknownQuery
 )
 
-// ParsePosition reads a position as clients send it.
+// ParsePosition parses a position token from a client.
 func ParsePosition(s string) (Position, error) { return shard.ParsePosition(s) }

@@ -8,7 +8,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// Answer answers what other nodes ask of the control group's part of this one.
+// Answer handles the control RPCs from other nodes.
 func (g *Control) Answer(ctx context.Context, kind byte, body []byte) ([]byte, error) {
 	switch kind {
 	case shard.CallTold:

@@ -10,15 +10,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// The control group's record of what recoveries have barred is a list of membership's names, the newest first. Every node
-// gossips it. A node that hears that it is barred notes that in its folder and never runs on it again.
+// barredKey returns the key of the list of servers and clusters that recoveries have excluded, newest first. Every node
+// gossips the list. A node that finds itself on it marks its data directory and never starts from it again.
 
 func barredKey() record.Key { return controlKey("barred") }
 
 const (
 	// maxBarred bounds the list.
 	maxBarred = 24
-	// BarredNote is the stable value of a barred folder: the id of the node that said so.
+	// BarredNote is the stable key that marks a barred data directory. Its value is the ID of the reporting node.
 	BarredNote = "barred"
 )
 
@@ -36,7 +36,7 @@ func bar(m *record.Mutation, v record.Reader, names ...uint64) error {
 	})
 }
 
-// gossipBarred takes the record over.
+// gossipBarred publishes the stored list through gossip.
 func (g arrival) gossipBarred(body []byte) error {
 	var names []uint64
 	if err := json.Unmarshal(body, &names); err != nil {
@@ -48,7 +48,7 @@ func (g arrival) gossipBarred(body []byte) error {
 	return nil
 }
 
-// heedBarred ends the node, and keeps it from starting again where it cannot hear the other.
+// heedBarred stops the node and persists the bar, so that it holds even if the node restarts while partitioned.
 func (g arrival) heedBarred(by membership.Member) {
 	g.Fail(errors.Join(barredBy(by.ID), g.Store.Log(0).SetStable(BarredNote, []byte(by.ID))))
 }

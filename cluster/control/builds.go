@@ -11,13 +11,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrTooOld: the node's build cannot read what the others write.
+// ErrTooOld means that the node's release does not support the cluster version.
 var ErrTooOld = errors.New("cluster: this build is older than the cluster")
 
-// Writes reports whether what a cluster version brought may be written: all nodes know it.
+// Writes reports whether all nodes support a cluster version, so that its features may be used.
 func (g *Control) Writes(version int) bool { return g.Directory.Load().Version >= version }
 
-// versionOf is the newest cluster version that all nodes know, but for those that were removed.
+// versionOf returns the highest cluster version that all nodes support, ignoring removed ones.
 func versionOf(nodes []placement.Node, knows map[string]int) int {
 	version := 0
 	for _, n := range nodes {
@@ -28,17 +28,17 @@ func versionOf(nodes []placement.Node, knows map[string]int) int {
 	return version
 }
 
-// What a node knows is a record of its own: builds from before there was a cluster version would
-// refuse a member of the node's record that they do not know.
+// A node's supported version is a separate record, because the oldest releases reject unknown fields in the node
+// record.
 const versionSubjects = record.ControlPrefix + "cluster-version/"
 
 func versionKey(node string) record.Key { return controlKey("cluster-version/" + node) }
 
 func isVersionKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), versionSubjects) }
 
-// changeVersion adds to a mutation that a node's build knows a version. Some node must know no newer
-// one, or it returns ErrTooOld; and the mutation is made only if that still holds: the last such
-// node may be upgraded or removed at the same moment.
+// changeVersion adds a node's supported version to m. It returns ErrTooOld if that would lower the cluster version,
+// that is, unless some node is at that version or below. That node joins the read set, since it may be upgraded or
+// removed concurrently.
 func (g *Control) changeVersion(m *record.Mutation, v record.Reader, id string, knows int) error {
 	knows = max(knows, shard.VersionFirst)
 	for _, of := range g.Directory.Load().Nodes {
@@ -47,7 +47,7 @@ func (g *Control) changeVersion(m *record.Mutation, v record.Reader, id string, 
 		if err := errors.Join(failed, err); err != nil {
 			return err
 		}
-		if now, err := placement.DecodeNode(node.Body); err == nil { // else a later build wrote it
+		if now, err := placement.DecodeNode(node.Body); err == nil { // otherwise a newer release wrote it
 			of = now
 		}
 		if of.State != placement.Removed && knownIn(version.Body) <= knows {
@@ -60,7 +60,7 @@ func (g *Control) changeVersion(m *record.Mutation, v record.Reader, id string, 
 	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", ErrTooOld, knows)
 }
 
-// knowing changes a node's record to say that its build knows a version.
+// knowing returns an update that sets a version record.
 func knowing(version int) func(old []byte) ([]byte, error) {
 	return func(old []byte) ([]byte, error) {
 		if knows := strconv.Itoa(version); knows != string(old) {
@@ -70,11 +70,11 @@ func knowing(version int) func(old []byte) ([]byte, error) {
 	}
 }
 
-// knownIn is the version that a node has registered.
+// knownIn decodes a version record.
 func knownIn(body []byte) int {
 	knows, err := strconv.Atoi(string(body))
 	if err != nil {
-		return shard.VersionFirst // nothing new is written as long as it cannot be told
+		return shard.VersionFirst // when in doubt, enable nothing
 	}
 	return knows
 }

@@ -17,7 +17,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// idleDisk is a disk that is well.
+// idleDisk is a fake healthy disk.
 type idleDisk struct{}
 
 func (idleDisk) Starts(*atomic.Int64) time.Duration                                     { return 0 }
@@ -26,7 +26,7 @@ func (idleDisk) RoomForLog(context.Context) error                               
 func (idleDisk) IsReadOnly() bool                                                       { return false }
 func (idleDisk) Hangs() bool                                                            { return false }
 
-// alone is the control group of a cluster of one, which runs without a node.
+// alone returns the control group of a one-server cluster, running without a Node.
 func alone(t *testing.T) *Control {
 	t.Helper()
 	store, err := storage.Open("alone", storage.Options{FS: storage.NewMemFS(), CacheBytes: 8 << 20})
@@ -60,7 +60,7 @@ func alone(t *testing.T) *Control {
 	})
 	for !r.Established() || !g.Directory.Load().Stored {
 		_ = g.AwaitControl(t.Context())
-		_ = g.storeFirst(t.Context()) // once it leads
+		_ = g.storeFirst(t.Context()) // succeeds once it leads
 	}
 	if err := (registration{g}).register(t.Context()); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func alone(t *testing.T) *Control {
 	return g
 }
 
-// A node that is let in does not take back what may be written, even if it never gets to register.
+// Admitting a node never lowers the cluster version, even if the node does not go on to register.
 func TestAdmissionKeepsTheVersion(t *testing.T) {
 	t.Parallel()
 	g := alone(t)
@@ -79,7 +79,7 @@ func TestAdmissionKeepsTheVersion(t *testing.T) {
 	}{
 		{"n2", shard.VersionNewest, false},
 		{"n3", shard.VersionNewest - 1, true},
-		{"n1", shard.VersionNewest + 1, true}, // the id is taken, and its record not the stranger's to change
+		{"n1", shard.VersionNewest + 1, true}, // the ID is taken, so its version record must not change
 	} {
 		asks := placement.Node{ID: c.id, Incarnation: "x", DataCentre: "d", State: placement.Joining}
 		answer, err := g.admitNode(t.Context(), joinRequest{asks, c.knows})
@@ -92,7 +92,7 @@ func TestAdmissionKeepsTheVersion(t *testing.T) {
 	}
 }
 
-// lastOlder puts a node with the oldest build on record, and returns what upgrades it.
+// lastOlder registers a node with the oldest version, and returns a function that upgrades it.
 func lastOlder(t *testing.T, g *Control) (upgrade func() error) {
 	t.Helper()
 	raw, err := placement.EncodeNode(placement.Node{ID: "n2", Incarnation: "x", DataCentre: "d", State: placement.Joining})
@@ -107,8 +107,7 @@ func lastOlder(t *testing.T, g *Control) (upgrade func() error) {
 	return func() error { return knows(shard.VersionNewest) }
 }
 
-// A node that asks to be let in while the cluster has an older one, and is decided on when that one is upgraded,
-// is too old.
+// An old node is rejected if the last equally old node is upgraded while its join request is pending.
 func TestTheLastOlderBuildGoesBeforeAnotherIsLetIn(t *testing.T) {
 	t.Parallel()
 	g := alone(t)
@@ -139,7 +138,7 @@ func TestTheLastOlderBuildGoesBeforeAnotherIsLetIn(t *testing.T) {
 	}
 }
 
-// The same of one that comes back with an older build, when the other is upgraded after it was decided.
+// A downgraded node is rejected if the last equally old node is upgraded before its transaction commits.
 func TestTheLastOlderBuildGoesBeforeAnotherComesBack(t *testing.T) {
 	t.Parallel()
 	g := alone(t)

@@ -16,10 +16,9 @@ import (
 )
 
 const (
-	// clockEvery is how often a node asks the others for their time, and clockSoon how often until
-	// one has answered. clockPatience is how long it waits for them, and clockKept how long the
-	// last answer counts of one that answers no longer: with few left, a single wrong clock would
-	// be most of them.
+	// clockEvery is the interval between polls of the peers' clocks, clockSoon is the interval until the first
+	// response, and clockPatience is the timeout. An unreachable peer's last sample counts for clockKept, so that one
+	// wrong clock cannot become the majority of the few that remain.
 	clockEvery    = 5 * time.Second
 	clockSoon     = 50 * time.Millisecond
 	clockPatience = time.Second
@@ -35,14 +34,14 @@ func summarize(at time.Time, shown []time.Time) *shard.OtherClocks {
 	return c
 }
 
-// clockAnswer is what another machine's clock showed when this one's showed at; zero from an older
-// build, which does not know the question.
+// clockAnswer is a sample of a peer's clock, taken at local time at. showed is zero if the peer's release lacks the
+// RPC.
 type clockAnswer struct{ at, showed time.Time }
 
-// clockWatch holds the machine's clock against those of the others.
+// clockWatch compares the local clock with the peers' clocks.
 type clockWatch struct{ *Control }
 
-// clockLoop keeps known what the others' clocks show, until the node closes.
+// clockLoop polls the peers' clocks until ctx is done.
 func (g clockWatch) clockLoop(ctx context.Context) {
 	answers := map[string]clockAnswer{} // by node
 	for {
@@ -75,7 +74,7 @@ func (g clockWatch) clockLoop(ctx context.Context) {
 	}
 }
 
-// askClocks asks all others at once.
+// askClocks polls all peers concurrently.
 func (g clockWatch) askClocks(ctx context.Context, answers map[string]clockAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, clockPatience)
 	defer cancel()
@@ -85,7 +84,7 @@ func (g clockWatch) askClocks(ctx context.Context, answers map[string]clockAnswe
 			servers[m.ID] = placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()
 		}
 	}
-	if len(answers) == 0 { // raft may reach who does not gossip
+	if len(answers) == 0 { // the transport may reach peers that gossip cannot
 		for _, of := range g.Directory.Load().Nodes {
 			if of.State != placement.Removed {
 				servers[of.ID] = of.Server().String()
@@ -119,7 +118,7 @@ func (g clockWatch) askClock(ctx context.Context, server string) (a clockAnswer,
 		return a, err
 	}
 	if len(answer) == 0 || shard.Verdict(answer[0]) != shard.VerdictDone {
-		return a, shard.ErrPeerCodec // an older build that starts
+		return a, shard.ErrPeerCodec // an older release that is still starting
 	}
 	micros, size := binary.Varint(answer[1:])
 	if size <= 0 {
@@ -129,8 +128,8 @@ func (g clockWatch) askClock(ctx context.Context, server string) (a clockAnswer,
 	return a, nil
 }
 
-// AnswerClock tells what the machine's clock shows. What this node makes of it is not told: two could
-// lead each other astray.
+// AnswerClock handles shard.CallClock. It returns the uncorrected system time, so that nodes cannot amplify each
+// other's errors.
 func (g *Control) AnswerClock() []byte {
 	return binary.AppendVarint(nil, g.Clock.Base.Now().UnixMicro())
 }

@@ -6,7 +6,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// offClock is a machine's clock that was set wrong.
+// offClock is a clock with a fixed error.
 type offClock struct {
 	shard.SystemClock
 	by time.Duration
@@ -14,15 +14,15 @@ type offClock struct {
 
 func (c offClock) Now() time.Time { return time.Now().Add(c.by) }
 
-// Of machines whose clocks differ, one that is ahead of more than half of the others goes by them. One that is
-// behind goes by its own clock: what is late does no lasting harm, and the others may all be wrong.
+// A node that is ahead of a majority uses their time. A node that is behind keeps its own, because lateness does no
+// lasting harm and the others may all be wrong.
 func TestWhoseClockCounts(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, test := range []struct {
 		name      string
-		others    []time.Duration // from the true time, which this machine's clock is off by off
+		others    []time.Duration // errors of the peers' clocks; off is the local error
 		off       time.Duration
-		want      time.Duration // off the true time
+		want      time.Duration // error of the cluster time
 		wantAhead time.Duration
 	}{
 		{"nobody can say", nil, day, day, 0},

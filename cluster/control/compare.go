@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Comparison is how far the comparison of one shard's replicas is.
+// Comparison reports the progress of a consistency check of one shard's replicas.
 type Comparison struct {
 	Shard placement.ShardID
 	// At is the log index at which the replicas are compared.
@@ -23,22 +23,22 @@ type Comparison struct {
 	// Slots is how many of the shard's slots are done.
 	Slots    int
 	Replicas []placement.Server
-	// Differ are the disagreements, one line each, without anything about a person.
+	// Differ describes each mismatch in one line, without patient data.
 	Differ []string
-	// Err is why the shard could not be compared, or which of its replicas were not.
+	// Err explains why the shard, or some of its replicas, could not be compared.
 	Err error
 }
 
 const (
-	// compareSlots is how many slots are compared with one question.
+	// compareSlots is the number of slots per checksum request.
 	compareSlots = 64
-	// comparePatience bounds one question, which may wait for a replica that is behind. It waits for none that is silent:
-	// gossip is looked at every silentEvery.
+	// comparePatience is the timeout for a checksum request, which may wait for a lagging replica. The request is
+	// cancelled early if gossip, checked every silentEvery, reports the node as down.
 	comparePatience = 30 * time.Second
 	silentEvery     = 250 * time.Millisecond
-	// openingEvery is how often a replica is asked again that its node is still opening, as after a restart.
+	// openingEvery is the retry interval for a replica that is still opening.
 	openingEvery = 300 * time.Millisecond
-	// compareTries bounds how often a shard is begun anew because versions were collected.
+	// compareTries limits the attempts per shard when garbage collection overtakes the comparison.
 	compareTries = 5
 )
 
@@ -51,16 +51,15 @@ type (
 	}
 	checksumAnswer struct {
 		Sum uint64 `json:"sum"`
-		// Collected: the replica does not keep what was visible then any longer.
+		// Collected means that the replica can no longer read the requested index.
 		Collected bool `json:"collected,omitempty"`
 	}
 )
 
-// CompareReplicas compares the replicas of every shard byte by byte, each shard at one
-// log index, while everything goes on. It reports each shard as it goes on, one call of
-// report at a time.
+// CompareReplicas compares the checksums of every shard's replicas at a common log index, while the cluster keeps
+// serving. It calls report sequentially with the progress.
 func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) error {
-	var done [record.ControlSlot + 1]bool // by slot: splits and merges may come meanwhile
+	var done [record.ControlSlot + 1]bool // by slot, to tolerate concurrent splits and merges
 	for {
 		shards := g.Shards()
 		next := slices.IndexFunc(shards, func(s *shard.Shard) bool { c := s.Claim(); return slices.Contains(done[c.Low:c.High+1], false) })
@@ -84,7 +83,7 @@ func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) 
 	}
 }
 
-// awaitReplicas returns the replicas of a shard. One that a split has just made has none until the planner has looked.
+// awaitReplicas returns a shard's replicas, waiting for the planner to record them if the shard is new.
 func (g *Control) awaitReplicas(ctx context.Context, s *shard.Shard) []placement.Replica {
 	const pause, patience = 50 * time.Millisecond, 10 * time.Second
 	for waited := time.Duration(0); ; waited += pause {
@@ -100,8 +99,8 @@ func (g *Control) awaitReplicas(ctx context.Context, s *shard.Shard) []placement
 	}
 }
 
-// compareShard compares one shard. again says that it must be begun anew, at a later
-// index. Replicas that are silent are left out, and named at the end.
+// compareShard compares one shard and reports whether it must be retried at a later index. Unreachable replicas are
+// skipped and named in the final report.
 func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, report func(Comparison)) (again bool) {
 	c := Comparison{Shard: placement.ShardID(s.ID)}
 	var silent []string
@@ -111,7 +110,7 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 			c.Replicas = append(c.Replicas, r.Server)
 		case s.ID > 0 || r.Role == placement.Voter:
 			silent = append(silent, r.Server.Node)
-		} // every node follows the control group: one that stays away, and was never added, would be missed for ever
+		} // ignore absent learners of the control group, which may be nodes that were never added
 	}
 	if c.At, c.Err = s.VisibleNow(ctx); c.Err == nil && len(c.Replicas) == 0 {
 		c.Err = errors.New("no replica answers")
@@ -181,8 +180,8 @@ func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Compariso
 	return false
 }
 
-// askReplica asks until the replica is open. It gives up on a server that falls silent, and on one that is to hold the shard
-// no longer.
+// askReplica retries ask until the replica is open. It stops if the server becomes unreachable or is no longer assigned
+// the shard.
 func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server placement.Server, ask func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -217,7 +216,7 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 	}
 }
 
-// checksums sums up a range of slots of the replica here, as it was at a log index.
+// checksums computes the local replica's checksum of a slot range at a log index.
 func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumAnswer, error) {
 	s := g.Numbered(q.Shard)
 	if s == nil {
@@ -239,7 +238,7 @@ func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumAns
 	}
 	defer view.Close()
 	if b := view.Bounds(); q.Low < b.Low || q.High > b.High || b.Took != 0 && q.At < b.Since {
-		return checksumAnswer{Collected: true}, nil // the shard has other slots than at that index: it is begun anew
+		return checksumAnswer{Collected: true}, nil // the shard's slots have changed, so the caller must restart
 	}
 	sum, err := view.Checksum(q.Low, q.High)
 	return checksumAnswer{Sum: sum}, err

@@ -14,77 +14,71 @@ import (
 	"vertebra/storage/record"
 )
 
-// Config is what a node's part in the control group is made from.
+// Config configures a [Control].
 type Config struct {
-	// Version is the build that the node runs, for operators, and Knows the newest cluster version that the build knows.
+	// Version is the release name shown to operators. Knows is the highest cluster version that the release supports.
 	Version string
 	Knows   int
-	// Shards and Settings are what a cluster is formed with. Asked is how many shards the folder of a founder must have;
-	// 0: however many.
+	// Shards and Settings apply when a cluster is bootstrapped. Asked, if not 0, must match the initial shard count in
+	// a bootstrap node's data directory.
 	Shards, Asked int
 	Settings      placement.Settings
-	// Network is how the node reaches the others; nil: it stands alone.
+	// Network is nil for a standalone node.
 	Network *Network
-	// Telling is what nodes tell each other; nil for nothing.
+	// Telling, if set, configures a periodic exchange of data between nodes.
 	Telling *Telling
-	// Follow keeps others current with tables of the control group.
+	// Follow holds caches to keep in sync with control group tables.
 	Follow map[record.Table]jobs.Follower
 
-	// Load is how busy the node is, and Notices what is wrong with it. They are asked often, from any goroutine.
+	// Load returns the node's load, and Notices its problems. Both are called frequently and concurrently.
 	Load    func() membership.Load
 	Notices func() []placement.Problem
-	// Attend adds to the transport what the node's replicas answer and are told.
+	// Attend installs the node's handlers in the transport configuration.
 	Attend func(*transport.Config)
-	// Open opens an empty replica, which gets its state from the others.
+	// Open opens an empty replica for a move.
 	Open func(context.Context, OpenRequest) error
 }
 
-// Network is how a node reaches the others of its cluster.
+// Network configures communication with the other nodes of a cluster.
 type Network struct {
 	// Cluster is the name that all nodes of the cluster share.
 	Cluster string
-	// Peer brings connections of other nodes, and PeerAddress is where they find it. The
-	// node closes it.
+	// Peer accepts connections from other nodes, and is closed by the node. PeerAddress is its advertised address.
 	Peer        net.Listener
 	PeerAddress string
 	// Dial connects to another node's PeerAddress; nil is TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// TLS is the node's certificate and key, and the authorities that it trusts; nil is none, which loopback alone allows.
+	// TLS holds the node's certificate, key and trusted CAs. It may be nil only on loopback.
 	TLS *transport.TLS
-	// Gossip is where the node gossips, "ip:port"; GossipAdvertise what others are told
-	// instead; Join where others gossip. GossipTransport replaces sockets.
+	// Gossip is the gossip bind address ("ip:port"), and GossipAdvertise optionally overrides the advertised one. Join
+	// lists other nodes' gossip addresses. GossipTransport, if set, replaces sockets.
 	Gossip, GossipAdvertise string
 	Join                    []string
 	GossipTransport         memberlist.Transport
-	// Keys encrypt gossip; none is allowed on loopback alone.
+	// Keys holds the gossip encryption keys. It may be empty only on loopback.
 	Keys [][]byte
-	// Expect is how many nodes form the cluster at its first start; 0 on a node that joins
-	// one that is there.
+	// Expect is the number of nodes that bootstrap the cluster, or 0 to join an existing one.
 	Expect int
-	// HTTP and GRPC are where clients find the node.
+	// HTTP and GRPC are the addresses advertised to clients.
 	HTTP, GRPC string
-	// OnGossip is told where the node gossips, before it waits for others; may be nil.
+	// If set, OnGossip receives the gossip address before the node waits for peers.
 	OnGossip func(address string)
-	// OnWaiting is told what the node still waits for at its first start, a few seconds after it
-	// began to; may be nil.
+	// If set, OnWaiting receives the reason when a first start has been blocked for a few seconds.
 	OnWaiting func(why string)
 
-	// Listen is how long founders listen before they form a cluster; 0 is gossip's own. Tests that form
-	// one have no other to find.
+	// Listen overrides membership.Config.Listen. Tests shorten it, as they have no existing cluster to find.
 	Listen time.Duration
 }
 
-// Telling is what every node tells every other one again and again, such as what was
-// counted there. It goes by raft's connections, is kept nowhere, and may be lost: what
-// has to arrive is a record.
+// Telling configures a periodic exchange in which each node fetches a payload, such as usage counts, from every peer.
+// It uses the peer transport and is neither stored nor reliable. Use a record for data that must arrive.
 type Telling struct {
-	// Every is how often the others are asked.
+	// Every is the interval between rounds.
 	Every time.Duration
-	// Told is what this node says when it is asked; at most a MiB. Idle reports that it
-	// need not ask the others.
+	// Told returns this node's payload, at most 1 MiB. Idle reports whether this node can skip a round.
 	Told func() []byte
 	Idle func() bool
-	// Heard is given what another node said, by its server id.
+	// Heard receives a peer's payload with its server ID.
 	Heard func(server string, told []byte)
 	// Tidy is called after each round.
 	Tidy func()

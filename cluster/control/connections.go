@@ -20,29 +20,29 @@ import (
 	"vertebra/consensus/transport"
 )
 
-// Connections are a node's ways to the others: gossip, which says which there are, and the transport, which carries calls.
-// Both are nil on a node that stands alone.
+// Connections implements shard.Peers with gossip for discovery and a transport for RPCs. Both are nil on a standalone
+// node.
 type Connections struct {
 	Gossip    *membership.Gossip
 	Transport *transport.Node
 	host      *shard.Host
-	gossiping chan struct{} // closed when there is gossip, or will not be
-	// live are the servers that answer, as gossip last said.
+	gossiping chan struct{} // closed once gossip has started or failed to start
+	// live caches the servers that gossip considers alive.
 	live atomic.Pointer[map[string]bool]
 }
 
-// openGossip begins to gossip. A node that belongs to a cluster founds none.
+// openGossip starts gossip. A node that already belongs to a cluster takes no part in bootstrapping.
 func (g arrival) openGossip(c *Network, belongs bool) (err error) {
 	expect := c.Expect
 	if belongs {
 		expect = 0
 	}
-	profile := membership.Wide // also with a transport of its own, which is there to put distance in
+	profile := membership.Wide // also for a custom transport, which simulates latency
 	if len(c.Keys) == 0 && c.GossipTransport == nil {
 		profile = membership.Loopback
 	}
-	// Founders must agree on these: each works out the first placement for itself.
-	terms, _ := json.Marshal(formation{Shards: g.config.Shards, Settings: g.config.Settings}) // strings and numbers
+	// Bootstrap nodes must agree on these, because each computes the initial placement independently.
+	terms, _ := json.Marshal(formation{Shards: g.config.Shards, Settings: g.config.Settings}) // cannot fail
 	g.Connections.Gossip, err = membership.Start(membership.Config{
 		Node: membership.Node{
 			ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre,
@@ -59,14 +59,14 @@ func (g arrival) openGossip(c *Network, belongs bool) (err error) {
 	return err
 }
 
-// isSought reports whether gossip looks for a node that is not there: for all but removed ones.
+// isSought reports whether gossip should try to reconnect to a node, which it does unless the node was removed.
 func (g arrival) isSought(node string) bool {
 	known, found := g.Directory.Load().Node(node)
 	return !found || known.State != placement.Removed
 }
 
-// renewed is told by the transport that a node has a new incarnation: another one, which gossip may take for what it was
-// until it looks there, or with called set this one, which has forgotten the cluster that it belonged to.
+// renewed handles an incarnation mismatch found by the transport. If called is set, the peer expected a previous
+// incarnation of this node. Otherwise the peer has a new incarnation that gossip may not know yet.
 func (g arrival) renewed(other transport.Peer, called bool) {
 	if called {
 		g.Connections.Gossip.Claimed(other.Node)
@@ -75,14 +75,13 @@ func (g arrival) renewed(other transport.Peer, called bool) {
 	g.Connections.Gossip.Seek(other.Node, other.Incarnation)
 }
 
-// ErrCopied: another process uses this node's id, a copied data folder for instance, and
-// was there first.
+// ErrCopied means that an older process is running with this node's ID, for example from a copy of its data directory.
 var ErrCopied = errors.New("cluster: another process is this node")
 
-// heard is told by gossip what changed. Of two processes with one id the one that
-// started later must stop: two raft servers of one name would vote twice.
+// heard handles a gossip event. It stops this process if it is barred, or is the later of two with the same ID, which
+// could otherwise vote twice.
 func (g arrival) heard(e membership.Event) {
-	<-g.Connections.gossiping // it may have something to tell before Start has returned
+	<-g.Connections.gossiping // events can arrive before Start returns
 	g.Log.Info("gossip", "event", string(e.Kind), "node", e.Member.ID, "incarnation", e.Member.Incarnation)
 	if e.Kind == membership.Barred {
 		g.heedBarred(e.Member)
@@ -112,7 +111,7 @@ func (g arrival) openTransport(c *Network) (err error) {
 	return err
 }
 
-// addressOf is where a server is now: an address may change, a server id does not.
+// addressOf resolves a server ID to its current peer address.
 func (w *Connections) addressOf(id raft.ServerID) (string, bool) {
 	peer, err := transport.ParseServerID(id)
 	if err != nil {
@@ -126,7 +125,7 @@ func (w *Connections) addressOf(id raft.ServerID) (string, bool) {
 	return "", false
 }
 
-// Alive reports whether a server answers, as far as gossip knows.
+// Alive reports whether gossip considers a server alive.
 func (w *Connections) Alive(s placement.Server) bool {
 	if s.String() == w.host.Server {
 		return true
@@ -135,8 +134,8 @@ func (w *Connections) Alive(s placement.Server) bool {
 	return live != nil && (*live)[s.String()]
 }
 
-// Look takes over from gossip which nodes answer. A list of all members for each question was
-// too dear: every read that goes elsewhere asks.
+// Look refreshes the cache of live servers. Every remote read checks liveness, so querying gossip each time would be
+// too expensive.
 func (w *Connections) Look() {
 	if w.Gossip == nil {
 		return
@@ -150,7 +149,7 @@ func (w *Connections) Look() {
 	w.live.Store(&live)
 }
 
-// Others are the servers that answer, as far as gossip knows, in the order of their names.
+// Others returns the live peers' server IDs, sorted.
 func (w *Connections) Others() []string {
 	live := w.live.Load()
 	if live == nil {
@@ -160,7 +159,7 @@ func (w *Connections) Others() []string {
 	return slices.DeleteFunc(others, func(server string) bool { return server == w.host.Server })
 }
 
-// Loads are how busy the nodes said they are.
+// Loads returns the last reported load of each server.
 func (w *Connections) Loads() map[string]placement.Load {
 	loads := map[string]placement.Load{}
 	if w.Gossip == nil {
@@ -181,7 +180,7 @@ func loadOf(said membership.Load) placement.Load {
 	}
 }
 
-// RoundTrip is the measured round trip to a server.
+// RoundTrip returns the measured round-trip time to a server.
 func (w *Connections) RoundTrip(server string) (time.Duration, bool) {
 	if w.Transport == nil {
 		return 0, false
@@ -199,11 +198,11 @@ func (w *Connections) Call(ctx context.Context, server string, kind byte, body [
 	return w.CallUnless(ctx, server, kind, body, elsewhere)
 }
 
-// anywhere is for questions that change nothing. A node that stands still is not waited for: the caller asks
-// another replica, or looks for the next leader.
+// anywhere is the failover condition for RPCs that are safe to retry. The caller never waits for an unresponsive node,
+// and tries another replica or leader instead.
 func anywhere() bool { return true }
 
-// CallUnless is Call that ends when the server is silent and elsewhere says that another can be asked.
+// CallUnless implements shard.Peers.
 func (w *Connections) CallUnless(ctx context.Context, server string, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
 	if w.Transport == nil {
 		return nil, transport.ErrPeerDown
@@ -227,12 +226,12 @@ func (w *Connections) CurrentTerm(ctx context.Context, group uint32, id, address
 	return w.Transport.CurrentTerm(ctx, group, id, address)
 }
 
-// Spread tells a server what has become visible.
+// Spread implements shard.Peers.
 func (w *Connections) Spread(to raft.ServerID, v transport.Visible) error {
 	return w.Transport.Spread(to, v)
 }
 
-// Group is a shard's end of raft's transport; nil on a node that stands alone.
+// Group implements shard.Peers.
 func (w *Connections) Group(id shard.ShardID) (*transport.Group, error) {
 	if w.Transport == nil {
 		return nil, nil
@@ -240,7 +239,7 @@ func (w *Connections) Group(id shard.ShardID) (*transport.Group, error) {
 	return w.Transport.Group(uint32(id))
 }
 
-// Close ends the connections, and then gossip.
+// Close closes the transport and then gossip.
 func (w *Connections) Close() error {
 	var errs []error
 	if w.Transport != nil {
@@ -252,9 +251,7 @@ func (w *Connections) Close() error {
 	return errors.Join(errs...)
 }
 
-// rejoinGossip makes a node that was away known again: by the addresses it is given, and
-// those that the control group has. It goes on in the background; the node that hears
-// of it first contacts it.
+// rejoinGossip rejoins gossip in the background, using both the configured addresses and those in the control group.
 func (g arrival) rejoinGossip(ctx context.Context) {
 	addresses := append([]string(nil), g.config.Network.Join...)
 	for _, known := range g.Directory.Load().Nodes {
@@ -268,12 +265,12 @@ func (g arrival) rejoinGossip(ctx context.Context) {
 	g.Run(func() {
 		late := time.AfterFunc(waitsQuietly, func() { g.Log.Warn("gossip finds nobody yet", "waiting", g.forAnswer()) })
 		defer late.Stop()
-		_ = g.Connections.Gossip.Join(ctx, addresses) // that ends without an answer only with its context
+		_ = g.Connections.Gossip.Join(ctx, addresses) // retries until it succeeds or ctx is done
 	})
 }
 
-// RotateGossipKeys replaces the keys of gossip while the node runs, see
-// membership.Gossip.Rotate. A node that stands alone has none to replace.
+// RotateGossipKeys replaces the gossip keys at run time; see membership.Gossip.Rotate. It does nothing on a standalone
+// node.
 func (g *Control) RotateGossipKeys(keys [][]byte) error {
 	if g.Connections.Gossip == nil {
 		return nil

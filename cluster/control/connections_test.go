@@ -8,8 +8,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// Of a node and its copy that start together, and open what they have before they are heard of, the later
-// one stops.
+// If a node and its copy start together and open their data before they meet, the later one stops.
 func TestOfTwoThatStartTogetherOneStops(t *testing.T) {
 	began := time.Now()
 	first, second := membership.Node{ID: "n1", Started: began.Add(10 * time.Second)}, membership.Node{ID: "n1", Started: began.Add(11 * time.Second)}

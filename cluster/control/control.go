@@ -12,8 +12,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Control is a node's part in the control group, which says who belongs to the cluster, where shards are and what time it
-// is: how the node came to its cluster, what is known here of the others, and what operators ask for.
+// Control is a node's control plane. It bootstraps or joins the cluster, tracks the control group's state, and executes
+// operator commands.
 type Control struct {
 	*shard.Host
 	*shard.Table
@@ -21,18 +21,18 @@ type Control struct {
 	sizing
 	Connections Connections
 	Directory   Directory
-	First       placement.Placement // that of the founders
+	First       placement.Placement // the initial placement, on bootstrap nodes
 	config      Config
-	changed     <-chan struct{}  // told of each change of the directory, for planLoop
+	changed     <-chan struct{}  // wakes planLoop when the directory changes
 	identity    placement.Server // this node
 	formed      formation
-	// registered: what this node is and does stands in the control group, and what stood there
-	// before is known here.
+	// registered is set once this node's lease setting is stored in the control group and all earlier writes are
+	// visible locally.
 	registered atomic.Bool
 	failed     chan error
 }
 
-// New gives the host its way to the others, and what the control group says. Connect comes next.
+// New creates a Control and installs its peer transport and directory in h. Call Connect next.
 func New(h *shard.Host, t *shard.Table, all *jobs.All, c Config) *Control {
 	g := &Control{Host: h, Table: t, All: all, config: c, failed: make(chan error, 1)}
 	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
@@ -42,8 +42,8 @@ func New(h *shard.Host, t *shard.Table, all *jobs.All, c Config) *Control {
 	return g
 }
 
-// Reach has the others known while the replicas are opened: one that leads waits for their clocks, and one whose state was
-// put aside needs them to open. The search for them goes on until the function that it returns is called.
+// Reach starts contacting peers, and keeps trying until end is called. Call it before opening replicas: a leader needs
+// the peers' clocks, and a replica whose corrupt state was discarded needs peers in order to open.
 func (g *Control) Reach() (end func()) {
 	if g.config.Network == nil {
 		return func() {}
@@ -54,22 +54,22 @@ func (g *Control) Reach() (end func()) {
 	return end
 }
 
-// Tend begins what goes on until the node closes.
+// Tend starts the background loops, which run until the node closes.
 func (g *Control) Tend() {
 	g.Run(func() { g.planLoop(g.Ctx) })
 	if g.config.Network == nil {
 		return
 	}
-	arrival{g}.rejoinGossip(g.Ctx) // at the addresses that the control group knows, too
+	arrival{g}.rejoinGossip(g.Ctx) // now including the addresses in the control group
 	if g.config.Telling != nil {
 		g.Run(func() { g.tellLoop(g.Ctx, g.config.Telling) })
 	}
 }
 
-// Failed yields the first error after which the node cannot go on.
+// Failed returns a channel that receives the node's first fatal error.
 func (g *Control) Failed() <-chan error { return g.failed }
 
-// Fail is told that the node cannot go on.
+// Fail reports a fatal error.
 func (g *Control) Fail(err error) {
 	g.Log.Error("the node cannot go on", "error", err)
 	select {
@@ -78,13 +78,11 @@ func (g *Control) Fail(err error) {
 	}
 }
 
-// Now is the cluster's time: what every time in a record is taken from. Never
-// compare it with the machine's own clock.
+// Now returns the cluster time, the source of all record timestamps. Never compare it with the system clock.
 func (g *Control) Now() time.Time { return g.Clock.Now() }
 
-// AdvanceClock moves the cluster's clock forward, on every node, and returns when
-// every timer has run that is due by then, and the events are delivered that they made;
-// see jobs.All.RunDue. Only the sandbox calls it.
+// AdvanceClock moves the cluster clock forward on every node, then waits for the timers that become due and for their
+// events; see jobs.All.RunDue. Only the sandbox calls it.
 func (g *Control) AdvanceClock(ctx context.Context, by time.Duration) error {
 	if err := g.setClock(ctx, func(offset time.Duration) time.Duration { return offset + by }); err != nil {
 		return err
@@ -92,8 +90,7 @@ func (g *Control) AdvanceClock(ctx context.Context, by time.Duration) error {
 	return g.RunDue(ctx)
 }
 
-// ResetClock puts the cluster's clock back to the machine's. The shards' own times
-// go back only with Wipe, which must follow.
+// ResetClock clears the cluster clock's offset. Wipe must follow, because only it resets the shards' timestamps.
 func (g *Control) ResetClock(ctx context.Context) error {
 	return g.setClock(ctx, func(time.Duration) time.Duration { return 0 })
 }
@@ -104,8 +101,8 @@ func (g *Control) setClock(ctx context.Context, next func(time.Duration) time.Du
 	})
 }
 
-// setRecord makes a record of the control group another one. The change may be asked for
-// again, with a later record; nil leaves the record as it is.
+// setRecord updates a control group record in a transaction. change may be called more than once, and returns nil to
+// leave the record unchanged.
 func (g *Control) setRecord(ctx context.Context, key record.Key, change func(old []byte) ([]byte, error)) error {
 	_, err := g.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		err = changeRecord(&m, v, key, change)
@@ -114,7 +111,7 @@ func (g *Control) setRecord(ctx context.Context, key record.Key, change func(old
 	return err
 }
 
-// changeRecord adds to a mutation what makes a record another one, as setRecord does.
+// changeRecord adds a conditional update of one record to m. change is as for setRecord.
 func changeRecord(m *record.Mutation, v record.Reader, key record.Key, change func(old []byte) ([]byte, error)) error {
 	old, _, err := v.Get(key)
 	if err != nil {
@@ -129,9 +126,8 @@ func changeRecord(m *record.Mutation, v record.Reader, key record.Key, change fu
 	return nil
 }
 
-// Wipe empties every shard, postings, outcomes, events and the search index
-// included, but for the records of the tables in keep. Shard times start again. Only
-// the sandbox calls it.
+// Wipe deletes all data except the tables in keep, including postings, outcomes, events and the search index, and
+// resets the shards' timestamps. Only the sandbox calls it.
 func (g *Control) Wipe(ctx context.Context, keep ...record.Table) error {
 	keep = append(keep, record.Settings, record.ShardComposites)
 	for _, s := range g.Shards() {

@@ -20,28 +20,28 @@ import (
 	"vertebra/storage/record"
 )
 
-// Directory is what the control group says, as far as it is applied here: which
-// nodes there are, and which hold which shards. Reading it is one atomic load.
+// Directory caches the locally applied state of the control group: the nodes and the placement. Reading it is one
+// atomic load.
 type Directory struct {
 	mu      sync.Mutex
 	value   atomic.Pointer[Entries]
-	changed []chan struct{} // told of each change; they hold one
+	changed []chan struct{} // watchers, each with capacity 1
 }
 
-// Entries are one state of the directory; they are never changed.
+// Entries is an immutable snapshot of a [Directory].
 type Entries struct {
 	Placement placement.Placement
 	Settings  placement.Settings
-	Nodes     []placement.Node // by id
-	Knows     map[string]int   // the newest cluster version that a node knows, by its id
-	Version   int              // the cluster version: what all nodes know
-	Leasing   map[string]bool  // the nodes that heed read leases, by id
+	Nodes     []placement.Node // sorted by ID
+	Knows     map[string]int   // highest supported cluster version, by node ID
+	Version   int              // the cluster version, which all nodes support
+	Leasing   map[string]bool  // nodes that honour read leases, by ID
 	ancestors []Ancestor
 	kept      map[shard.ShardID]keptLeader
-	Stored    bool // by the control group, and not worked out from the founders
+	Stored    bool // the placement was read from the control group, not computed at bootstrap
 }
 
-// Load returns the state of now.
+// Load returns the current snapshot.
 func (d *Directory) Load() *Entries {
 	if e := d.value.Load(); e != nil {
 		return e
@@ -49,8 +49,7 @@ func (d *Directory) Load() *Entries {
 	return &Entries{}
 }
 
-// Watch returns a channel that is told when the directory has changed. Call it before
-// the first change.
+// Watch returns a channel that is signalled on each change. It must be called before the first change.
 func (d *Directory) Watch() <-chan struct{} {
 	changed := make(chan struct{}, 1)
 	d.changed = append(d.changed, changed)
@@ -66,7 +65,7 @@ func (d *Directory) update(change func(*Entries)) {
 	d.nudge()
 }
 
-// nudge has who watches look again.
+// nudge signals all watchers.
 func (d *Directory) nudge() {
 	for _, c := range d.changed {
 		select {
@@ -85,12 +84,12 @@ func (e *Entries) Node(id string) (placement.Node, bool) {
 	return e.Nodes[i], true
 }
 
-// Replicas lists the replicas that a shard ought to have.
+// Replicas returns a shard's replicas according to the placement.
 func (d *Directory) Replicas(id shard.ShardID) []placement.Replica {
 	return d.Load().Placement.ReplicasOf(placement.ShardID(id))
 }
 
-// Leader is the server that ought to lead a shard; "" when that is not known.
+// Leader returns the server ID of a shard's preferred leader, or "" if unknown.
 func (d *Directory) Leader(id shard.ShardID) string {
 	e := d.Load()
 	if of, known := e.Node(e.Placement.Leader(placement.ShardID(id))); known {
@@ -99,16 +98,16 @@ func (d *Directory) Leader(id shard.ShardID) string {
 	return ""
 }
 
-// Centre is the data centre that a node is in; "" when that is not known.
+// Centre returns a node's data centre, or "" if unknown.
 func (d *Directory) Centre(node string) string {
 	at, _ := d.Load().Node(node)
 	return at.DataCentre
 }
 
-// Version is the cluster version.
+// Version returns the cluster version.
 func (d *Directory) Version() int { return d.Load().Version }
 
-// Leases reports whether all servers heed read leases.
+// Leases reports whether all the servers honour read leases.
 func (d *Directory) Leases(servers []raft.Server) bool {
 	e := d.Load()
 	if e.Version < shard.VersionReadLeases {
@@ -135,7 +134,7 @@ func (e *Entries) setNode(n placement.Node) {
 	e.Version = versionOf(e.Nodes, e.Knows)
 }
 
-// controlKey is the control group's record of a name.
+// controlKey returns the key of a named control group record.
 func controlKey(name string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + name), Table: record.Settings}
 }
@@ -148,8 +147,7 @@ func isNodeKey(k record.Key) bool  { return strings.HasPrefix(string(k.Subject),
 
 const nodeSubjects = record.ControlPrefix + placement.NodeKey
 
-// FollowControl keeps what this node holds in memory of the control group
-// current. It is called from the control group's apply loop with each mutation.
+// FollowControl updates the node's caches with a mutation. The control group's apply loop calls it.
 func (g *Control) FollowControl(m *record.Mutation) {
 	for i := range m.Writes {
 		w := &m.Writes[i]
@@ -165,8 +163,8 @@ func (g *Control) FollowControl(m *record.Mutation) {
 	}
 }
 
-// followRecord takes over one record. One that a later build wrote leaves what is known:
-// the cluster version keeps builds from writing what older ones cannot read.
+// followRecord updates the cache from one record. An unreadable record, which the cluster version should prevent, is
+// logged and ignored.
 func (g *Control) followRecord(key record.Key, body []byte) {
 	var err error
 	switch {
@@ -176,7 +174,7 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	case key == placementKey():
 		var p placement.Placement
 		if p, err = placement.DecodePlacement(body); err == nil {
-			g.Learn(claimsIn(p)...) // first: every shard of the directory has its routes
+			g.Learn(claimsIn(p)...) // first, so that every shard in the directory is routable
 			g.Directory.update(func(e *Entries) { e.Placement, e.Stored = p, true })
 		}
 	case key == ancestorsKey():
@@ -222,21 +220,19 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	}
 }
 
-// ErrRemoved: an operator has removed this node from the cluster. Its folder must be
-// emptied before it can join again.
+// ErrRemoved means that this node was removed from the cluster. It can rejoin only with an empty data directory.
 var ErrRemoved = errors.New("cluster: this node was removed; it can join as a new one, with an empty data folder")
 
-// isRemoved reports whether a node's record says that this one was removed.
+// isRemoved reports whether the record marks this server as removed.
 func (g *Control) isRemoved(of placement.Node) bool {
 	return of.State == placement.Removed && of.Server().String() == g.Server
 }
 
-// removedTime is how long a removed node goes on, so that it can still answer who has just
-// asked it to remove itself.
+// removedTime is how long a removed node keeps running, so that it can respond to the request that removed it.
 const removedTime = 3 * time.Second
 
-// heedRemoval ends this node when it is removed: it hears nothing of the control group any
-// more, and would answer from what it last knew.
+// heedRemoval stops this node if it was removed. It no longer receives control group updates, and would otherwise serve
+// stale state.
 func (g *Control) heedRemoval(of placement.Node) {
 	if !g.isRemoved(of) {
 		return
@@ -250,8 +246,8 @@ func (g *Control) heedRemoval(of placement.Node) {
 	})
 }
 
-// RecallControl reads what FollowControl would have been told: at the start, when the
-// control group's state came from another node, and when it was emptied.
+// RecallControl reloads all caches from the control group's state. It is called at startup, after a snapshot install
+// and after a wipe.
 func (g *Control) RecallControl(state *storage.Shard) error {
 	if state.AppliedIndex() == 0 {
 		return nil

@@ -1,8 +1,7 @@
-// Package control is a node's part in the control group, which says who belongs to the cluster, where shards are and what
-// time it is. It forms a cluster or joins one, registers the node and its build, plans moves and has them carried out
-// where this node leads the group, and answers operators.
+// Package control implements a node's role in the control group, the raft group that stores cluster membership, shard
+// placement and the clock offset. It bootstraps or joins a cluster, registers the node and its version, serves operator
+// commands and, on the group's leader, plans and executes moves.
 //
-// What the group says is known here as a Directory, which follows the group's log. Connections are the way to the other
-// nodes. The package knows its node as a shard.Host and the functions of Config only, so it runs without one in a test or a
-// simulation.
+// [Directory] caches the group's state, and [Connections] provides gossip and the peer transport. The package depends
+// on its node only through shard.Host and [Config], so tests and simulations can run it without a node.
 package control

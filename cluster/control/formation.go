@@ -19,32 +19,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// formation is how the node came to its cluster: as one of those that formed it, or by
-// joining it later. It is kept in the data folder.
+// formation records how the node bootstrapped or joined its cluster. It is stored in the data directory.
 type formation struct {
 	// Shards is the number of data shards that the cluster was formed with.
 	Shards int `json:"shards"`
-	// Founders formed the cluster; a node that joined it has none.
+	// Founders lists the bootstrap nodes. It is empty on a node that joined later.
 	Founders []placement.Node `json:"founders,omitempty"`
 	// Settings are the ones that the cluster was formed with.
 	Settings placement.Settings `json:"settings"`
-	// Cluster is the id of the cluster; 0 until the control group has told it.
+	// Cluster is the cluster ID, or 0 until it has been read from the control group.
 	Cluster uint64 `json:"cluster,omitempty"`
-	// Restored: the folder was made from a backup, so the node's settings never said how many shards there are.
+	// Restored means that the directory came from a backup, so Shards need not match the node's configuration.
 	Restored bool `json:"restored,omitempty"`
 }
 
 const formationNote = "formation"
 
-// Formed is what a cluster was formed with, and goes by ever since.
+// Formed holds the settings with which a cluster was bootstrapped.
 type Formed struct {
 	Shards, Voters int
 	ReadingCentres []string
-	// Founders is how many nodes formed it; 0 on a node that joined it.
+	// Founders is the number of bootstrap nodes, or 0 on a node that joined later.
 	Founders int
 }
 
-// Formed returns what the cluster was formed with, whatever the node's own settings say.
+// Formed returns the cluster's bootstrap settings, which override the node's configuration.
 func (g *Control) Formed() Formed {
 	return Formed{
 		Shards: g.formed.Shards, Voters: cmp.Or(g.formed.Settings.Voters, placement.DefaultVoters),
@@ -52,8 +51,8 @@ func (g *Control) Formed() Formed {
 	}
 }
 
-// Connect finds the cluster, or, where the node may, forms it with the others that are expected. Without a
-// Network the node is a cluster by itself.
+// Connect rejoins or joins a cluster or, if founds is set, may bootstrap one with the expected nodes. Without a
+// Network, the node forms a cluster of one.
 func (g *Control) Connect(ctx context.Context, identity placement.Server, founds bool) error {
 	g.identity, g.Server = identity, identity.String()
 	if g.config.Network != nil && !founds {
@@ -97,8 +96,7 @@ func (g *Control) Connect(ctx context.Context, identity placement.Server, founds
 	return nil
 }
 
-// arrival is a node's way to its cluster when it starts: with the others that are expected, by asking a member, or by what
-// its folder has noted. Gossip and connections begin with it.
+// arrival groups the startup methods, which open gossip and the transport and then bootstrap, join or rejoin a cluster.
 type arrival struct{ *Control }
 
 func (g arrival) recallFormation() (formed formation, known bool, err error) {
@@ -118,10 +116,10 @@ func (g arrival) recallFormation() (formed formation, known bool, err error) {
 	return formed, true, nil
 }
 
-// ErrNotAlone: the data folder is of a node of a cluster, and was opened without one.
+// ErrNotAlone means that the data directory of a multi-node cluster was opened as a standalone node.
 var ErrNotAlone = errors.New("cluster: the data folder belongs to one of several nodes")
 
-// form makes the node part of a cluster for the first time, and remembers it.
+// form bootstraps or joins a cluster on the node's first start, and stores the result.
 func (g arrival) form(ctx context.Context) (formed formation, err error) {
 	c := g.config.Network
 	switch {
@@ -180,13 +178,14 @@ func (g arrival) found(members []membership.Member) formation {
 		})
 		ids = append(ids, m.ID)
 	}
-	// Not what a node meant that should have joined one, and all that founders can say that lost their disks together.
+	// This is the only sign of a mistake if the node should have joined a cluster, or all bootstrap nodes lost their
+	// disks.
 	g.Log.Info("a new cluster is formed, without data: if these nodes had any, their data folders are not what they were", "nodes", ids, "shards", formed.Shards)
 	return formed
 }
 
-// foresee works out the first placement, as every founder does, so that groups can be
-// opened before there is a control group to say who holds them.
+// foresee computes the initial placement, identically on every bootstrap node, so that raft groups can open before the
+// control group exists.
 func (g arrival) foresee(formed formation) error {
 	first, err := placement.Initial(formed.Founders, shardsOf(shard.FirstClaims(formed.Shards)), formed.Settings)
 	if err != nil {
@@ -202,7 +201,7 @@ func (g arrival) foresee(formed formation) error {
 	return nil
 }
 
-// FirstServers are the first configuration of a shard's group.
+// FirstServers returns the bootstrap configuration of a shard's raft group.
 func (g *Control) FirstServers(id shard.ShardID) (servers []raft.Server) {
 	for _, r := range g.First.ReplicasOf(placement.ShardID(id)) {
 		suffrage := raft.Voter
@@ -218,39 +217,38 @@ func (g *Control) FirstServers(id shard.ShardID) (servers []raft.Server) {
 	return servers
 }
 
-// The calls that make a node known.
+// The messages of shard.CallJoin.
 type (
 	joinRequest struct {
 		Node placement.Node `json:"node"`
-		// Knows is the newest cluster version that the node knows; 0 is the first.
+		// Knows is the node's highest supported cluster version; 0 means VersionFirst.
 		Knows int `json:"knows,omitempty"`
 	}
 	joinAnswer struct {
 		Shards   int                `json:"shards"`
 		Settings placement.Settings `json:"settings"`
-		// Founders are told to one of them, which crashed before it had noted who they are.
+		// Founders is sent to a bootstrap node that crashed before it stored the list.
 		Founders []placement.Node `json:"founders,omitempty"`
-		// Refused says why the node may not join.
+		// Refused, if set, is the reason for rejecting the node.
 		Refused string `json:"refused,omitempty"`
 	}
 )
 
-// joinEvery is how often a node that is not let in yet asks again.
+// joinEvery is the retry interval for join requests.
 const joinEvery = 250 * time.Millisecond
 
-// refusedRemoved is told a node that was removed, when it asks under the incarnation that it had.
+// refusedRemoved rejects a removed incarnation. Peers match on the text, so it must not change.
 const refusedRemoved = "the node was removed: empty its data folder to let it join as a new one"
 
-// refusedTaken is told a node whose id another one has, and takenTime is how long it may
-// take until a former self, whose disk was emptied, is known to be gone.
+// refusedTaken rejects a node whose ID is in use. Peers match on the text, so it must not change. The node retries for
+// takenTime, since the holder may be its own dead previous incarnation.
 const (
 	refusedTaken = "another node runs under this id"
 	takenTime    = time.Minute
 )
 
-// joinCluster asks the nodes that gossip knows to be let in, until one of them could ask
-// the control group. What the cluster was formed with then rules over this node's own
-// settings.
+// joinCluster sends join requests to live peers until one obtains a decision from the control group. The cluster's
+// settings then override this node's.
 func (g arrival) joinCluster(ctx context.Context) (formation, error) {
 	self, began := g.self(placement.Joining), g.Clock.Base.Now()
 	var refused atomic.Pointer[string]
@@ -276,7 +274,7 @@ func (g arrival) joinCluster(ctx context.Context) (formation, error) {
 			if answer.Refused == refusedTaken && g.Clock.Base.Now().Sub(began) < takenTime {
 				why := answer.Refused
 				refused.Store(&why)
-				continue // gossip may not have missed this node's former self yet
+				continue // gossip may not have detected the previous incarnation's failure
 			}
 			if answer.Refused != "" {
 				return formation{}, fmt.Errorf("%w: %s", ErrNotAdmitted, answer.Refused)
@@ -285,7 +283,7 @@ func (g arrival) joinCluster(ctx context.Context) (formation, error) {
 		}
 		select {
 		case <-g.Clock.Base.After(joinEvery):
-		case err := <-g.failed: // gossip knows sooner than the control group that the id is taken
+		case err := <-g.failed: // gossip may detect a duplicate ID first
 			return formation{}, err
 		case <-ctx.Done():
 			return formation{}, fmt.Errorf("cluster: not let in: %w", ctx.Err())
@@ -293,7 +291,7 @@ func (g arrival) joinCluster(ctx context.Context) (formation, error) {
 	}
 }
 
-// self is this node as the control group knows it.
+// self returns this node's record for the control group.
 func (g *Control) self(state placement.State) placement.Node {
 	self := placement.Node{
 		ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre,
@@ -305,12 +303,11 @@ func (g *Control) self(state placement.State) placement.Node {
 	return self
 }
 
-// ErrNotAdmitted: the cluster does not let the node in.
+// ErrNotAdmitted means that the cluster rejected the node's join request.
 var ErrNotAdmitted = errors.New("cluster: not admitted")
 
-// admitNode makes a node known that asks to be let in. One that comes back with an
-// emptied disk takes the place of what it was, and what it held is replaced; a removed
-// one, and one that nobody knows, waits for the operator's word.
+// admitNode handles a join request. A known node that returns with an empty disk supersedes its previous incarnation,
+// whose replicas are replaced. A new or previously removed node stays in the joining state until an operator adds it.
 func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswer, error) {
 	if err := g.AwaitControl(ctx); err != nil {
 		return joinAnswer{}, err
@@ -320,10 +317,10 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswe
 		return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
 	answer := joinAnswer{Shards: g.formed.Shards, Settings: e.Settings}
-	if len(e.Placement.Holds(asks.Server())) > 0 { // a founder that does not know it: the others count on its votes
-		answer.Settings = g.formed.Settings // it works the first placement out, whatever was set since
+	if len(e.Placement.Holds(asks.Server())) > 0 { // a bootstrap node that crashed early, whose votes are needed
+		answer.Settings = g.formed.Settings // it must compute the initial placement from the original settings
 		if answer.Founders = g.formed.Founders; answer.Founders == nil {
-			return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second) // another founder can tell it
+			return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second) // only a bootstrap node has the list
 		}
 	}
 	admit := func(old []byte) ([]byte, error) {
@@ -344,7 +341,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswe
 		return placement.EncodeNode(next)
 	}
 	_, err := g.Decide(ctx, nodeKey(asks.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		// The version goes first: of a node without one it is not known that it can read what is written.
+		// Write the version first, because a node without one counts as the oldest release.
 		err = errors.Join(
 			g.changeVersion(&m, v, asks.ID, request.Knows),
 			changeRecord(&m, v, nodeKey(asks.ID), admit),
@@ -360,7 +357,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswe
 	return answer, err
 }
 
-// readmit says how a node comes back that was known before.
+// readmit returns the new record for a known node that rejoins, or the reason for rejecting it.
 func (g *Control) readmit(was, asks placement.Node) (next placement.Node, refused string) {
 	asks.State, asks.Since, asks.Capacity = was.State, was.Since, was.Capacity
 	switch {

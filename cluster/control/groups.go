@@ -16,21 +16,20 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// groupsAnswer is what a node says about the shards on it.
+// groupsAnswer is a node's report on its replicas.
 type groupsAnswer struct {
 	Holding []shard.ShardID   `json:"holding"`
 	Leads   []placement.Group `json:"leads"`
-	// Origins are where the writes of the shards that it leads came from lately, by data
-	// centre.
+	// Origins holds the recent writes by data centre for each shard that the node leads.
 	Origins map[shard.ShardID]map[string]float64 `json:"origins,omitempty"`
-	// Notices are what is wrong with the node, since VersionNotices.
+	// Notices lists the node's problems. It is sent from VersionNotices on.
 	Notices []placement.Problem `json:"notices,omitempty"`
-	// Claims are the slots of all shards, once one was split or merged.
+	// Claims holds all shards' slots if there has been a split or merge.
 	Claims []shard.Claim `json:"claims,omitempty"`
 }
 
-// groups says what this node holds and leads. A configuration that is not committed
-// might not stay, and is not told.
+// groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
+// back.
 func (g *Control) groups() (says groupsAnswer) {
 	self, _ := placement.ParseServer(g.Server)
 	says.Origins = map[shard.ShardID]map[string]float64{}
@@ -65,7 +64,7 @@ func (g *Control) groups() (says groupsAnswer) {
 				role = placement.Learner
 			}
 			led.Servers = append(led.Servers, placement.Replica{Shard: led.Shard, Server: server, Role: role})
-			// Without the entry that added it, one that comes back may still owe its vote: see consensus.Leave.
+			// A returning server may be barred from voting until it has the entry that added it; see consensus.Leave.
 			has := r.Matches.In(term, of.ID)
 			if server == self || has >= members.Index && has+shard.CaughtUpBy >= last && r.Reports.Shows(string(of.ID)) {
 				led.CaughtUp = append(led.CaughtUp, server)
@@ -79,13 +78,12 @@ func (g *Control) groups() (says groupsAnswer) {
 			says.Origins[s.ID] = from
 		}
 	}
-	says.Claims = g.Claims() // last: a configuration that was told is not later than they are
+	says.Claims = g.Claims() // read last, so that they are as recent as the configurations
 	return says
 }
 
-// gatherGroups asks all nodes that are alive what they hold and lead, and returns the
-// groups, the settings with where writes come from, and what the nodes notice. Nodes that do
-// not answer it sets down.
+// gatherGroups collects reports from all live nodes. It returns the groups, the settings with write origins filled in,
+// and the nodes' problems. It sets Down on each element of nodes that does not respond.
 func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]placement.Group, placement.Settings, []placement.Problem) {
 	says := make([]groupsAnswer, len(nodes))
 	var asking sync.WaitGroup
@@ -99,7 +97,7 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
 				if g.Ask(ctx, server, shard.CallGroups, struct{}{}, &says[i]) != nil {
-					says[i], nodes[i].Down = groupsAnswer{}, true // it is asked again in a moment
+					says[i], nodes[i].Down = groupsAnswer{}, true // the next round retries
 				}
 			})
 		}
@@ -121,7 +119,7 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 		}
 		for _, g := range said.Leads {
 			if has, known := byShard[g.Shard]; !known || has.Index < g.Index {
-				byShard[g.Shard] = g // of two that lead, by their own word, one is out of date
+				byShard[g.Shard] = g // if two nodes claim to lead, the newer configuration wins
 			}
 		}
 		for _, id := range said.Holding {

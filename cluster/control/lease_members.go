@@ -12,24 +12,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// Who begins to lead must know whether anybody may hold a read lease. So each node says in the
-// control group whether it heeds them, and
+// A new leader must know whether any read lease may exist, so each node records in the control group whether it honours
+// leases:
 //
-//   - a lease is given only if every server of the shard says so: each of them waits for leases
-//     when it begins to lead;
-//   - a node without them waits too, for as long as any node has them, or it has not yet read what
-//     the control group says.
+//   - A lease is granted only if all servers of the shard honour leases, so any next leader waits for it.
+//   - A node with leases disabled waits too, while any node has them enabled or until it has read the control group.
 //
-// So leases begin when the last node was restarted with them, and can be ended one node after the
-// other. A node that decides by itself says that it heeds them once it knows of a second data centre, and
-// does so until it ends. Every build that has leases reads that as the word of a node that was started with them.
+// Leases therefore start when the last node enables them, and can be disabled by a rolling restart. A node in automatic
+// mode enables them once it knows of a second data centre, and keeps them until it exits. Its record is the same as for
+// the explicit setting, so every release with leases understands it.
 
 const leasingSubjects = record.ControlPrefix + "read-leases/"
 
 func isLeasingKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), leasingSubjects) }
 
-// heedsLeases reports whether this node, when it begins to lead a shard, has to reckon with read
-// leases. The control group has none: it is read to know of them.
+// heedsLeases reports whether this node must allow for existing read leases when it becomes a data shard's leader. The
+// control group never uses leases, because it holds the lease settings.
 func (g *Control) heedsLeases() bool {
 	if g.Connections.Transport == nil {
 		return false
@@ -46,20 +44,19 @@ func (g *Control) heedsLeases() bool {
 	return false
 }
 
-// leasesAreDue reports whether this node decides by itself, has not begun with read leases, and knows of several data centres.
+// leasesAreDue reports whether automatic mode should now enable leases because there are several data centres.
 func (g registration) leasesAreDue() bool {
 	return g.ReadLeases.Auto && !g.ReadLeases.Begun.Load() && slices.ContainsFunc(g.Directory.Load().Nodes, func(of placement.Node) bool {
 		return of.State != placement.Removed && of.DataCentre != g.DataCentre
 	})
 }
 
-// Retire hands over what the node leads, before it closes, and outlasts the read leases.
+// Retire prepares for shutdown by transferring all leadership and waiting for read leases to expire.
 func (g *Control) Retire() {
 	g.Retiring.Store(true)
 	g.handOverAll()
-	// Wait until no read lease is left that this node has or gave. It is a follower by now, and has to get what is
-	// written meanwhile: else writes would wait for the leases to end. Where it is the preferred leader it may be
-	// handed leadership back in that time; ending then, it would leave its shards to an election.
+	// Keep replicating until the leases that this node holds or granted have expired, or writes would stall until then.
+	// If the planner hands leadership back during the wait, transfer it again to avoid an election.
 	if !g.ReadLeases.Begun.Load() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
 		return
 	}
@@ -67,7 +64,7 @@ func (g *Control) Retire() {
 		return slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.Leads() != nil })
 	}
 	for range 3 {
-		inVain := leads() // the others are closing too, or take nothing: one more try is enough
+		inVain := leads() // the last transfer failed, so try only once more
 		<-g.Clock.Base.After(shard.LeaseGiven)
 		if !leads() {
 			return
@@ -78,10 +75,10 @@ func (g *Control) Retire() {
 	}
 }
 
-// retireTime bounds how long a node that closes tries to hand over.
+// retireTime is the timeout for the leadership transfers at shutdown.
 const retireTime = time.Second
 
-// handOverAll hands over what the node leads, so that nobody has to wait for an election.
+// handOverAll transfers the leadership of all shards that this node leads, to avoid election timeouts.
 func (g *Control) handOverAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), retireTime)
 	defer cancel()

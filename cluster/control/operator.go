@@ -14,13 +14,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// The errors of an operator's call.
+// Errors returned by operator commands.
 var (
-	// ErrNoSuchShard: no shard of that number.
+	// ErrNoSuchShard means that no shard has the given ID.
 	ErrNoSuchShard = errors.New("no such shard")
 )
 
-// RefusedError says why something that was asked for must not be done as things are.
+// RefusedError explains why an operator command is not allowed in the cluster's current state.
 type RefusedError struct{ Reason string }
 
 // Error implements error.
@@ -28,8 +28,7 @@ func (e *RefusedError) Error() string { return e.Reason }
 
 func refuse(format string, args ...any) error { return &RefusedError{fmt.Sprintf(format, args...)} }
 
-// Status says how everything stands, as far as this node knows it. It needs no majority:
-// it is asked most when there is none.
+// Status returns this node's view of the cluster. It works without a quorum, which is when operators need it most.
 func (g *Control) Status(ctx context.Context) (placement.Status, error) {
 	nodes := g.nodes()
 	groups, settings, notices := g.gatherGroups(ctx, nodes)
@@ -42,21 +41,22 @@ func (g *Control) Status(ctx context.Context) (placement.Status, error) {
 		s.Notice(risks...)
 		s.Problems = append(s.Problems, unreached(members, nodes, s.At)...) // notes come last
 		s.Problems = append(s.Problems, strangers(append(members, foreign...), nodes, g.Clock.Base.Now())...)
-	} else if settings.Voters != 1 { // it is meant to have company, and who joins it would wait for ever
+	} else if settings.Voters != 1 { // more replicas are wanted, but a joining node would wait forever
 		s.Problems = append(s.Problems, placement.Problem{Severity: placement.Note, Node: s.From, Text: fmt.Sprintf(
 			"%s was started to stand alone, and no node can join it: start it again with join, which may name its own gossip address", s.From)})
 	}
 	return s, nil
 }
 
-// strangerAfter is how long a node may gossip before it is no longer taken for one that joins.
+// strangerAfter is how long an unknown node in gossip is assumed to be joining.
 const strangerAfter = 10 * time.Second
 
-// missedWithin is how long gossip between data centres may take to miss the dead. It counts on the word of others, and
-// takes longest where two data centres of three went at once.
+// missedWithin is how long gossip across data centres may take to detect a failure. Detection relies on confirmation by
+// peers, and is slowest when two of three data centres fail together.
 const missedWithin = 3 * time.Minute
 
-// unreached notes who is lost and gossips all the same: it runs, and others do not get through to it.
+// unreached reports lost nodes that still gossip, which means that they are running but unreachable at their peer
+// address.
 func unreached(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
 	for _, of := range nodes {
 		gossips := slices.ContainsFunc(members, func(m membership.Member) bool {
@@ -72,9 +72,8 @@ func unreached(members []membership.Member, nodes []placement.Node, now time.Tim
 	return found
 }
 
-// strangers notes who gossips here without being a node of this cluster. Most often it formed one of its
-// own, for want of an address to join, and was started again with one: it serves what is in its folder,
-// and gives clients no hint that this is not the cluster they meant.
+// strangers reports nodes that gossip with this cluster without belonging to it. Typically such a node first started
+// without a join address and formed its own cluster. It then serves its own data, and clients see no error.
 func strangers(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
 	for _, m := range members {
 		known := slices.ContainsFunc(nodes, func(of placement.Node) bool { return of.ID == m.ID && of.Incarnation == m.Incarnation })
@@ -82,14 +81,14 @@ func strangers(members []membership.Member, nodes []placement.Node, now time.Tim
 			continue
 		}
 		found = append(found, placement.Problem{Severity: placement.Note, Node: m.ID, Text: fmt.Sprintf(
-			// Whose data folder to empty is not said: on the wrong node the advice would cost all data.
+			// Do not advise emptying a data directory: on the wrong node, that would lose all data.
 			"%s (%s) gossips here from %s and is not of this cluster: was a node started without join, and formed one of its own?",
 			m.ID, m.DataCentre, m.Address)})
 	}
 	return found
 }
 
-// Explain says where a subject is held and how calls at this node get there.
+// Explain returns the route from this node to a subject's shard.
 func (g *Control) Explain(ctx context.Context, subject record.Subject) (placement.Route, error) {
 	nodes := g.nodes()
 	groups, _, _ := g.gatherGroups(ctx, nodes)
@@ -100,12 +99,12 @@ func (g *Control) Explain(ctx context.Context, subject record.Subject) (placemen
 	return route, nil
 }
 
-// AddNode makes a joining or draining node active: it is given shards.
+// AddNode activates a joining or draining node, so that it receives shards.
 func (g *Control) AddNode(ctx context.Context, id string) error {
 	return g.setNode(ctx, id, g.added)
 }
 
-// added is a node once it is added, or why it may not be.
+// added returns the node in the active state, or an error if that transition is not allowed.
 func (g *Control) added(now placement.Node) (placement.Node, error) {
 	switch now.State {
 	case placement.Active:
@@ -117,12 +116,12 @@ func (g *Control) added(now placement.Node) (placement.Node, error) {
 	return now, refuseState(now)
 }
 
-// DrainNode has others take what a node holds.
+// DrainNode starts moving all replicas off a node.
 func (g *Control) DrainNode(ctx context.Context, id string) error {
 	return g.setNode(ctx, id, g.draining)
 }
 
-// draining is a node once it is told to drain, or why it may not be.
+// draining returns the node in the draining state, or an error if that transition is not allowed.
 func (g *Control) draining(now placement.Node) (placement.Node, error) {
 	switch now.State {
 	case placement.Draining:
@@ -134,7 +133,7 @@ func (g *Control) draining(now placement.Node) (placement.Node, error) {
 	return now, refuseState(now)
 }
 
-// refuseState says why nothing can be asked of a node that is lost or removed, and what can be done.
+// refuseState returns the error for a command on a lost or removed node.
 func refuseState(of placement.Node) error {
 	switch of.State {
 	case placement.Lost:
@@ -145,11 +144,11 @@ func refuseState(of placement.Node) error {
 	return refuse("node %s is %s", of.ID, of.State)
 }
 
-// RemoveNode ends a node: one that is drained and holds nothing but its copy of the
-// control group, or, with lost, one that does not answer.
+// RemoveNode permanently removes a node. The node must be fully drained or, if lost is set, unreachable.
 func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 	_, err := g.Decide(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		// Who holds what is read with the node: where this one lags, the node may have got shards since.
+		// Read the placement in the transaction, because the cached one may lack replicas that the node has just
+		// received.
 		stored, _, err := v.Get(placementKey())
 		if err != nil {
 			return m, err
@@ -163,7 +162,7 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 			switch {
 			case now.State == placement.Removed:
 				return now, nil
-			case lost && now.State != placement.Lost && g.Connections.Alive(now.Server()): // one that hangs may still gossip
+			case lost && now.State != placement.Lost && g.Connections.Alive(now.Server()): // a hung node may still gossip
 				return now, refuse("node %s was heard from a moment ago: drain it, or wait some seconds if it has just died", now.ID)
 			case lost:
 			case now.State == placement.Lost:
@@ -184,8 +183,8 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 	return err
 }
 
-// MoveReplica begins a move. An empty to only takes the replica away, an empty from only
-// adds one; placement may then plan another, to have as many as there should be.
+// MoveReplica starts a move. If to is empty it only removes a replica, and if from is empty it only adds one. The
+// planner may then restore the configured replica count.
 func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (move placement.Move, err error) {
 	remove, add, err := g.Directory.Load().ends(from, to)
 	if err != nil {
@@ -204,12 +203,12 @@ func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from
 	return move, errors.Join(err, refused)
 }
 
-// ends returns the servers between which a replica is to move.
+// ends resolves the source and target of a move.
 func (e *Entries) ends(from, to string) (remove, add placement.Server, err error) {
 	if add, err = e.serverOf(to); err != nil {
 		return remove, add, err
 	}
-	if of, _ := e.Node(to); to != "" && of.State != placement.Active { // placement would drop the move without a word
+	if of, _ := e.Node(to); to != "" && of.State != placement.Active { // the planner would silently abandon the move
 		return remove, add, refuse("node %s is %s, and only an active one is given replicas", to, of.State)
 	}
 	remove, err = e.serverOf(from)

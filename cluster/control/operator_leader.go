@@ -15,12 +15,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// leaderKept is for how long a shard is led where an operator wants it, wherever its writers are and
-// however many others are led there. Then leaders are spread evenly again.
+// leaderKept is how long an operator's choice of leader overrides write locality and balance.
 const leaderKept = time.Hour
 
-// keptLeader is where a shard's leader is to stay. It is a record of its own, which older builds leave alone: they
-// would refuse a placement with a member that they do not know.
+// keptLeader pins a shard's leader. It is a separate record because older releases reject unknown fields in the
+// placement.
 type keptLeader struct {
 	Node  string    `json:"node"`
 	Until time.Time `json:"until"`
@@ -55,7 +54,7 @@ func (g *Control) followKept(key record.Key, body []byte) error {
 	return nil
 }
 
-// KeptAt are the leaders that stay where they are at a time.
+// KeptAt returns the leaders that are pinned at the given time.
 func (e *Entries) KeptAt(now time.Time) map[placement.ShardID]string {
 	kept := map[placement.ShardID]string{}
 	for id, leader := range e.kept {
@@ -66,7 +65,7 @@ func (e *Entries) KeptAt(now time.Time) map[placement.ShardID]string {
 	return kept
 }
 
-// voter returns the server of a node, which has to vote in the shard.
+// voter returns a node's server, or an error if it is not a voter of the shard.
 func (e *Entries) voter(of placement.ShardID, node string) (placement.Server, error) {
 	server, err := e.serverOf(node)
 	if err != nil {
@@ -81,13 +80,13 @@ func (e *Entries) voter(of placement.ShardID, node string) (placement.Server, er
 	return server, nil
 }
 
-// TransferLeader has a voter lead the shard, and prefers it for leaderKept.
+// TransferLeader transfers a shard's leadership to a voter and pins it there for leaderKept.
 func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
 	server, err := g.Directory.Load().voter(of, to)
 	if err != nil {
 		return err
 	}
-	if err := g.keepLeader(ctx, of, to); err != nil { // first, or the next plan would have another
+	if err := g.keepLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
 	_, err = g.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {

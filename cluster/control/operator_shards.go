@@ -11,11 +11,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// sizing has the calls by which operators say how many shards and replicas there are.
+// sizing implements the operator commands that change the numbers of shards and replicas.
 type sizing struct{ control *Control }
 
-// SetReplicas says how many voters each shard shall have, the control group too. Moves then add or remove them one at a time.
-// One voter survives no failure, so going down to that takes force.
+// SetReplicas sets the number of voters for every shard, including the control group. The planner then adds or removes
+// voters one at a time. Reducing the number to one, which tolerates no failure, requires force.
 func (s sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		may := 0
@@ -37,7 +37,7 @@ func (s sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
 	})
 }
 
-// SetAutoSplit says whether shards are split as soon as that is due.
+// SetAutoSplit enables or disables automatic splits.
 func (s sizing) SetAutoSplit(ctx context.Context, on bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		if now.AutoSplit = on; on {
@@ -64,7 +64,8 @@ func (s sizing) setSettings(ctx context.Context, change func(*placement.Settings
 	})
 }
 
-// refuseSplits names the nodes whose builds cannot read what a split or a merge writes; nil if there are none.
+// refuseSplits returns an error that names the nodes whose releases do not support splits and merges, or nil if there
+// are none.
 func (s sizing) refuseSplits() error {
 	e := s.control.Directory.Load()
 	if e.Version >= shard.VersionSplits {
@@ -79,7 +80,7 @@ func (s sizing) refuseSplits() error {
 	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", strings.Join(older, ", "))
 }
 
-// SplitShard begins to split a shard. Its leader does it, whatever becomes of this call or this node.
+// SplitShard starts a split. The shard's leader completes it independently of this call and this node.
 func (s sizing) SplitShard(ctx context.Context, id placement.ShardID) (split placement.Split, err error) {
 	err = s.control.setRecord(ctx, placementKey(), func(old []byte) ([]byte, error) {
 		now, err := placementIn(old)
@@ -95,7 +96,7 @@ func (s sizing) SplitShard(ctx context.Context, id placement.ShardID) (split pla
 	return split, err
 }
 
-// withSplit is a placement with the split that an operator asks for, or why there may be none.
+// withSplit validates an operator's split and adds it to p.
 func (s sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placement.Placement, split placement.Split, err error) {
 	if _, known := p.Shard(id); !known {
 		return p, split, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
@@ -109,7 +110,8 @@ func (s sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placem
 	return p, split, nil
 }
 
-// MergeShards begins to merge two neighbours. Their leaders do it, whatever becomes of this call or this node.
+// MergeShards starts a merge of two adjacent shards. Their leaders complete it independently of this call and this
+// node.
 func (s sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
 	if _, merge, err = s.withMerge(s.control.Directory.Load().Placement, a, b); err != nil {
 		return merge, err
@@ -137,7 +139,7 @@ func (s sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge 
 	return merge, err
 }
 
-// withMerge is a placement in which one shard is to absorb another, or why it may not.
+// withMerge validates an operator's merge and adds it to p.
 func (s sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (_ placement.Placement, merge placement.Merge, err error) {
 	for _, id := range []placement.ShardID{into, ends} {
 		if _, known := p.Shard(id); !known {
@@ -173,7 +175,7 @@ func shardsOf(claims []shard.Claim) (shards []placement.Shard) {
 	return shards
 }
 
-// Split returns the split of a shard that is under way.
+// Split returns the shard's pending split.
 func (d *Directory) Split(id shard.ShardID) shard.PlannedSplit {
 	now := d.Load().Placement
 	split, _ := now.SplitOf(placement.ShardID(id))
@@ -181,7 +183,7 @@ func (d *Directory) Split(id shard.ShardID) shard.PlannedSplit {
 	return shard.PlannedSplit{Generation: split.Generation, New: shard.ShardID(split.New), Moving: moving}
 }
 
-// Merge returns the merge that is to end a shard.
+// Merge returns the pending merge that will absorb the shard.
 func (d *Directory) Merge(id shard.ShardID) shard.PlannedMerge {
 	now := d.Load().Placement
 	merge, under := now.MergeOf(placement.ShardID(id))

@@ -10,7 +10,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// What a replica comes to be follows from whose place it takes.
+// A new replica takes the role of the one that it replaces.
 func TestDrawMove(t *testing.T) {
 	t.Parallel()
 	server := func(id string) placement.Server { return placement.Server{Node: id, Incarnation: "a"} }
@@ -35,7 +35,7 @@ func TestDrawMove(t *testing.T) {
 	}
 }
 
-// A move that could never end would be in the way of all others of its shard.
+// Removing the last voter is rejected, since the move could never finish and would block all others.
 func TestTheLastVoterIsNotTakenAway(t *testing.T) {
 	t.Parallel()
 	only, other := placement.Server{Node: "n1", Incarnation: "a"}, placement.Server{Node: "n2", Incarnation: "a"}
@@ -48,7 +48,7 @@ func TestTheLastVoterIsNotTakenAway(t *testing.T) {
 	}
 }
 
-// Who operates a cluster that has only just formed is told to try again, and of no malformed record.
+// A command on a newly formed cluster gets a retryable error rather than a decoding error.
 func TestANewClusterIsNotOperatedYet(t *testing.T) {
 	t.Parallel()
 	if _, err := placementIn(nil); !errors.Is(err, shard.ErrUnavailable) {
@@ -56,7 +56,7 @@ func TestANewClusterIsNotOperatedYet(t *testing.T) {
 	}
 }
 
-// A node that formed a cluster of its own gossips with another one unnoticed, unless the status names it.
+// The status reports a gossiping node that has formed its own cluster.
 func TestWhoIsOfAnotherClusterIsNoted(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -74,7 +74,7 @@ func TestWhoIsOfAnotherClusterIsNoted(t *testing.T) {
 	}
 }
 
-// A node with a wrong peer address joins, is lost, and runs: the status says where it is not reached.
+// For a running node with a wrong peer address, the status reports the unreachable address.
 func TestWhoIsLostAndGossipsIsNoted(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -88,7 +88,7 @@ func TestWhoIsLostAndGossipsIsNoted(t *testing.T) {
 	found := unreached(members, []placement.Node{
 		node("n1", placement.Active, time.Hour),
 		node("n2", placement.Lost, time.Hour),
-		node("n3", placement.Lost, 2*time.Minute), // died, and gossip has not missed it
+		node("n3", placement.Lost, 2*time.Minute), // dead, but not yet detected by gossip
 		node("n4", placement.Lost, time.Hour),
 	}, now)
 	if len(found) != 1 || found[0].Node != "n2" || !strings.Contains(found[0].Text, "does not answer at 127.0.0.1:1") {

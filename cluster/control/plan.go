@@ -14,20 +14,17 @@ import (
 )
 
 const (
-	// planEvery is how often the control group's leader looks whether the cluster is as it
-	// should be; planSoon how soon after something was done or has changed.
+	// planEvery is the interval between planning rounds, and planSoon is the interval after a change.
 	planEvery = time.Second
 	planSoon  = 100 * time.Millisecond
-	// planPatience bounds one look, and one step of a move.
+	// planPatience is the timeout for one round, including its move steps.
 	planPatience = 5 * time.Second
-	// handOverEvery is how often a shard's leadership is handed over at most to get it where
-	// it is preferred.
+	// handOverEvery is the minimum interval between transfers of a shard's leadership to its preferred node.
 	handOverEvery = 10 * time.Second
 )
 
-// planLoop makes the cluster what it should be, on the node that leads the control
-// group: it notes which nodes are lost, plans moves, and has them carried out step by
-// step. All that it knows is read anew each time, so it can end and begin anywhere.
+// planLoop registers this node and, while it leads the control group, reconciles the cluster: it marks lost nodes,
+// plans moves and executes their steps. Each round starts from stored state, so any node can take over at any time.
 func (g *Control) planLoop(ctx context.Context) {
 	p := &planner{node: g, handed: map[shard.ShardID]time.Time{}, silent: map[placement.Server]int{}}
 	registered := false
@@ -36,7 +33,7 @@ func (g *Control) planLoop(ctx context.Context) {
 		case <-g.Clock.Base.After(wait):
 		case <-g.changed:
 			if wait > planSoon {
-				wait = planSoon // more may change at once
+				wait = planSoon // coalesce a burst of changes
 				continue
 			}
 		case <-ctx.Done():
@@ -45,7 +42,7 @@ func (g *Control) planLoop(ctx context.Context) {
 		wait = planEvery
 		if !registered || (registration{g}).leasesAreDue() {
 			if registered = (registration{g}).registerSoon(ctx); !registered {
-				wait = planSoon // until then the cluster writes what the oldest build can read
+				wait = planSoon // the cluster version cannot rise until this succeeds
 			}
 		} else if (registration{g}).isForgotten(ctx) {
 			g.Fail(ErrRemoved)
@@ -66,19 +63,19 @@ func (g *Control) planLoop(ctx context.Context) {
 	}
 }
 
-// planner is what the loop remembers: nothing that matters.
+// planner holds the loop's soft state, which is safe to lose.
 type planner struct {
 	node   *Control
 	handed map[shard.ShardID]time.Time
-	// silent is how often in a row a node did not answer.
+	// silent counts each node's consecutive missed polls.
 	silent map[placement.Server]int
 }
 
-// silentLooks is how often in a row a node does not answer before it counts as down: gossip
-// between data centres takes half a minute to say so.
+// silentLooks is the number of consecutive missed polls after which a node counts as down. Gossip across data centres
+// would take half a minute.
 const silentLooks = 3
 
-// look does what is to be done now. busy says that there will be more soon.
+// look runs one planning round. busy reports whether the next should follow soon.
 func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	n := p.node
 	if !n.Directory.Load().Stored {
@@ -111,15 +108,15 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	}
 	now := n.Directory.Load().Placement
 	led := len(groups)
-	groups = slices.DeleteFunc(groups, p.doubts) // until the next look, and not too soon
+	groups = slices.DeleteFunc(groups, p.doubts) // skip them until the next regular round
 	var errs []error
 	for _, move := range now.Moves {
 		at := slices.IndexFunc(groups, func(g placement.Group) bool { return g.Shard == move.Shard })
 		if at < 0 {
-			continue // nobody leads it now, or not all is known of it
+			continue // the shard has no leader, or a member's health is uncertain
 		}
 		if shard, _ := now.Shard(move.Shard); groups[at].Index < shard.Configured {
-			continue // who was deposed and does not know it yet
+			continue // a stale report from a deposed leader
 		}
 		errs = append(errs, p.carryOn(ctx, now, move, groups[at], nodes))
 	}
@@ -129,8 +126,7 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
 }
 
-// heed takes over who did not answer, whom gathering has set down. One that may only be busy is up
-// until it is down.
+// heed counts the polls that gatherGroups marked as missed, and clears Down for nodes that may only be busy.
 func (p *planner) heed(nodes []placement.Node) {
 	for i, of := range nodes {
 		if !of.Down {
@@ -146,16 +142,16 @@ func (p *planner) down(server placement.Server) bool {
 	return !p.node.Connections.Alive(server) || p.silent[server] >= silentLooks
 }
 
-// doubts reports whether a server of the group may be up or down. A move takes other steps for a
-// dead voter than for a live one, and the wrong ones cost a vote.
+// doubts reports whether a server of the group has missed a poll but is not yet considered down. A move treats dead and
+// live voters differently, and a wrong guess reduces fault tolerance.
 func (p *planner) doubts(g placement.Group) bool {
 	return slices.ContainsFunc(g.Servers, func(r placement.Replica) bool {
 		return p.silent[r.Server] > 0 && !p.down(r.Server)
 	})
 }
 
-// witnessed returns the node with what is known of it now. One in doubt stays what it was: a new planner
-// has not yet asked often enough to know that a lost one hangs, and took it for an active one.
+// witnessed returns the node with its updated state. A suspect node keeps its state, so that a new planner does not
+// reactivate a hung node before it has polled it often enough.
 func (p *planner) witnessed(of placement.Node) (_ placement.Node, changed bool) {
 	down := p.down(of.Server())
 	if !down && p.silent[of.Server()] > 0 {
@@ -164,8 +160,7 @@ func (p *planner) witnessed(of placement.Node) (_ placement.Node, changed bool) 
 	return of.Witness(down, p.node.Now())
 }
 
-// witness stores which nodes were lost, by gossip's word or because they do not answer,
-// and which came back.
+// witness stores the transitions of nodes between active and lost.
 func (p *planner) witness(ctx context.Context) error {
 	n := p.node
 	n.Connections.Look()
@@ -184,11 +179,11 @@ func (p *planner) witness(ctx context.Context) error {
 	return nil
 }
 
-// nodes are those of the control group with what gossip says about them now.
+// nodes returns the stored nodes with their current liveness and load.
 func (g *Control) nodes() []placement.Node {
 	nodes := slices.Clone(g.Directory.Load().Nodes)
 	loads := g.Connections.Loads()
-	if g.Connections.Gossip == nil { // it tells nobody else, and operators all the same
+	if g.Connections.Gossip == nil { // a standalone node still shows its load in the status
 		loads[g.Server] = loadOf(g.config.Load())
 	}
 	for i := range nodes {
@@ -216,8 +211,8 @@ func (g *Control) setPlacement(ctx context.Context, change func(placement.Placem
 	return changed, err
 }
 
-// placementIn reads the placement's record. A new cluster has none for a moment, until its founders have stored theirs:
-// who operates it then is to try again.
+// placementIn decodes the placement record. The record is briefly missing in a new cluster, which is reported as a
+// retryable error.
 func placementIn(body []byte) (placement.Placement, error) {
 	if body == nil {
 		return placement.Placement{}, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
@@ -230,7 +225,7 @@ func (g *Control) setNode(ctx context.Context, id string, change func(placement.
 	return g.setRecord(ctx, nodeKey(id), nodeChange(id, change))
 }
 
-// nodeChange is a change to a node as one to its record.
+// nodeChange adapts an update of a node to an update of its encoded record.
 func nodeChange(id string, change func(placement.Node) (placement.Node, error)) func(old []byte) ([]byte, error) {
 	return func(old []byte) ([]byte, error) {
 		if old == nil {
@@ -251,28 +246,28 @@ func nodeChange(id string, change func(placement.Node) (placement.Node, error)) 
 // OpenRequest asks a node to open an empty replica of a shard for a move.
 type OpenRequest struct {
 	Shard shard.ShardID `json:"shard"`
-	// Version of the placement with the move, and the move's id.
+	// Version is the placement version that contains the move, and Move is its ID.
 	Version uint64 `json:"version"`
 	Move    uint64 `json:"move"`
 }
 
-// A step of a move is asked of the shard's leader.
+// The messages of shard.CallStep, which runs a step of a move on the shard's leader.
 type (
 	stepRequest struct {
 		Shard   shard.ShardID      `json:"shard"`
 		Kind    placement.StepKind `json:"kind"`
 		Server  string             `json:"server"`
 		Address string             `json:"address,omitempty"`
-		// Index is the one of the configuration that the step was decided on.
+		// Index identifies the raft configuration on which the step is conditional.
 		Index uint64 `json:"index"`
 	}
 	stepAnswer struct {
-		// Failed is raft's reason why the step was not done.
+		// Failed, if set, is the step's error.
 		Failed string `json:"failed,omitempty"`
 	}
 )
 
-// carryOn does the step that a move needs now, if it is one that can be done.
+// carryOn executes a move's next step, unless that step is a wait.
 func (p *planner) carryOn(ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node) error {
 	step := m.Next(g, nodes)
 	request := stepRequest{Shard: shard.ShardID(m.Shard), Kind: step.Kind, Server: step.Server.String(), Index: g.Index}
@@ -280,10 +275,10 @@ func (p *planner) carryOn(ctx context.Context, now placement.Placement, m placem
 	case placement.AddLearner:
 		at := slices.IndexFunc(nodes, func(of placement.Node) bool { return of.Server() == step.Server })
 		if at < 0 {
-			return nil // Plan gives the move up
+			return nil // Plan will abandon the move
 		}
-		// Raft refuses two servers at one address, and a node with an emptied disk stands where its former self did,
-		// which still has its vote. The transport leaves out what is behind the mark.
+		// Raft rejects duplicate addresses, and a wiped node shares its address with its previous incarnation, which
+		// may still be a voter. The transport ignores the suffix.
 		request.Address = nodes[at].Addresses.Peer + "#" + nodes[at].Incarnation
 		if err := p.node.openAt(ctx, request.Server, OpenRequest{request.Shard, now.Version, m.ID}); err != nil {
 			return err
@@ -295,13 +290,13 @@ func (p *planner) carryOn(ctx context.Context, now placement.Placement, m placem
 		}
 	case placement.Promote, placement.Demote, placement.Remove:
 	default:
-		return nil // waiting, for a copy or for a node
+		return nil // waiting for a replica or a node
 	}
 	p.node.Log.Info("a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
 	return p.node.stepAt(ctx, g.Leader.String(), request)
 }
 
-// handOver gets a shard's leadership to where it is preferred.
+// handOver transfers a shard's leadership to its preferred node.
 func (p *planner) handOver(ctx context.Context, now placement.Placement, g placement.Group, nodes []placement.Node) error {
 	id := shard.ShardID(g.Shard)
 	to, wanted := now.HandOver(g, nodes)
@@ -333,7 +328,7 @@ func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err
 	return err
 }
 
-// step does what a move needs in the group that this node leads.
+// step executes a step of a move on the local leader.
 func (g *Control) step(ctx context.Context, q stepRequest) (stepAnswer, error) {
 	s := g.Numbered(q.Shard)
 	if s == nil {
@@ -352,7 +347,7 @@ func (g *Control) step(ctx context.Context, q stepRequest) (stepAnswer, error) {
 	case placement.Demote:
 		err = r.Group().Demote(ctx, q.Server, q.Index)
 	case placement.Remove:
-		r.EndLease(ctx, raft.ServerID(q.Server)) // without it, writes would wait for a server that gets no log
+		r.EndLease(ctx, raft.ServerID(q.Server)) // otherwise writes would wait for a server that receives no log
 		err = r.Group().RemoveServer(ctx, q.Server, q.Index)
 	case placement.HandOver:
 		err = r.Transfer(ctx, q.Server)

@@ -7,8 +7,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// One unanswered question neither makes a node a dead one nor leaves it a live one: moves of its
-// shards wait. Nor does it bring back a lost one.
+// One missed poll makes a node suspect: moves of its shards wait, and a lost node stays lost.
 func TestMovesWaitForWhoDoesNotAnswer(t *testing.T) {
 	t.Parallel()
 	g := &Control{Host: &shard.Host{}, config: Config{Load: func() membership.Load { return membership.Load{} }}}
@@ -30,7 +29,7 @@ func TestMovesWaitForWhoDoesNotAnswer(t *testing.T) {
 	} {
 		nodes := g.nodes()
 		other := &nodes[1]
-		other.Down = c.silent // as gathering sets it
+		other.Down = c.silent // as gatherGroups does
 		p.heed(nodes)
 		doubts := p.doubts(placement.Group{Servers: []placement.Replica{{Server: other.Server(), Role: placement.Voter}}})
 		if other.Down != c.down || doubts != c.doubts {

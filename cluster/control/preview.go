@@ -8,8 +8,8 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// Preview says which moves a change would lead to, or returns the error that the change would be refused with. It changes
-// nothing and asks no other node.
+// Preview returns the moves that a change would cause, or the error that would reject it. It modifies nothing and
+// contacts no other node.
 func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
 	e, nodes := g.Directory.Load(), g.nodes()
 	var asked []placement.Move
@@ -21,7 +21,7 @@ func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
 	case intent.Verb == "split":
 		_, split, err := g.withSplit(e.Placement, intent.Shard)
 		return placement.Outlook{Split: split}, err
-	case intent.Verb == "merge": // which of the two goes on is decided when it begins; as many replicas move either way
+	case intent.Verb == "merge": // the survivor is chosen later, but the number of moves is the same
 		p, merge, err := g.withMerge(e.Placement, intent.Shard, intent.With)
 		if err != nil {
 			return placement.Outlook{}, err

@@ -15,18 +15,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// Lone is what makes a node the only one of its cluster, whose others are lost.
+// Lone holds the changes that make a node the sole member of its cluster.
 type Lone struct {
-	// Change is that of the control group's records.
+	// Change is the mutation for the control group.
 	Change record.Mutation
-	// Notes are the stable values of the node's folder that say how it came to its cluster.
+	// Notes holds the stable values to write to the node's data directory.
 	Notes map[string][]byte
 }
 
-// Alone says what makes a server the only one of its cluster. The view is of the control group, and formed what the folder
-// has noted of its formation. All other nodes are removed: with what they have on disk they are not let in again. cluster is
-// the new id, by which gossip tells both clusters apart if the others should run again. states are those of all shards,
-// none of them frozen: a merge that is not made yet is given up.
+// Alone returns the changes that make self the only server of its cluster. v and log belong to the control group. All
+// other nodes are marked as removed, so they cannot rejoin with their data. cluster is the new cluster ID, which
+// separates the two clusters in gossip if the others restart. states must hold every shard, none of them frozen;
+// pending merges are dropped.
 func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard) (l Lone, err error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil {
@@ -90,13 +90,13 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	err = errors.Join(err, addAncestor(&l.Change, v, id.Body, cluster))
 	claims := shard.ClaimsOf(states)
 	note, failed := json.Marshal(formed)
-	routes, _ := json.Marshal(claims) // numbers
+	routes, _ := json.Marshal(claims) // cannot fail
 	l.Notes = map[string][]byte{formationNote: note, shard.ClaimsNote: routes}
 	return l, errors.Join(err, failed)
 }
 
-// placed returns the shards and splits of a placement that goes on from some states. The placement that came with them may be
-// before or behind their splits.
+// placed derives the shards and pending splits from the stored states, since the stored placement may be ahead of or
+// behind them.
 func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Split) {
 	for _, s := range states {
 		if b := s.Bounds(); b.Next != 0 {
@@ -109,8 +109,8 @@ func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Sp
 	return shardsOf(shard.ClaimsOf(states)), splits
 }
 
-// Succeed bars the cluster that a folder was of, whose nodes end when they meet one of the new cluster. It is for a recovery: a
-// copy of a cluster has to leave that one alone. The view is the one that Alone was given.
+// Succeed bars the previous cluster, so that its nodes exit on contact with the new one. Use it for a recovery, but not
+// for a clone, which must leave the original running. v is the view passed to [Alone].
 func (l *Lone) Succeed(v *storage.View, cluster uint64) error {
 	l.Notes[BarredNote] = nil
 	id, found, err := v.Get(ClusterIDKey())
@@ -118,17 +118,18 @@ func (l *Lone) Succeed(v *storage.View, cluster uint64) error {
 		return err
 	}
 	former, err := strconv.ParseUint(string(id.Body), 16, 64)
-	if err != nil || former == cluster { // the second try after a crash
+	if err != nil || former == cluster { // a retry after a crash
 		return err
 	}
 	return bar(&l.Change, v, former)
 }
 
-// missedChanges is more than the changes of the placement, and the moves, that a copy of the control group can lack.
+// missedChanges exceeds the number of placement versions and moves that a stale control group replica can have missed.
 const missedChanges = 1 << 20
 
-// Without is the first change of a control group that goes on from one copy while other nodes stay. The lost nodes are removed
-// and barred. Those that stay may know of placements and moves that the copy lacks, so their numbers are not used again.
+// Without returns the first mutation of a control group that is recovered from one replica while other nodes keep
+// running. It removes and bars the lost nodes. It also skips ahead in placement versions and move IDs, since the other
+// nodes may have seen later ones.
 func Without(v *storage.View, lost []string) (m record.Mutation, err error) {
 	m.Subject = placementKey().Subject
 	var names []uint64
@@ -149,8 +150,8 @@ func Without(v *storage.View, lost []string) (m record.Mutation, err error) {
 	return m, err
 }
 
-// Stored returns what a view of the control group says of the nodes, removed ones too, and of the placement. later are writes
-// that are in the log and not applied: one counts if it is its record's next version, as it would when it is applied.
+// Stored reads the placement and all nodes, including removed ones, from a view of the control group. later holds
+// logged but unapplied writes, each of which takes effect only if it is its record's next version.
 func Stored(v *storage.View, later ...record.Write) (e Entries, err error) {
 	newest := map[record.Key]record.Write{}
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
@@ -179,13 +180,14 @@ func Stored(v *storage.View, later ...record.Write) (e Entries, err error) {
 	return e, nil
 }
 
-// Nodes are those that a view of the control group knows and that were not removed, by id.
+// Nodes returns the nodes in a view of the control group, sorted by ID and excluding removed ones.
 func Nodes(v *storage.View) ([]placement.Node, error) {
 	e, err := Stored(v)
 	return slices.DeleteFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Removed }), err
 }
 
-// ShardsFormed is how many data shards the cluster of a folder was formed with; 0 where the folder has not come to one.
+// ShardsFormed returns the initial number of data shards stored in a data directory, or 0 if the node has not joined a
+// cluster.
 func ShardsFormed(log *storage.Log) (int, error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil || raw == nil {

@@ -13,29 +13,28 @@ import (
 	"vertebra/storage/record"
 )
 
-// registration is how the control group gets to know this node, and the node whether it still belongs to it.
+// registration groups the methods that register this node with the control group and detect its removal.
 type registration struct{ *Control }
 
-// registerSoon registers the node once the control group can be asked.
+// registerSoon makes one attempt to register and reports whether it succeeded.
 func (g registration) registerSoon(ctx context.Context) bool {
 	registering, cancel := context.WithTimeout(ctx, planPatience)
 	defer cancel()
 	return g.register(registering) == nil
 }
 
-// isForgotten reports whether this node was removed and did not hear of it: a removed node gets no log
-// of the control group any more, so one that hears no leader of it has to ask.
+// isForgotten reports whether this node was removed without being notified. A removed node receives no control group
+// log, so a node that sees no leader must check with its peers.
 func (g registration) isForgotten(ctx context.Context) bool {
 	asking, cancel := context.WithTimeout(ctx, planPatience)
 	defer cancel()
 	return g.Numbered(0).Follows("") && errors.Is(g.belongs(asking), ErrRemoved)
 }
 
-// belongs asks the others whether this node still belongs to them: while it was away it may have been
-// removed. It returns ErrRemoved then.
+// belongs returns ErrRemoved if this node has been removed, for example while it was down.
 func (g registration) belongs(ctx context.Context) error {
 	key := nodeKey(g.identity.Node)
-	v, err := g.View(ctx, key.Subject, shard.Freshness{}) // the log of the control group does not reach a removed node
+	v, err := g.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
 	if err != nil {
 		return cmp.Or(g.askAdmitted(ctx), err)
 	}
@@ -60,10 +59,9 @@ func (g registration) belongs(ctx context.Context) error {
 	return nil
 }
 
-// askAdmitted asks the nodes that gossip knows whether one of them would let this one in again, and returns ErrRemoved if
-// not. One that was removed soon after it had joined may know no member of the control group, or only members that
-// have been replaced since, and the group's log does not reach it any more. A founder that does not know its cluster's id
-// yet does not ask: the others might be of another cluster, and let it in.
+// askAdmitted sends a join request to a gossip peer and returns ErrRemoved if it is rejected for that reason. This is
+// the fallback for a node that knows no live member of the control group, such as one removed soon after joining. A
+// bootstrap node without a cluster ID skips it, because the peer might belong to another cluster and admit it.
 func (g registration) askAdmitted(ctx context.Context) error {
 	if len(g.Numbered(0).Away()) > 0 || g.formed.Cluster == 0 && len(g.formed.Founders) > 0 {
 		return nil
@@ -81,11 +79,11 @@ func (g registration) askAdmitted(ctx context.Context) error {
 	return nil
 }
 
-// register tells the control group where this node is and what it runs now.
+// register stores this node's current version, lease setting and addresses in the control group.
 func (g registration) register(ctx context.Context) error {
 	err := g.belongs(ctx)
 	if err == nil {
-		// Tell the control group what this build knows. One that cannot read what the cluster writes gets ErrTooOld.
+		// This fails with ErrTooOld if the release does not support the cluster version.
 		id := g.identity.Node
 		_, err = g.Decide(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 			err = g.changeVersion(&m, v, id, g.config.Knows)
@@ -107,7 +105,7 @@ func (g registration) register(ctx context.Context) error {
 	}
 	return g.setRecord(ctx, nodeKey(g.identity.Node), func(old []byte) ([]byte, error) {
 		if old == nil {
-			return nil, nil // the first placement brings it
+			return nil, nil // storeFirst creates the record
 		}
 		was, err := placement.DecodeNode(old)
 		if err != nil {
@@ -122,8 +120,8 @@ func (g registration) register(ctx context.Context) error {
 	})
 }
 
-// learnCluster asks the control group for the id of the cluster, by which gossip knows the nodes of
-// another one. The first node that asks makes it: a cluster that older builds formed gets one too.
+// learnCluster reads the cluster ID, which gossip uses to reject foreign nodes. It creates the ID if there is none,
+// which also covers clusters formed by older releases.
 func (g registration) learnCluster(ctx context.Context) error {
 	formed := g.formed
 	if formed.Cluster != 0 {
@@ -144,16 +142,16 @@ func (g registration) learnCluster(ctx context.Context) error {
 	if err := arrival(g).noteFormation(formed); err != nil {
 		return err
 	}
-	g.formed.Cluster = formed.Cluster // nobody else reads it
+	g.formed.Cluster = formed.Cluster // only this goroutine reads the field
 	g.Connections.Gossip.SetFounded(formed.Cluster)
 	return nil
 }
 
-// tellLeasing tells the control group whether this node heeds read leases, and
-// returns when all is known here that was said before.
+// tellLeasing stores whether this node honours read leases, then waits until all earlier control group writes are
+// visible locally.
 func (g registration) tellLeasing(ctx context.Context) error {
 	if g.leasesAreDue() {
-		g.ReadLeases.Begun.Store(true) // before any other node can count on it
+		g.ReadLeases.Begun.Store(true) // before any other node can rely on it
 	}
 	heeds := g.ReadLeases.Begun.Load()
 	err := g.setRecord(ctx, controlKey("read-leases/"+g.identity.Node), func(old []byte) ([]byte, error) {

@@ -16,7 +16,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// ClusterID returns the id of the cluster in hexadecimal. A node that stands alone gets one when it is first asked for.
+// ClusterID returns the cluster ID in hexadecimal, creating it if necessary, as on a standalone node.
 func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 	made := strconv.FormatUint(rand.Uint64()|1, 16) // never 0
 	err = g.setRecord(ctx, ClusterIDKey(), func(old []byte) ([]byte, error) {
@@ -30,11 +30,11 @@ func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 	return id, err
 }
 
-// ClusterIDKey names the record that ClusterID keeps.
+// ClusterIDKey returns the key of the cluster ID record.
 func ClusterIDKey() record.Key { return controlKey("cluster-id") }
 
-// Forget says what makes the control group of a backup know one new node and none of those that it had, so that Alone can
-// follow. The node gets the cluster version of the backup: no older build is let in.
+// Forget returns the changes that replace all nodes in a restored control group with self, in preparation for [Alone].
+// The node is registered with the backup's cluster version, so that older releases cannot join.
 func Forget(v *storage.View, self placement.Node, version int) (l Lone, err error) {
 	formed := formation{Founders: []placement.Node{self}, Restored: true}
 	l.Change.Subject = placementKey().Subject

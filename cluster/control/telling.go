@@ -7,7 +7,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// tellLoop asks the others, until ctx ends.
+// tellLoop runs the periodic exchange until ctx is done.
 func (g *Control) tellLoop(ctx context.Context, t *Telling) {
 	for {
 		select {
@@ -25,7 +25,7 @@ func (g *Control) tellLoop(ctx context.Context, t *Telling) {
 	}
 }
 
-// askTold asks all who answer at once.
+// askTold fetches the payloads of all live peers concurrently.
 func (g *Control) askTold(ctx context.Context, t *Telling) {
 	live := g.Connections.live.Load()
 	if live == nil {

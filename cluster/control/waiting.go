@@ -8,15 +8,15 @@ import (
 	"vertebra/cluster/membership"
 )
 
-// waitsQuietly is how long a start may wait for other nodes before it says so, and waitsAgain
-// how long until it says so again. Nodes that are started together find each other in less.
+// waitsQuietly is how long startup may wait for peers before it logs a warning, and waitsAgain is the repeat interval.
+// Nodes that start together connect sooner than that.
 const (
 	waitsQuietly = 5 * time.Second
 	waitsAgain   = time.Minute
 )
 
-// waits says, in the log and to OnWaiting, what the start is waiting for, until the function that it
-// returns is called. Without it a wrong address to join looks like a node that hangs.
+// waits reports why startup is blocked, to the log and to OnWaiting, until the returned function is called. Otherwise a
+// wrong join address would look like a hang.
 func (g arrival) waits(why func() string) (over func()) {
 	ended := make(chan struct{})
 	g.Run(func() {
@@ -42,7 +42,7 @@ func (g arrival) waits(why func() string) (over func()) {
 	return func() { close(ended) }
 }
 
-// forAnswer is what a node waits for that knows nobody yet.
+// forAnswer describes the wait for a first gossip peer.
 func (g arrival) forAnswer() string {
 	why := "no node answers at the gossip addresses to join"
 	if err := g.Connections.Gossip.Unanswered(); err != nil {
@@ -51,7 +51,7 @@ func (g arrival) forAnswer() string {
 	return why
 }
 
-// forFounders is what one of those waits for that are to form a cluster.
+// forFounders describes the wait for the other bootstrap nodes.
 func (g arrival) forFounders() string {
 	if by := g.Connections.Gossip.Claimant(); by != "" {
 		return by + " belongs to a cluster and looks for what this node was before its data folder was emptied, or not mounted: it forms no other cluster, and waits for " + by + " to let it in"
@@ -59,7 +59,7 @@ func (g arrival) forFounders() string {
 	return fmt.Sprintf("%d nodes are to form the cluster, and here are %s", g.config.Network.Expect, strings.Join(g.others(g.identity.Node), ", "))
 }
 
-// others lists the live nodes that gossip knows, after those given.
+// others appends the IDs of the live peers to ids.
 func (g arrival) others(ids ...string) []string {
 	for _, m := range g.Connections.Gossip.Members() {
 		if m.ID != g.identity.Node && m.Liveness == membership.Alive {

@@ -12,21 +12,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// Backfill is what this build decides elsewhere when it writes a record of some table, and
-// earlier builds did not. Once the last of those is gone, the leader of each shard has it decided
-// for all records that are there, and notes in the shard that it was.
+// Backfill describes derived data that this release maintains when it writes to a table, but older releases did not.
+// Once all nodes are upgraded, each shard's leader creates the data for existing records and stores a completion marker
+// in the shard.
 type Backfill struct {
-	// Name is the note's; on disk.
+	// Name identifies the stored marker and must not change.
 	Name string
-	// Since is the cluster version whose builds do it by themselves.
+	// Since is the cluster version from which all nodes maintain the data.
 	Since int
 	Table record.Table
-	// Owed returns the decision that a record calls for, on any subject; false for none. It may be
-	// taken again, and changes nothing then.
+	// Owed returns the transaction that a record needs, or false if it needs none. The transaction may be on any
+	// subject and must be idempotent.
 	Owed func(record.Record) (shard.Ask, bool)
 }
 
-// CheckBackfills refuses one that no cluster would ever begin.
+// CheckBackfills rejects a backfill whose cluster version this release can never reach.
 func (c Config) CheckBackfills() error {
 	for _, b := range c.Backfills {
 		if b.Since > shard.VersionNewest {
@@ -36,21 +36,22 @@ func (c Config) CheckBackfills() error {
 	return nil
 }
 
-// backfilling is how far a replica has done one.
+// backfilling is a replica's progress through one backfill.
 type backfilling struct {
-	// generation is the shard's when the walk began. A note of an earlier one may have come too late to be handed down.
+	// generation is the shard's generation when the scan began. A marker from an earlier generation may have been
+	// written too late to be inherited.
 	generation uint32
 	began      time.Time
 	done       bool
-	next       record.Slot // where to go on
-	owed       int         // decisions that were called for
+	next       record.Slot // next slot to scan
+	owed       int         // transactions run so far
 }
 
 func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 	walk, generation := j.backfills[b.Name], j.claim().Generation
 	low, high := j.State.Slots()
 	if walk == nil || walk.generation != generation {
-		// What earlier builds have proposed is in the log before the note, so the walk sees it.
+		// Proposals from older releases precede the marker in the log, so the scan sees them.
 		done, err := j.noteBackfill(ctx, b, backfillBegun)
 		if err != nil {
 			return err
@@ -74,7 +75,7 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 	return nil
 }
 
-// backfillSome has decided what is owed by the next records.
+// backfillSome runs the transactions for the next batch of records.
 func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfilling, high record.Slot) error {
 	var asks []shard.Ask
 	looked, next, err := j.walk(ctx, b.Table, walk.next, high, func(_ *storage.View, found record.Record) error {
@@ -100,13 +101,13 @@ func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfilling, 
 	return j.Host.Scheduler.WaitBytes(ctx, background.Backfill, looked*lookedBytes, background.NoLimit)
 }
 
-// The notes of a backfill.
+// The values of a backfill marker.
 const (
 	backfillBegun = "begun"
 	BackfillDone  = "done"
 )
 
-// Backfilled reports whether every data shard has noted that a backfill is done.
+// Backfilled reports whether the named backfill is complete on every data shard.
 func (a *All) Backfilled(ctx context.Context, name string) (bool, error) {
 	for _, s := range a.Shards()[1:] {
 		key := noteKey(s.Claim(), backfillNotes+name)
@@ -129,7 +130,7 @@ func (j *jobs) ShowsBackfilled(view *storage.View, name string) (bool, error) {
 	return err == nil && string(note.Body) == BackfillDone, err
 }
 
-// noteBackfill writes how a backfill of the shard stands, unless it is done, which it reports.
+// noteBackfill sets a backfill's marker, unless the backfill is already done, in which case it returns true.
 func (j *jobs) noteBackfill(ctx context.Context, b Backfill, stands string) (done bool, err error) {
 	key := noteKey(j.claim(), backfillNotes+b.Name)
 	err = j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {

@@ -11,41 +11,40 @@ import (
 )
 
 const (
-	// collectEvery is how often a leader looks whether old versions can go.
+	// collectEvery is the interval between garbage collection checks.
 	collectEvery = 10 * time.Second
-	// collectAfter is how long a version that was replaced stays readable, so that a search
-	// with several pages, or a client with a position, still finds it.
+	// collectAfter is how long a superseded version stays readable, for paged searches and clients that hold a
+	// position.
 	collectAfter = time.Minute
-	// A collection goes in steps of firstStep versions, each a sixteenth longer than the one before: so it keeps up with any rate
-	// of writes. From lastStep on it takes no rests.
+	// Collection starts with steps of firstStep versions and grows each by a sixteenth, so that it outpaces any write
+	// rate. At lastStep it stops pausing.
 	firstStep, lastStep = 64, 1024
-	// stepRest is how many times as long as a step took is rested after it, for mostStepRest at most.
+	// After each step, collection pauses for stepRest times the step's duration, up to mostStepRest.
 	stepRest, mostStepRest = 3, 100 * time.Millisecond
 	// versionCost estimates the CPU time to collect one version.
 	versionCost = 30 * time.Microsecond
 )
 
-// collector proposes "collect up to F" for one shard, where F was visible
-// collectAfter ago. Collection goes through the log so that replicas stay equal.
+// collector chooses a shard's garbage collection floor: the index that was visible collectAfter ago. Collection goes
+// through the log so that replicas stay identical.
 type collector struct {
 	marks   []mark
 	done    uint64
 	changes uint64
 }
 
-// mark says that index was visible at a time.
+// mark records the visible index at a time.
 type mark struct {
 	at    time.Time
 	index uint64
 }
 
-// maxMarks bounds what is remembered while a replica that is away holds collection up.
+// maxMarks limits the marks that accumulate while an unreachable replica blocks collection.
 const maxMarks = 1000
 
-// floor notes the present visible index and returns the one to collect up to, or
-// 0 when there is nothing to gain; it is never above what every replica shows. changes
-// counts the mutations applied so far: the
-// collections themselves move the visible index too, and must not call for more.
+// floor records the visible index and returns the index to collect up to, or 0 if there is nothing to collect. The
+// result never exceeds everywhere, the lowest visible index of any replica. changes counts applied mutations, so that a
+// collection, which also advances the visible index, does not trigger another.
 func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) uint64 {
 	if c.changes != changes && len(c.marks) < maxMarks {
 		c.changes = changes
@@ -63,7 +62,7 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 	return floor
 }
 
-// CollectLoop runs until the node closes.
+// CollectLoop collects old versions in the shards that this node leads, until ctx is done.
 func (a *All) CollectLoop(ctx context.Context) {
 	collectors := map[shard.ShardID]*collector{}
 	for {
@@ -81,7 +80,7 @@ func (a *All) CollectLoop(ctx context.Context) {
 			now := a.host.Clock.Base.Now()
 			everywhere, told := r.Reports.Least(r.Group().Members().Servers, r.Server, now.Add(-collectEvery))
 			if !told {
-				continue // one that is away would be left with positions that nobody can read
+				continue // an unreachable replica may still be serving older positions
 			}
 			if collectors[s.ID] == nil {
 				collectors[s.ID] = &collector{}
@@ -101,7 +100,7 @@ func (a *All) CollectLoop(ctx context.Context) {
 	}
 }
 
-// kept is the log index above which a replica's shard must not be collected, for a moment that is being read.
+// kept returns the highest collection floor that preserves all retained snapshots.
 func (a *All) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
 	if a.host.Places.Version() < shard.VersionBulk {
 		return math.MaxUint64, nil
@@ -112,8 +111,8 @@ func (a *All) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
 	return a.Kept(ctx, low, high)
 }
 
-// Collect has everything up to the floor collected, in small steps with rests. Reads of the shard wait while a step is applied, at
-// all replicas at once, and a thousand versions take some 50 ms. 0 is no floor.
+// Collect removes obsolete versions up to floor, and does nothing if floor is 0. It works in small steps with pauses,
+// because a step delays reads on all replicas at once, by about 50 ms per thousand versions.
 func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 	for versions := firstStep; versions < lastStep && floor > 0; versions += versions / 16 {
 		began := j.Clock.Base.Now()
@@ -141,7 +140,7 @@ func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 	return j.collectUpTo(ctx, floor)
 }
 
-// collectUpTo proposes collections until everything up to the floor is collected: one command does a bounded piece of it.
+// collectUpTo proposes collection commands, each of which does bounded work, until floor is reached.
 func (j *jobs) collectUpTo(ctx context.Context, floor uint64) error {
 	for floor > 0 {
 		collected, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: floor}, shard.Turn{})
@@ -149,7 +148,7 @@ func (j *jobs) collectUpTo(ctx context.Context, floor uint64) error {
 			return err
 		}
 		if j.Visible.Load() < collected.Index {
-			return nil // another leads by now, and collects: what is left here does not tell what there is
+			return nil // leadership has moved and the local state is stale; the new leader continues
 		}
 		if more, err := j.State.Collectable(); !more || err != nil {
 			return err

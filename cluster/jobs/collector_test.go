@@ -16,7 +16,7 @@ func TestCollectorCollectsWhatWasReplacedAMinuteAgoAndThenRests(t *testing.T) {
 		{0, 10, 3, 0},
 		{30 * time.Second, 20, 5, 0},
 		{60 * time.Second, 20, 5, 10},
-		{70 * time.Second, 21, 5, 0}, // the collection itself moved V: no reason for another
+		{70 * time.Second, 21, 5, 0}, // the collection's own entry triggers no further one
 		{90 * time.Second, 21, 5, 20},
 		{10 * time.Minute, 22, 5, 0},
 		{11 * time.Minute, 23, 6, 0},

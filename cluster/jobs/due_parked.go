@@ -83,7 +83,7 @@ func (p *parkedTimers) rest(t timer, now, long int64) {
 	p.next = min(p.next, now+long)
 }
 
-// park has a timer that failed rest.
+// park schedules the retry of a failed timer.
 func (p *parkedTimers) park(t timer, now int64) {
 	tries := p.by[t.key].tries + 1
 	if _, known := p.by[t.key]; !known && len(p.by) >= parkedLimit {
@@ -96,9 +96,9 @@ func (p *parkedTimers) park(t timer, now int64) {
 	p.next = min(p.next, now+int64(rest))
 }
 
-// ready returns those that have rested, at most so many, in the order in which they are due.
-// They stay parked, so that the walk does not find them too. A rest longer than there is
-// any is of a clock that was put back.
+// ready returns up to most timers whose retry time has come, in order of due time. They stay parked so that the scan
+// does not return them too. A retry time beyond the maximum backoff means that the clock was set back, and counts as
+// ready.
 func (p *parkedTimers) ready(now int64, most int) (rested []timer) {
 	if p.next > now && p.next <= now+parkedMost {
 		return nil
@@ -123,8 +123,8 @@ func (p *parkedTimers) ready(now int64, most int) (rested []timer) {
 	return rested
 }
 
-// forgotten returns from where to look for those that there was no room for; never when
-// it is not time.
+// forgotten returns the due time from which to rescan for timers that exceeded parkedLimit, or never if no rescan is
+// due.
 func (p *parkedTimers) forgotten(now int64) int64 {
 	if p.passedAt > now && p.passedAt <= now+parkedMost || p.passed == never {
 		return never
@@ -134,7 +134,7 @@ func (p *parkedTimers) forgotten(now int64) int64 {
 	return passed
 }
 
-// earliest is the earliest due of those that rest.
+// earliest returns the earliest due time of any parked timer.
 func (p *parkedTimers) earliest() int64 {
 	earliest := p.passed
 	for _, parked := range p.by {
@@ -143,8 +143,8 @@ func (p *parkedTimers) earliest() int64 {
 	return earliest
 }
 
-// fresh reports whether one is parked that has not failed often, or whose job has just
-// begun.
+// fresh reports whether a drain should keep waiting for a parked timer, because it has failed only a few times or its
+// job started recently.
 func (p *parkedTimers) fresh(now int64) bool {
 	for _, parked := range p.by {
 		begun := parked.until != never || parked.since <= now && now < parked.since+jobFresh

@@ -7,8 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A record that is written anew, with the time that it had, goes on resting, and rests
-// longer each time; with another time it is a new timer.
+// Rewriting a record with the same due time keeps its backoff. A different due time makes it a new timer.
 func TestARecordWrittenAnewAsDueAsItWasRests(t *testing.T) {
 	p := newParkedTimers()
 	of := timer{due: 5, key: timerKey("s", "a")}
@@ -33,8 +32,7 @@ func TestARecordWrittenAnewAsDueAsItWasRests(t *testing.T) {
 	}
 }
 
-// When there were more failures than are remembered, and all of it is done, nothing is left
-// to wake for: a time that is over would have the loop turn without rest.
+// After an overflow of parked timers has cleared, no past wake-up time remains to make the loop spin.
 func TestNothingParkedIsNothingToWakeFor(t *testing.T) {
 	p := newParkedTimers()
 	now := int64(1_000_000_000)
@@ -55,7 +53,7 @@ func TestNothingParkedIsNothingToWakeFor(t *testing.T) {
 	}
 }
 
-// More failing timers than are remembered: the others run, and all of them do in the end.
+// With more failures than parkedLimit, other timers still run and every timer runs eventually.
 func TestMoreFailuresThanAreRemembered(t *testing.T) {
 	t.Parallel()
 	p := newParkedTimers()

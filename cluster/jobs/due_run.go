@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// timer is one thing that is to be done: a record that had a due posting.
+// timer identifies a due posting of a record.
 type timer struct {
 	due int64
 	key record.Key
@@ -23,24 +23,23 @@ func (t timer) posting() record.Posting {
 	return record.Posting{Field: record.FieldDue, Value: record.DueValue(t.due)}
 }
 
-// timerRun runs a shard's timers for as long as this node leads one term. It is the loop's
-// alone; what jobs tell it goes through done.
+// timerRun runs a shard's timers for one term of leadership. It is owned by the loop's goroutine, and jobs report to it
+// through done.
 //
-// It works in rounds: find what is due at V, have all of it decided, go on where it broke
-// off. The postings of what it did stay behind it until they are collected, so it
-// remembers how far it came instead of beginning anew: a hundred thousand records due at
-// one midnight would otherwise be looked at a hundred times.
+// Each pass scans the visible state for due timers and fires them. The postings of fired timers remain until garbage
+// collection, so the scan resumes from a cursor. Restarting it each time would take quadratic time when many timers are
+// due at once.
 type timerRun struct {
 	jobs *jobs
 	term uint64
-	// at is how far the walk came. What is in front of it is done, parked or passed over.
+	// at is the scan cursor. All earlier timers are done, parked or skipped.
 	at storage.Posting
-	// next is when the first posting behind the walk is due.
+	// next is the due time of the first posting after the cursor.
 	next   int64
 	parked parkedTimers
 	places jobPlaces
-	done   chan jobDone  // a job keeps its place until the loop has heard of it
-	ended  chan struct{} // closed when nobody hears of jobs any more
+	done   chan jobDone  // a job counts as running until it has sent its result
+	ended  chan struct{} // closed when the loop exits
 }
 
 type jobDone struct {
@@ -55,7 +54,7 @@ func newTimerRun(j *jobs, term uint64) *timerRun {
 	}
 }
 
-// loop returns when this node does not lead the term any more, or a split or a merge has changed what the run remembers.
+// loop runs until this node stops leading the term, or a split or merge invalidates the run's state.
 func (t *timerRun) loop(ctx context.Context) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -67,7 +66,7 @@ func (t *timerRun) loop(ctx context.Context) {
 			return
 		}
 		t.collectJobs()
-		drains := j.timers.drains.Asked() // before the look, which so sees all that they have seen
+		drains := j.timers.drains.Asked() // before the scan, so that it sees their writes
 		now := j.Clock.Now()
 		batch, more, err := t.find(ctx, now)
 		if err != nil {
@@ -78,7 +77,6 @@ func (t *timerRun) loop(ctx context.Context) {
 			}
 			continue
 		}
-		// How late is the earliest timer that is not done?
 		earliest := t.parked.earliest()
 		for _, each := range batch {
 			earliest = min(earliest, each.due)
@@ -89,8 +87,7 @@ func (t *timerRun) loop(ctx context.Context) {
 			continue
 		}
 		if !more {
-			// Callers that wait for a time that is over are answered, but not while a timer has failed only now and
-			// then: most likely another change was in its way.
+			// Release the drains, unless a timer is likely to succeed on retry, as after a conflict.
 			if !t.parked.fresh(now.UnixMicro()) {
 				j.timers.drains.Settle(drains, now.UnixMicro())
 			}
@@ -99,7 +96,7 @@ func (t *timerRun) loop(ctx context.Context) {
 	}
 }
 
-// find returns what is due now, at most timerBatch; more says that there may be more.
+// find returns the next batch of due timers and retries, and whether there may be more.
 func (t *timerRun) find(ctx context.Context, now time.Time) (batch []timer, more bool, err error) {
 	due := now.UnixMicro()
 	t.goBackTo(t.jobs.timers.noticed())
@@ -115,7 +112,7 @@ func (t *timerRun) find(ctx context.Context, now time.Time) (batch []timer, more
 	return append(t.parked.ready(due, timerBatch), batch...), more, nil
 }
 
-// walk goes on from where the walk broke off to what is not yet due.
+// walk scans from the cursor up to the first timer that is not due.
 func (t *timerRun) walk(view *storage.View, now int64) (batch []timer, more bool, err error) {
 	looked := 0
 	for p, err := range view.PostingsFrom(record.FieldDue, t.at, nil) {
@@ -144,15 +141,14 @@ func (t *timerRun) walk(view *storage.View, now int64) (batch []timer, more bool
 	return batch, false, nil
 }
 
-// goBackTo has the walk begin at a time again if it is past it.
+// goBackTo rewinds the cursor to a due time if it has passed that time.
 func (t *timerRun) goBackTo(due int64) {
 	if at, ok := (record.Posting{Field: record.FieldDue, Value: t.at.Value}).Due(); ok && due <= at {
 		t.at = storage.Posting{Value: record.DueValue(due)}
 	}
 }
 
-// fire has everything in the batch decided: those of one subject one after the other, in
-// the order in which they are due.
+// fire runs a batch of timers. Those of one subject run sequentially, in order of due time.
 func (t *timerRun) fire(ctx context.Context, batch []timer) {
 	lines := map[record.Subject][]timer{}
 	var order []record.Subject
@@ -179,7 +175,7 @@ func (t *timerRun) fire(ctx context.Context, batch []timer) {
 	t.take(ctx, results)
 }
 
-// take notes what came of timers.
+// take records the results of timers.
 func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
 	failed, first := 0, jobDone{}
 	for each := range results {
@@ -204,7 +200,7 @@ func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
 	}
 }
 
-// collectJobs notes what came of jobs that have ended.
+// collectJobs records the results of finished jobs.
 func (t *timerRun) collectJobs() {
 	for {
 		select {
@@ -219,7 +215,7 @@ func (t *timerRun) collectJobs() {
 	}
 }
 
-// fireOne has one timer decided, unless the record has changed and it is over.
+// fireOne runs one timer, unless its record is no longer due.
 func (t *timerRun) fireOne(ctx context.Context, of timer) error {
 	ctx, cancel := context.WithTimeout(ctx, timerPatience)
 	defer cancel()
@@ -233,8 +229,7 @@ func (t *timerRun) fireOne(ctx context.Context, of timer) error {
 	return t.jobs.decideTimer(ctx, of, rule)
 }
 
-// errTimerOver: the record is not due at that time any more, or another leads the shard and
-// sees to it.
+// errTimerOver means that the record is no longer due at that time, or that another node now leads the shard.
 var errTimerOver = errors.New("cluster: the timer is over")
 
 func (j *jobs) decideTimer(ctx context.Context, of timer, rule TimerRule) error {
@@ -262,8 +257,7 @@ func (j *jobs) decideTimer(ctx context.Context, of timer, rule TimerRule) error 
 	return err
 }
 
-// stateOf returns the store's own view of what a rule is given, for what only the node that leads the shard asks; false on
-// other nodes.
+// stateOf returns the storage view behind a transaction's reader, or false if the reader is not local.
 func stateOf(r record.Reader) (*storage.View, bool) {
 	view, is := r.(*shard.View)
 	if !is {
@@ -286,8 +280,8 @@ func stillDue(v record.Reader, of timer) (version uint64, err error) {
 	return version, err
 }
 
-// ending makes the mutation of a timer's rule conditional on the version that was due, and
-// refuses one after which the timer would be as it was.
+// ending makes a timer's mutation conditional on the due version. It rejects a mutation that does not clear or postpone
+// the timer.
 func ending(m record.Mutation, of timer, version uint64) (record.Mutation, error) {
 	written := false
 	for i := range m.Writes {

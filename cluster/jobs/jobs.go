@@ -11,42 +11,40 @@ import (
 	"vertebra/storage/record"
 )
 
-// jobs is what a node does by itself for a shard that it leads: it runs timers, delivers events, collects
-// old versions, and gives old records what newer builds write. Every replica has one, which sleeps while
-// another node leads.
+// jobs holds one replica's background work. Every replica has one, which is idle unless the replica is the leader.
 type jobs struct {
 	*shard.Replica
 	all     *All
 	pending pendingWork
 	timers  timers
 	outbox  outbox
-	// whole and made: IsWhole and IsMade were once true.
+	// whole and made cache true results of IsWhole and IsMade.
 	whole, made atomic.Bool
-	// reindexing and backfills, by name, belong to the node's ReindexLoop. reindexing is nil before that has begun
-	// with the shard.
+	// reindexing and backfills are owned by ReindexLoop. reindexing is nil until reindexing starts.
 	reindexing *reindexing
 	backfills  map[string]*backfilling
 	splitting  splitting
-	// absorbing wakes absorbLoop; it holds one.
+	// absorbing wakes absorbLoop. Its capacity is 1.
 	absorbing chan struct{}
 }
 
-// splitting is what a leader remembers of a split or a merge beside the shard's state.
+// splitting is a leader's in-memory state for splits and merges.
 type splitting struct {
-	// waits is why the last step was not taken.
+	// waits is the error that blocked the last step.
 	waits atomic.Pointer[error]
 	size  atomic.Pointer[size]
-	// rested is when events may be held back again. It belongs to the node's SplitLoop.
+	// rested is the earliest time at which events may be paused again. It is owned by SplitLoop.
 	rested time.Time
 }
 
-// claim is the shard's claim at the applied index.
+// claim returns the shard's claim at the applied index.
 func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.ID, j.State.Bounds()) }
 
-// isFrozen reports whether the shard waits to be absorbed, or was. Its jobs are its neighbour's then.
+// isFrozen reports whether the shard is frozen for a merge, after which the surviving shard takes over its jobs.
 func (j *jobs) isFrozen() bool { return j.State.Bounds().Into != 0 }
 
-// All is what the jobs of all shards share. A timer or an event of one shard may concern people in any other.
+// All manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
+// subjects in any shard.
 type All struct {
 	*shard.Table
 	host   *shard.Host
@@ -55,7 +53,7 @@ type All struct {
 	Outbox outboxMetrics
 }
 
-// Config says what jobs do; see the members of these names in Config.
+// Config configures the jobs. Its fields are documented in cluster.Config.
 type Config struct {
 	Profiles  map[record.Table]*index.Profile
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
@@ -66,12 +64,12 @@ type Config struct {
 	Outbox    *Outbox
 }
 
-// New returns the jobs of a node whose shards are in a table.
+// New creates the job manager for a node.
 func New(table *shard.Table, host *shard.Host, config Config) All {
 	return All{Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics()}
 }
 
-// Begin makes the jobs of a replica that is being opened.
+// Begin creates the jobs for a replica that is being opened.
 func (a *All) Begin(r *shard.Replica) shard.Jobs {
 	j := &jobs{Replica: r, all: a, backfills: map[string]*backfilling{}, absorbing: make(chan struct{}, 1)}
 	j.timers.nudged, j.timers.low = make(chan struct{}, 1), never
@@ -116,19 +114,19 @@ func (j *jobs) OnVisible(visible uint64) {
 	}
 }
 
-// pendingWork is applied and not yet visible. The loops hear of it once it is: they look at what is
-// visible, and would find nothing before.
+// pendingWork holds notifications for entries that are applied but not yet visible. The loops read only visible state,
+// so waking them earlier would be useless.
 type pendingWork struct {
 	mu sync.Mutex
-	// What is added while some is pending waits behind that, so that the loops of a shard which is written to
-	// without a break hear of work too.
+	// While now is pending, further work accumulates in next. Otherwise continuous writes could keep raising the index
+	// and delay the notification forever.
 	now, next work
 }
 
-// work is what was applied up to an index; the zero value is none.
+// work summarises the entries applied up to an index. The zero value means none.
 type work struct {
 	index  uint64
-	due    int64 // the earliest that a timer was set to; never
+	due    int64 // earliest due time written, or never
 	events bool
 }
 
@@ -153,7 +151,7 @@ func (p *pendingWork) add(more work) {
 	p.next.join(more)
 }
 
-// take returns what is visible now and was not before.
+// take removes and returns the work that has become visible.
 func (p *pendingWork) take(visible uint64) (seen work, any bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Collector gives the figures of the jobs to a registry.
+// Collector returns the collector for the jobs' metrics.
 func (a *All) Collector() prometheus.Collector { return jobsCollector{a} }
 
 type jobsCollector struct{ all *All }
@@ -26,8 +26,8 @@ func (c jobsCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- c.all.Outbox.behind
 }
 
-// Collect implements prometheus.Collector. A follower has 0 of what its leader has to do, so that no series comes and
-// goes with the leadership.
+// Collect implements prometheus.Collector. Followers report 0, so that series do not appear and disappear with
+// leadership.
 func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 	for _, one := range c.collectors() {
 		one.Collect(to)

@@ -2,7 +2,7 @@ package jobs
 
 import "testing"
 
-// The loops hear of work once it is visible, and also when more comes all the time.
+// The loops are notified once work is visible, even under continuous writes.
 func TestPendingWork(t *testing.T) {
 	var all pendingWork
 	all.add(work{index: 1, due: never})

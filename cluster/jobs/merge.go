@@ -17,24 +17,26 @@ import (
 	"vertebra/storage/record"
 )
 
-// Two neighbours are merged when the placement says so, and has given them the same servers. The states say how far that is, so
-// any later leaders go on from there:
+// Two adjacent shards are merged once the placement requests it and has put them on the same servers. Progress is
+// derived from the shards' state, so new leaders can resume at any step:
 //
-//  1. the leader of the shard that ends waits until every node that answers is ready, and the other log is ahead of its own
-//  2. it holds new events back until its outbox has come to the end, and proposes the freeze. Requests for its slots wait from here
-//  3. the other leader sees the freeze in the replica beside it, and waits until a majority has the frozen state on disk
-//  4. it proposes the merge, above the index of the freeze. The requests that waited come to it
-//  5. it sorts until the keys are folded in (storage/merge.go)
+//   1. The absorbed shard's leader waits until all reachable nodes are ready and the surviving shard's log is ahead of
+//     its own.
+//   2. It pauses new events, drains its outbox and proposes the freeze. Requests for its slots now wait.
+//   3. The surviving shard's leader sees the freeze locally, and waits until a quorum has made the frozen state
+//     durable.
+//   4. It proposes the merge, at an index above that of the freeze. The waiting requests move to it.
+//   5. It proposes sort commands until the keys are merged (storage/merge.go).
 //
-// A freeze is never taken back: the shards have the same voters, so where step 4 finds no majority the frozen shard would have
-// none either. The shard that goes on keeps its cursor and its queues. The merge's mutation has its queue for a target wait
-// behind the frozen shard's.
+// A freeze is never undone. The shards have the same voters, so if step 4 has no quorum, neither would the frozen
+// shard. The survivor keeps its outbox cursor and queues. To preserve order, the merge makes its queue for each target
+// wait for that of the frozen shard.
 
-// The other log is taken freezeLead entries ahead before the freeze, and may be freezeGap behind again at it: markers make that up
-// in a moment.
+// Before the freeze, the surviving log is extended to freezeLead entries beyond the other. At the freeze it may trail
+// by up to freezeGap, which markers can fill quickly.
 const freezeLead, freezeGap = 128, 4096
 
-// freezeStep takes steps 1 and 2, or says what they wait for.
+// freezeStep performs steps 1 and 2, or returns the reason for waiting.
 func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error {
 	ctx, cancel := context.WithTimeout(ctx, splitPatience)
 	defer cancel()
@@ -58,11 +60,11 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 	if err := j.mayMerge(ctx, Of(into)); err != nil {
 		return err
 	}
-	// The merged shard has the higher of the two floors, which may be above the moment's index of the other.
+	// The merged shard takes the higher of the two collection floors, which could invalidate a retained snapshot.
 	if kept, err := j.all.kept(ctx, j.Replica); err != nil || kept != math.MaxUint64 {
 		return cmp.Or(err, errors.New("an extract is under way"))
 	}
-	// Only the placement of now will do: an earlier one may have had the other shard end.
+	// Use the current placement, because a stale one may have the merge in the opposite direction.
 	if err := j.all.AwaitControl(ctx); err != nil || j.Host.Places.Merge(j.ID) != planned {
 		return err
 	}
@@ -83,7 +85,7 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 			return freeze, err
 		}
 		defer view.Close()
-		_, err = j.waitingTargets(view) // the merge's mutation must have room for them
+		_, err = j.waitingTargets(view) // they must fit in the merge's mutation
 		return record.Command{Kind: record.KindFreeze, Merge: record.Merge{Generation: planned.Generation, With: uint16(planned.Into)}}, err
 	})
 	if err == nil {
@@ -100,7 +102,7 @@ func sameServers(a, b []raft.Server) bool {
 	})
 }
 
-// mayMerge returns nil if two shards have reindexed and backfilled all that is due, and so have the same notes of that.
+// mayMerge returns nil if both shards have finished all reindexing and backfills, so that their markers agree.
 func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 	unfinished := errors.New("a shard is being reindexed or backfilled")
 	version, config := j.Host.Places.Version(), j.all.config
@@ -126,8 +128,8 @@ func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 	return nil
 }
 
-// absorbLoop takes steps 3 and 4 whenever this node leads the shard and has its frozen neighbour. Requests wait for that, so it
-// does not queue behind the steps of other shards.
+// absorbLoop performs steps 3 and 4 whenever this node is the leader and has a frozen neighbour. It has its own
+// goroutine because requests are blocked until it finishes.
 func (j *jobs) absorbLoop() {
 	for said := ""; ; {
 		select {
@@ -156,7 +158,7 @@ func (j *jobs) absorbLoop() {
 	}
 }
 
-// absorb takes steps 3 and 4 once.
+// absorb makes one attempt at steps 3 and 4.
 func (j *jobs) absorb(frozen *jobs) error {
 	ctx, cancel := context.WithTimeout(j.Ctx, splitPatience)
 	defer cancel()
@@ -176,7 +178,7 @@ func (j *jobs) absorb(frozen *jobs) error {
 	if err != nil {
 		return err
 	}
-	// The outbox and its timers write these queues in their subjects' lines, so they cannot make the merge conflict again and again.
+	// Hold the queues' subjects, so that the outbox and its timers cannot keep conflicting with the merge.
 	home := shard.HomeOf(j.ID, j.State.Bounds())
 	for _, to := range waiting {
 		queue := TargetKey(home, to).Subject
@@ -208,7 +210,8 @@ func (j *jobs) absorb(frozen *jobs) error {
 	return err
 }
 
-// takeOver is the mutation by which the merged shard gets the notes that both have, and its queues wait behind the frozen shard's.
+// takeOver builds the merge's mutation. It carries over the markers that both shards share, and makes the survivor's
+// delivery queues wait for those of the frozen shard.
 func (j *jobs) takeOver(ours *storage.View, frozen *jobs, theirs *storage.View, waiting []record.Subject) (m record.Mutation, err error) {
 	own, other := shard.ClaimOf(j.ID, ours.Bounds()), shard.ClaimOf(frozen.ID, theirs.Bounds())
 	merged := shard.Claim{Shard: j.ID, Generation: max(own.Generation, other.Generation) + 1, Low: min(own.Low, other.Low), High: max(own.High, other.High)}
@@ -232,7 +235,7 @@ func (j *jobs) takeOver(ours *storage.View, frozen *jobs, theirs *storage.View, 
 		}
 		next := version + 1
 		if version == 0 {
-			of, next = target{To: string(to), Due: now}, uint64(now) // as in Queueing
+			of, next = target{To: string(to), Due: now}, uint64(now) // see [Queueing]
 		}
 		of.Behind = append(of.Behind, string(TargetKey(frozen.homeIn(theirs), to).Subject))
 		write, err := of.write(key, next)

@@ -10,48 +10,44 @@ import (
 	"vertebra/storage/record"
 )
 
-// Outbox says where events go: a mutation's events are written with what caused them, and
-// the leader of their shard delivers them in the order of its log, at least once, and
-// every target takes each once.
+// Outbox configures event delivery. Events are committed atomically with their mutation. The shard's leader delivers
+// them in log order, at least once, and duplicates are filtered at each target.
 type Outbox struct {
-	// Match says which deliveries an event makes. It is pure over the view, which is of the
-	// event's shard and shows at least what the event's mutation did, and over what
-	// Config.Follow has been told, which is at least what was acknowledged before the event. It
-	// is asked in log order, and perhaps again. An error holds up the shard's outbox, since
-	// order is kept, so a bad event makes no delivery and no error.
+	// Match returns the deliveries for an event. It must be a pure function of v, which includes the event's mutation,
+	// and of the Config.Follow caches, which include everything acknowledged before the event. It is called in log
+	// order, possibly more than once. An error blocks the shard's whole outbox, so an invalid event should yield no
+	// deliveries and no error.
 	Match func(v record.Reader, e Event) ([]Delivery, error)
-	// Deliver is the rule that gives deliveries, in order, to one target: 64 and 256 KiB
-	// at most. Its mutation is of the target's shard, and may have events itself. An empty one
-	// takes them and changes nothing. An error that wraps ErrUndeliverable makes a dead letter of
-	// one, which is looked for by giving fewer at once, and ErrNoneDeliverable of each; after another they
-	// wait, and are tried again for days. Of an event that makes more for one target than is given
-	// at once, some may be given twice: those Deliver has to recognise.
+	// Deliver is the transaction function that applies an ordered batch of at most 64 deliveries and 256 KiB to one
+	// target. Its mutation must be within the target's shard and may emit events. An empty mutation consumes the batch.
+	//
+	// On ErrUndeliverable, the batch is bisected and the failing delivery is dead-lettered. On ErrNoneDeliverable, the
+	// whole batch is dead-lettered. Other errors are retried for days. If one event's deliveries to a target span
+	// several batches, some may be repeated, and Deliver must detect that.
 	Deliver func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error)
-	// Withheld reports whether a delivery may not be given; then it goes. It is asked of those that had to wait or
-	// are given again, which Match judged days ago, and of those that Match could not judge (Unjudged). get reads a
-	// record of any shard, at most a second old, and as it is now for the unjudged; a zero one where there is none.
-	// nil withholds nothing.
+	// If set, Withheld reports whether a delivery must be dropped. It is called for delayed and resent deliveries,
+	// whose match may be days old, and for those marked [Unjudged]. get reads a record from any shard and returns the
+	// zero Record if there is none. The read is linearizable for a marked delivery, and otherwise at most a second old.
 	Withheld func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error)
-	// Keep is for how long, by the cluster's clock, events can be replayed when they have been
-	// delivered; 0 means seven days.
+	// Keep is how long events are retained for replay, in cluster time; 0 means seven days.
 	Keep time.Duration
 }
 
-// ErrUndeliverable: a delivery that its target will never take.
+// ErrUndeliverable means that the target will never accept one of the deliveries.
 var ErrUndeliverable = errors.New("cluster: undeliverable")
 
-// ErrNoneDeliverable: deliveries of which their target will never take any. To look for them one by
-// one would take longer than it takes others to come.
+// ErrNoneDeliverable means that the target will never accept any of the deliveries. It avoids isolating them one by
+// one, which could be slower than they arrive.
 var ErrNoneDeliverable = errors.New("cluster: none deliverable")
 
-// EventID is an event's place: in the log of a shard, and among those of its entry.
+// EventID identifies an event by its shard, its log entry and its position in that entry.
 type EventID struct {
 	Shard   shard.ShardID `json:"shard"`
 	Index   uint64        `json:"index"`
 	Ordinal int           `json:"ordinal"`
 }
 
-// origin is the id that an event had when it was written, which differs for one that a merge has brought.
+// origin returns the event's original ID, which differs if the event came from an absorbed shard.
 func (e EventID) origin() EventID {
 	if from, ordinal := storage.EventOrigin(e.Ordinal); from != 0 {
 		e.Shard, e.Ordinal = shard.ShardID(from), ordinal
@@ -59,7 +55,7 @@ func (e EventID) origin() EventID {
 	return e
 }
 
-// after reports whether the event stands behind another one of its shard.
+// after reports whether e follows another event of the same shard.
 func (e EventID) after(other EventID) bool {
 	if e.Index != other.Index {
 		return e.Index > other.Index
@@ -67,81 +63,78 @@ func (e EventID) after(other EventID) bool {
 	return e.Ordinal > other.Ordinal
 }
 
-// Event is a fact as it was written.
+// Event is a committed event.
 type Event struct {
 	EventID
-	// Time is the cluster's, in microseconds since 1970.
+	// Time is the cluster time in Unix microseconds.
 	Time int64
 	record.Event
 }
 
-// Delivery is one arrival: an event for one target.
+// Delivery is one event addressed to one target.
 type Delivery struct {
-	// To is the target, whose shard and whose line it is delivered in.
+	// To is the target, which is the subject of the delivery's transaction.
 	To record.Subject `json:"-"`
-	// Kind is the services' own word for what the delivery is.
+	// Kind is a service-defined type of delivery.
 	Kind string `json:"kind"`
 	// Event is set by the outbox.
 	Event EventID `json:"event"`
-	// Body is what Deliver needs to know, 64 KiB at most.
+	// Body is the payload for Deliver, at most 64 KiB.
 	Body []byte `json:"body"`
-	// Unpacked is how much Deliver makes of Body, where that is more.
+	// Unpacked is the size to which Deliver expands Body, if that is larger.
 	Unpacked int `json:"unpacked,omitempty"`
-	// Unjudged: whether it may be given depends on records of other shards, which Match does not see.
+	// Unjudged requests a call to Withheld, because permission depends on records in other shards that Match cannot
+	// read.
 	Unjudged bool `json:"-"`
-	// Again: an operator has it sent again, so that it is no repetition.
+	// Again marks a delivery resent by an operator, which bypasses deduplication.
 	Again bool `json:"again,omitempty"`
-	// More: others of the same event for the same target come behind it. Set by the outbox.
+	// More means that further deliveries of the same event to the same target follow. It is set by the outbox.
 	More bool `json:"more,omitempty"`
 
-	nth int // among those of its event for its target
+	nth int // position among the event's deliveries to this target
 }
 
-// size is what the delivery takes of a decision.
+// size returns the bytes that d counts towards a batch.
 func (d *Delivery) size() int { return max(len(d.Body), d.Unpacked) }
 
-// Follower keeps current what a node has in memory of a table of the control group. It is
-// called by one goroutine, which waits for it.
+// Follower is an in-memory cache of a control group table. Its methods are called synchronously from one goroutine.
 type Follower interface {
-	// Reset is called before all records that there are now are put.
+	// Reset clears the cache. Put is then called for every existing record.
 	Reset()
-	// Put is told of a record's new version; a nil body is that it is gone.
+	// Put stores a record's new version. A nil body means that it was deleted.
 	Put(key record.Key, body []byte)
 }
 
 const (
-	// OutboxEvents and outboxBytes bound what is read at a time, and outboxBytes what is made
-	// of it.
+	// OutboxEvents and outboxBytes limit the events read per round. outboxBytes also limits the resulting deliveries.
 	OutboxEvents = 512
 	outboxBytes  = 4 << 20
-	// DeliveryCount and deliveryBytes bound what one decision gives to a target, or queues for
-	// it, and deliveryBody what one delivery has.
+	// DeliveryCount and deliveryBytes limit the batch that one transaction delivers or queues. deliveryBody limits a
+	// single delivery.
 	DeliveryCount = 64
 	deliveryBytes = 256 << 10
 	deliveryBody  = 64 << 10
-	// deliveryWorkers is how many targets a shard delivers to at once, and
-	// DeliveryPatience how long one may take before it is left to wait for itself.
+	// deliveryWorkers is the number of targets to which a shard delivers concurrently.
 	deliveryWorkers = 64
-	// DeliveryPatience is for how long a target is waited for before its deliveries are left to wait.
+	// DeliveryPatience is how long a target may take before its deliveries are queued for retry.
 	DeliveryPatience = 2 * time.Second
-	// outboxFirst and outboxMost are the rest after a failure that is nobody's target's.
+	// outboxFirst and outboxMost bound the backoff after a failure that is not specific to a target.
 	outboxFirst = 50 * time.Millisecond
 	outboxMost  = 5 * time.Second
-	// trimEvery is how often a leader looks whether events may go.
+	// trimEvery is how often a leader deletes expired events.
 	trimEvery = time.Minute
-	// trimLook bounds what is looked at for that.
+	// trimLook limits the events scanned each time.
 	trimLook    = 100_000
 	defaultKeep = 7 * 24 * time.Hour
 )
 
-// outbox is what one replica has in memory of its outbox: nothing but who waits.
+// outbox is a replica's in-memory outbox state. Events and queues are in the store.
 type outbox struct {
-	nudged chan struct{} // holds one
+	nudged chan struct{} // capacity 1
 	drains shard.Drains
-	// delivered counts the deliveries, given or left to wait.
+	// delivered counts the deliveries that were completed or queued.
 	delivered atomic.Uint64
-	// behind is for how long, in microseconds, the earliest event has waited that is not
-	// delivered.
+	// behind is the age of the oldest undelivered event, in microseconds.
 	behind atomic.Int64
 }
 

@@ -6,13 +6,11 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// deliveryPasses bounds how often Delivered looks again: a delivery can make an event, and
-// that another.
+// deliveryPasses limits the passes of [All.Delivered], since deliveries can emit further events.
 const deliveryPasses = 16
 
-// Delivered returns when every event that was acknowledged before the call has been
-// delivered, or waits for a target that does not take it now; so have the events that
-// those deliveries made.
+// Delivered blocks until every event acknowledged before the call, and every event that results from those, has been
+// delivered or queued for retry.
 func (a *All) Delivered(ctx context.Context) error {
 	for range deliveryPasses {
 		delivered, err := a.drainOutboxes(ctx)
@@ -23,7 +21,7 @@ func (a *All) Delivered(ctx context.Context) error {
 	return shard.Retry(shard.ErrOverloaded, outboxMost)
 }
 
-// drainOutboxes waits for every shard; delivered says that any had something to deliver.
+// drainOutboxes drains every shard's outbox and reports whether any had work.
 func (a *All) drainOutboxes(ctx context.Context) (delivered bool, err error) {
 	if a.config.Outbox == nil {
 		return false, nil
@@ -33,10 +31,10 @@ func (a *All) drainOutboxes(ctx context.Context) (delivered bool, err error) {
 	})
 }
 
-// drainOutbox returns when the events are delivered that are visible now.
+// drainOutbox waits until the currently visible events have been delivered or queued.
 func (j *jobs) drainOutbox(ctx context.Context) (delivered bool, err error) {
 	if _, err := j.ProveHere(ctx); err != nil {
-		return false, err // what is visible here may not be all
+		return false, err // the local visible index may be stale
 	}
 	before, behind := j.outbox.delivered.Load(), j.outbox.behind.Load() > 0
 	err = j.outbox.drains.Wait(ctx, j.Ctx, int64(j.Visible.Load()), j.outbox.wake)

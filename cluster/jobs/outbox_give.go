@@ -11,17 +11,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// markKey is where a target keeps what of a shard's events it has been given. Its
-// deliveries of one shard come in log order, so one place says it all, for ever.
+// markKey returns the key of a target's high-water mark for one shard's events. Deliveries arrive in log order, so one
+// position is enough for deduplication.
 func markKey(to record.Subject, of shard.ShardID) record.Key {
 	return record.Key{Subject: to, Table: record.OutboxMarks, Rest: string(binary.BigEndian.AppendUint16(nil, uint16(of)))}
 }
 
-// withheldAge is how old a record may be by which a delivery is withheld: what is led here is as it is now, and
-// a leader elsewhere is not asked for each delivery.
+// withheldAge is the staleness allowed for reads by Outbox.Withheld. It avoids contacting a remote leader for each
+// delivery.
 const withheldAge = time.Second
 
-// withhold returns those of deliveries that may be given still.
+// withhold returns the deliveries that are still permitted.
 func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Delivery, err error) {
 	withheld := j.all.config.Outbox.Withheld
 	if withheld == nil {
@@ -55,16 +55,15 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Deli
 	return left, nil
 }
 
-// give has deliveries decided in the target's shard. Those that it has been given before
-// are left out.
+// give commits deliveries in the target's shard, skipping those that it has already received.
 func (j *jobs) give(ctx context.Context, to record.Subject, deliveries []Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryPatience)
 	defer cancel()
-	// Shards do not wait for each other in a mailbox's line: what they append does not clash.
+	// Bypass the subject's queue, since appends to a mailbox from different shards do not conflict.
 	_, err := j.all.ShardOf(to).DecideAside(ctx, to, func(v record.Reader) (record.Mutation, error) {
 		key := markKey(to, j.ID)
 		if first := slices.IndexFunc(deliveries, func(d Delivery) bool { return !d.Again }); first >= 0 && j.claim().Generation > 0 {
-			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split has the events of the shard that was split
+			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split holds the parent's events
 		}
 		mark, _, err := v.Get(key)
 		if err != nil {
@@ -82,7 +81,7 @@ func (j *jobs) give(ctx context.Context, to record.Subject, deliveries []Deliver
 		if err != nil || m.IsZero() {
 			return record.Mutation{}, err
 		}
-		for _, d := range fresh { // one that is sent again may be ahead of others that are still to come
+		for _, d := range fresh { // a resent delivery may be ahead of pending ones, so it must not advance the mark
 			if !d.More && !d.Again && d.Event.after(at) {
 				at = d.Event
 			}
@@ -95,7 +94,7 @@ func (j *jobs) give(ctx context.Context, to record.Subject, deliveries []Deliver
 	return nil
 }
 
-// touch has a target's mark written as it is: whether its shard makes changes.
+// touch rewrites a target's mark unchanged, to test whether its shard accepts writes.
 func (j *jobs) touch(ctx context.Context, to record.Subject) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryPatience)
 	defer cancel()
@@ -111,7 +110,7 @@ func (j *jobs) touch(ctx context.Context, to record.Subject) error {
 	return err
 }
 
-// marked adds to a delivery's mutation that it was made.
+// marked adds an update of the high-water mark to m.
 func marked(m record.Mutation, key record.Key, version uint64, at EventID) record.Mutation {
 	m.Reads = append(slices.Clip(m.Reads), record.Read{Key: key, Version: version})
 	m.Writes = append(slices.Clip(m.Writes), record.Write{Key: key, Version: version + 1, Body: appendPlace(nil, at)})

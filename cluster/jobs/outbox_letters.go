@@ -16,47 +16,48 @@ import (
 	"vertebra/storage/record"
 )
 
-// DeadLetter is a delivery that was given up.
+// DeadLetter is a delivery that has permanently failed.
 type DeadLetter struct {
 	// ID names it for Resend.
 	ID string `json:"id"`
-	// To is the target, Kind and Event are the delivery's.
+	// To, Kind and Event are copied from the delivery.
 	To    string  `json:"to"`
 	Kind  string  `json:"kind"`
 	Event EventID `json:"event"`
-	// Since is when it was first tried, in microseconds, and Reason why it was given up.
+	// Since is when the delivery was queued, in Unix microseconds, and Reason is the final error.
 	Since  int64  `json:"since"`
 	Reason string `json:"reason"`
 }
 
-// ErrNoDeadLetter: there is no dead letter of that id.
+// ErrNoDeadLetter means that no dead letter has the given ID.
 var ErrNoDeadLetter = errors.New("cluster: no such dead letter")
 
-// OutboxRequest is what an operator's call asks of the node that leads a shard.
+// OutboxRequest is an administrative request to a shard's leader. By default it lists dead letters.
 type OutboxRequest struct {
 	Shard shard.ShardID `json:"shard"`
 	Limit int           `json:"limit,omitempty"`
-	// Replay is a target that is to be given again what happened since.
+	// Replay, if set, is a target to which events are resent, starting at the time Since.
 	Replay string `json:"replay,omitempty"`
 	Since  int64  `json:"since,omitempty"`
-	// Behind is the event behind which a part of that begins; nil asks for all, as older builds do.
+	// Behind is the event after which this page of the replay starts. Older releases send nil, which replays everything
+	// at once.
 	Behind *EventID `json:"behind,omitempty"`
 	// About asks for the recent events of a subject.
 	About string `json:"about,omitempty"`
 }
 
-// OutboxAnswer answers an OutboxRequest.
+// OutboxAnswer is the response to an OutboxRequest.
 type OutboxAnswer struct {
 	Letters  []DeadLetter  `json:"letters,omitempty"`
 	Events   []RecentEvent `json:"events,omitempty"`
 	Replayed int           `json:"replayed,omitempty"`
-	// Behind is where the next part begins; nil when there is none.
+	// Behind is the cursor for the next page, or nil after the last.
 	Behind *EventID `json:"behind,omitempty"`
-	// Leader is who leads instead, NotLeading that the node that was asked does not.
+	// NotLeading means that the node is not the shard's leader.
 	NotLeading bool `json:"notLeading,omitempty"`
 }
 
-// DeadLetters lists deliveries that were given up, of all shards, at most limit.
+// DeadLetters returns up to limit dead letters from all shards.
 func (a *All) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
 	for _, s := range a.Shards() {
 		if len(all) >= limit {
@@ -71,8 +72,8 @@ func (a *All) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err
 	return all, nil
 }
 
-// Replay has a target given again, behind what waits for it, everything that happened
-// since a time and is kept, as Match says now. It returns how many deliveries that is.
+// Replay matches the retained events since a time again, and queues the resulting deliveries for one target. It returns
+// their number.
 func (a *All) Replay(ctx context.Context, to record.Subject, since time.Time) (deliveries int, err error) {
 	for behind := (&EventID{}); behind != nil && err == nil; {
 		var some int
@@ -82,12 +83,11 @@ func (a *All) Replay(ctx context.Context, to record.Subject, since time.Time) (d
 	return deliveries, err
 }
 
-// ReplayTime is about how long a part of a replay takes. A week of a large cluster has more events
-// than can be matched while somebody waits for one answer.
+// ReplayTime is the approximate duration of one page of a replay. A full replay can take too long for one request.
 const ReplayTime = 2 * time.Second
 
-// ReplayPart is Replay for some of the events behind one; the zero EventID is in front of all. It
-// returns behind which the next part begins, nil after the last.
+// ReplayPart replays one page of events after the given cursor, which starts as the zero EventID. It returns the next
+// cursor, or nil after the last page.
 func (a *All) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
 	shards := a.Shards()
 	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
@@ -104,7 +104,7 @@ func (a *All) ReplayPart(ctx context.Context, to record.Subject, since time.Time
 	return answer.Replayed, next, err
 }
 
-// Resend has a dead letter tried again, behind what waits for its target.
+// Resend moves a dead letter back into its target's queue.
 func (a *All) Resend(ctx context.Context, id string) error {
 	s, key, err := a.cutLetterID(id)
 	if err != nil {
@@ -134,7 +134,7 @@ func (a *All) Resend(ctx context.Context, id string) error {
 	return err
 }
 
-// LetterID names a dead letter for operators.
+// LetterID returns the ID by which operators refer to a dead letter.
 func LetterID(id shard.ShardID, key record.Key) string {
 	return fmt.Sprintf("%d-%s-%s", id, base64.RawURLEncoding.EncodeToString([]byte(key.Subject)), base64.RawURLEncoding.EncodeToString([]byte(key.Rest)))
 }
@@ -152,7 +152,7 @@ func (a *All) cutLetterID(id string) (*shard.Shard, record.Key, error) {
 		subject, err1 := base64.RawURLEncoding.Strict().DecodeString(parts[1][:i])
 		rest, err2 := base64.RawURLEncoding.Strict().DecodeString(parts[1][i+1:])
 		key := record.Key{Subject: record.Subject(subject), Table: record.DeadLetters, Rest: string(rest)}
-		s := a.ShardOf(key.Subject) // which a split or a merge may have made since the letter was listed
+		s := a.ShardOf(key.Subject) // may have changed through a split or merge since the listing
 		if err1 == nil && err2 == nil && (s.ID == shard.ShardID(number) || s.Claim().Generation > 0) {
 			return s, key, nil
 		}
@@ -160,7 +160,7 @@ func (a *All) cutLetterID(id string) (*shard.Shard, record.Key, error) {
 	return nil, record.Key{}, ErrNoDeadLetter
 }
 
-// askOutbox asks where the shard is led.
+// askOutbox runs q on the shard's leader.
 func askOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (answer OutboxAnswer, err error) {
 	err = s.AtLeader(ctx,
 		func(r *shard.Replica) error {
@@ -181,7 +181,7 @@ func askOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (answer Out
 	return answer, err
 }
 
-// AnswerOutbox answers another node about the outbox of a shard that is led here.
+// AnswerOutbox handles shard.CallOutbox.
 func (a *All) AnswerOutbox(ctx context.Context, q OutboxRequest) (OutboxAnswer, error) {
 	s := a.Numbered(q.Shard)
 	if s == nil {
@@ -230,8 +230,8 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (all []DeadLetter, er
 	return all, nil
 }
 
-// replay queues again what a target would be given of the events since a time: of all, or of a part
-// behind one. It returns behind which the next part begins, nil after the last.
+// replay queues a target's deliveries for the events since a time. With a cursor it replays one page and returns the
+// next cursor, or nil after the last. With a nil cursor it replays everything.
 func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behind *EventID) (replayed int, next *EventID, err error) {
 	if j.all.config.Outbox == nil {
 		return 0, nil, nil
@@ -245,7 +245,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		if err != nil {
 			return replayed, nil, err
 		}
-		if view.State().Bounds().Folding() { // the events of the shard that was absorbed are not all among these yet
+		if view.State().Bounds().Folding() { // the absorbed shard's events are still being merged in
 			view.Close()
 			if run.rest(ctx, splitEvery); ctx.Err() != nil || behind != nil && j.Clock.Base.Now().Sub(began) >= ReplayTime {
 				return replayed, &at, ctx.Err()

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// outboxMetrics are a node's figures of its outboxes.
+// outboxMetrics holds a node's outbox metrics.
 type outboxMetrics struct {
 	latency                 prometheus.Histogram
 	given, Queued, failures prometheus.Counter
@@ -18,7 +18,7 @@ func newOutboxMetrics() outboxMetrics {
 	return outboxMetrics{
 		latency: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "vertebra_cluster_event_delivery_seconds", Help: "From an event's cause to when its targets have it, or it waits for them.",
-			// Four to a doubling: what is aimed at, 250 ms, is not to be told from 500 by guessing.
+			// Four buckets per doubling are enough to distinguish 250 ms from 500 ms.
 			Buckets: prometheus.ExponentialBucketsRange(0.001, 32, 61),
 		}),
 		given:    counter("vertebra_cluster_deliveries_total", "Deliveries that their targets took at once."),

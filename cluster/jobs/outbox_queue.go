@@ -17,63 +17,58 @@ import (
 )
 
 const (
-	// targetFirst and targetMost are how long a target rests that does not take its
-	// deliveries, doubled each time, by the cluster's clock; TargetSoon is the most when it is
-	// its shard that cannot be reached.
+	// targetFirst and targetMost bound the exponential backoff for a failing target, in cluster time.
 	targetFirst = time.Second
-	// TargetSoon is after what time a target that failed once is tried again.
+	// TargetSoon is the maximum backoff if the failure lies with the target's shard.
 	TargetSoon = 5 * time.Second
 	targetMost = 10 * time.Minute
-	// TargetPatience is for how long a delivery is tried before it is a dead letter, where it is its
-	// target that does not take it.
+	// TargetPatience is how long a delivery that its target rejects is retried before it is dead-lettered.
 	TargetPatience = 72 * time.Hour
-	// StuckTries is how often one after the other a delivery that has waited so long may fail for what looks like its
-	// shard, while that makes other changes. One that has just come back may be slow for a while.
+	// StuckTries is the number of consecutive errStuckAlone failures after which a delivery is dead-lettered. It is
+	// high because a shard that has just recovered may be slow.
 	StuckTries = 100
-	// MaxBuried is how many dead letters a shard keeps of one target: as many as operators are
-	// shown. Somebody may have subscribed with a mailbox that there is not, for ever.
+	// MaxBuried is the number of dead letters that a shard keeps per target, which is as many as operators can list.
+	// Without a limit, a subscription to a missing mailbox would accumulate them forever.
 	MaxBuried = 1000
 )
 
-// target is one that the shard cannot deliver to now. Its record is there for as long as
-// its queue is not empty, and comes due when it is to be tried again: the queue is worked
-// off by a timer's task.
+// target is the stored retry state of a target's queue. It exists while the queue is not empty, and its timer triggers
+// the next attempt.
 type target struct {
 	To    string `json:"to"`
 	Tries int    `json:"tries"`
-	// Most is how many are given at once: half as many after some that cannot be taken, or not
-	// together, or not in time, and twice as many after some that were. 0 is DeliveryCount.
+	// Most is the batch size. It is halved when a batch is undeliverable, too large or too slow, and doubled on
+	// success. 0 means DeliveryCount.
 	Most int `json:"most,omitempty"`
-	// Single is how builds before Most wrote 1.
+	// Single is how older releases stored a batch size of 1.
 	Single bool `json:"single,omitempty"`
-	// Stuck counts the last tries in a row that failed with errStuckAlone.
+	// Stuck counts consecutive errStuckAlone failures.
 	Stuck int `json:"stuck,omitempty"`
-	// Due is when it is tried again, in microseconds.
+	// Due is the time of the next attempt, in Unix microseconds.
 	Due int64 `json:"due"`
-	// Behind are the subjects of the queues that the shard had for the target before a split, and that shards had which it has
-	// absorbed. Nothing is given until those are gone.
+	// Behind lists the subjects of the target's queues from before a split or merge, which must drain before this one
+	// starts.
 	Behind []string `json:"behind,omitempty"`
 }
 
-// QueuedDelivery is a delivery that waits.
+// QueuedDelivery is a delivery awaiting a retry.
 type QueuedDelivery struct {
 	Delivery
-	// Since is when it began to wait, in microseconds.
+	// Since is when it was queued, in Unix microseconds.
 	Since int64 `json:"since"`
-	// Reason is why it was given up; a dead letter's.
+	// Reason is the final error. It is set only on dead letters.
 	Reason string `json:"reason,omitempty"`
 
 	written uint64 // the log index of its record
 }
 
-// TargetKey is where a shard keeps that it cannot deliver to a target, with the queue
-// beside it, in the same subject.
+// TargetKey returns the key of a shard's retry state for a target. The queued deliveries have the same subject.
 func TargetKey(of shard.Claim, to record.Subject) record.Key {
 	sum := sha256.Sum256([]byte(to))
 	return record.Key{Subject: of.Own(hex.EncodeToString(sum[:16])), Table: record.OutboxTargets}
 }
 
-// PlaceRest is the place of an event's nth delivery as a key: in log order.
+// PlaceRest returns the key suffix for an event's nth delivery. The keys sort in log order.
 func PlaceRest(at EventID, nth int) string {
 	b := binary.BigEndian.AppendUint64(nil, at.Index)
 	b = binary.BigEndian.AppendUint32(b, uint32(at.Ordinal))
@@ -87,9 +82,8 @@ func (t target) write(key record.Key, version uint64) (record.Write, error) {
 	}, err
 }
 
-// enqueue has deliveries wait for their target, behind those that do already. Written
-// again, by a round that is done again, they stand in the same places. It returns the log index from which on
-// the queue has them.
+// enqueue adds deliveries to their target's queue and returns the log index of the write. It is idempotent, because the
+// keys are derived from the event IDs.
 func (j *jobs) enqueue(ctx context.Context, line *outboxLine, deliveries []Delivery) (at uint64, err error) {
 	key, to := line.queue, line.to
 	rests := make([]string, len(deliveries))
@@ -102,7 +96,8 @@ func (j *jobs) enqueue(ctx context.Context, line *outboxLine, deliveries []Deliv
 	return decided.Position.Of(j.ID).Index, err
 }
 
-// Queueing is the rule of enqueue. A target that nothing waits for is tried after a while.
+// Queueing builds the mutation that queues deliveries. For a new queue, it schedules the first attempt after the given
+// delay.
 func Queueing(v record.Reader, key record.Key, to string, now time.Time, after time.Duration, rests []string, deliveries []Delivery) (record.Mutation, error) {
 	of, version, err := readTarget(v, key)
 	if err != nil {
@@ -111,7 +106,7 @@ func Queueing(v record.Reader, key record.Key, to string, now time.Time, after t
 	next := version + 1
 	if version == 0 {
 		of = target{To: to, Due: now.Add(after).UnixMicro()}
-		next = uint64(now.UnixMicro()) // or a late decision on a queue that was emptied would hold for this one
+		next = uint64(now.UnixMicro()) // never reuse a version, or a late transaction on the previous queue could commit
 	}
 	state, err := of.write(key, next)
 	m := record.Mutation{Reads: []record.Read{{Key: key, Version: version}}, Writes: []record.Write{state}}
@@ -121,7 +116,7 @@ func Queueing(v record.Reader, key record.Key, to string, now time.Time, after t
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		if found && !d.Again { // what is to be given again stays so
+		if found && !d.Again { // preserve the resend flag
 			was, err := readDelivery(there)
 			if err != nil {
 				return record.Mutation{}, err
@@ -159,7 +154,7 @@ func readDelivery(found record.Record) (d QueuedDelivery, err error) {
 	return d, nil
 }
 
-// Waiting is what a look into a queue found.
+// Waiting is a batch read from the head of a queue.
 type Waiting struct {
 	Keys       []record.Key
 	Deliveries []QueuedDelivery
@@ -173,7 +168,7 @@ func (w Waiting) plain() []Delivery {
 	return all
 }
 
-// ReadQueue returns the first of a queue, as many as one decision takes.
+// ReadQueue returns the first batch of a queue, with at most the given number of deliveries.
 func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w Waiting, err error) {
 	size := 0
 	for found, err := range v.Scan(key.Subject, record.OutboxQueue) {
@@ -186,7 +181,7 @@ func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w 
 		}
 		d.To = to
 		if n := len(w.Deliveries); n > 0 && w.Deliveries[n-1].Event == d.Event {
-			w.Deliveries[n-1].More = true // builds before More did not write it
+			w.Deliveries[n-1].More = true // older releases did not store More
 		}
 		w.Keys, w.Deliveries = append(w.Keys, found.Key), append(w.Deliveries, d)
 		if size += d.size(); len(w.Keys) > most || size > deliveryBytes {
@@ -197,12 +192,13 @@ func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w 
 	return Waiting{w.Keys[:n], w.Deliveries[:n]}, nil
 }
 
-// overdue reports whether the first has waited for as long as a target is given.
+// overdue reports whether the first delivery has been queued for longer than TargetPatience.
 func (w Waiting) overdue(now time.Time) bool {
 	return now.Sub(time.UnixMicro(w.Deliveries[0].Since)) > TargetPatience
 }
 
-// unchanged are those that are as they were. One that a replay wrote anew meanwhile is to be given again.
+// unchanged returns the deliveries that have not been rewritten since they were read. One rewritten by a replay must
+// stay queued.
 func (w Waiting) unchanged(v record.Reader) (same Waiting, err error) {
 	for i, k := range w.Keys {
 		now, there, err := v.Get(k)
@@ -216,11 +212,11 @@ func (w Waiting) unchanged(v record.Reader) (same Waiting, err error) {
 	return same, nil
 }
 
-// errStuckAlone: a single delivery failed again and again as if its target's shard could not be reached, and that
-// made another change right after. It would hold up all behind it for good.
+// errStuckAlone means that an overdue delivery failed as if its target's shard were unavailable, yet that shard
+// accepted another write. Such a delivery could otherwise block its queue forever.
 var errStuckAlone = errors.New("cluster: the target's shard makes changes, but not this one")
 
-// WorkOff is the task of a target that comes due: it is given the first of its queue.
+// WorkOff is the TimerTask that delivers the first batch of a target's queue.
 func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error) {
 	of, _, err := readTarget(v, key)
 	if err != nil {
@@ -245,7 +241,7 @@ func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error
 	}, nil
 }
 
-// awaitEarlier is the job of a queue that waits behind one from before a split or a merge: it looks whether that one is gone.
+// awaitEarlier returns a job that checks whether a queue from before a split or merge has drained.
 func (j *jobs) awaitEarlier(earlier record.Key) Job {
 	return func(ctx context.Context) TimerRule {
 		gone := false
@@ -271,9 +267,9 @@ func (j *jobs) awaitEarlier(earlier record.Key) Job {
 	}
 }
 
-// giveWaiting gives a target the first of its queue.
+// giveWaiting delivers the first batch of a queue.
 func (j *jobs) giveWaiting(ctx context.Context, to record.Subject, first Waiting) error {
-	// A target that is new to this node would be none, and what waits for it be given up.
+	// With a stale cache, a new target would appear not to exist and its deliveries would be dead-lettered.
 	if err := j.all.AwaitControl(ctx); err != nil {
 		return err
 	}
@@ -288,7 +284,8 @@ func (j *jobs) giveWaiting(ctx context.Context, to record.Subject, first Waiting
 	return err
 }
 
-// AfterGiving writes down what came of giving the first of a queue to its target.
+// AfterGiving builds the mutation that records a delivery attempt. It removes or dead-letters the batch, or schedules a
+// retry.
 func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, failed error) (record.Mutation, error) {
 	of, version, err := readTarget(v, key)
 	if err != nil {
@@ -331,13 +328,13 @@ func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, 
 	if over {
 		of.Tries, of.Stuck, of.Due = 0, 0, now.UnixMicro()+1
 	}
-	// What was given goes with this mutation, so the queue is empty when it has nothing else.
+	// The view still contains the deliveries that m removes.
 	empty, err := emptiedBy(v, key, m)
 	if err != nil {
 		return m, err
 	}
 	state := record.Write{Key: key}
-	if !empty || len(of.Behind) > 0 { // a merge may have come between
+	if !empty || len(of.Behind) > 0 { // a merge may have added a predecessor
 		if state, err = of.write(key, version+1); err != nil {
 			return m, err
 		}
@@ -347,18 +344,19 @@ func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, 
 	return m, nil
 }
 
-// Buried makes dead letters of deliveries. The oldest of the target go where they are too many.
+// Buried builds the mutation that moves deliveries to the dead letters. It evicts the target's oldest dead letters
+// beyond MaxBuried.
 func Buried(v record.Reader, queue record.Subject, given Waiting, failed error) (m record.Mutation, err error) {
 	var before []record.Read
 	for found, err := range v.Scan(queue, record.DeadLetters) {
 		if err != nil {
 			return m, err
 		}
-		if !slices.ContainsFunc(given.Keys, func(k record.Key) bool { return k.Rest == found.Key.Rest }) { // it was replayed
+		if !slices.ContainsFunc(given.Keys, func(k record.Key) bool { return k.Rest == found.Key.Rest }) { // a replayed delivery overwrites its old dead letter
 			before = append(before, record.Read{Key: found.Key, Version: found.Version})
 		}
 	}
-	// Builds that kept them all left more than one mutation can take away.
+	// Older releases had no limit, so the excess may not fit in one mutation.
 	over := min(max(len(before)+len(given.Keys)-MaxBuried, 0), DeliveryCount)
 	for _, oldest := range before[:over] {
 		m.Reads, m.Writes = append(m.Reads, oldest), append(m.Writes, record.Write{Key: oldest.Key})
@@ -380,7 +378,7 @@ func Buried(v record.Reader, queue record.Subject, given Waiting, failed error) 
 	return m, nil
 }
 
-// emptiedBy reports whether nothing of a queue is left after a mutation.
+// emptiedBy reports whether m leaves the queue empty.
 func emptiedBy(v record.Reader, key record.Key, m record.Mutation) (bool, error) {
 	gone := map[string]bool{}
 	for i := range m.Writes {

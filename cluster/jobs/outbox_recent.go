@@ -6,13 +6,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Events are kept in the order of the log and not by subject, so only the end of the log is looked at.
+// Events are not indexed by subject, so RecentEvents scans only the end of the log.
 const (
 	recentEntries = 5000
 	recentMost    = 100
 )
 
-// RecentEvent says that there was an event, and nothing of its content.
+// RecentEvent is an event's type and time, without its content.
 type RecentEvent struct {
 	Type string `json:"type"`
 	// Time is cluster time in microseconds since 1970.

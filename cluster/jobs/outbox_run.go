@@ -14,49 +14,46 @@ import (
 	"vertebra/storage/record"
 )
 
-// OutboxRun delivers a shard's events for as long as this node leads one term.
+// OutboxRun delivers a shard's events for one term of leadership.
 //
-// A round reads events behind the cursor at V, has them matched, gives each target its
-// deliveries in order, and moves the cursor. Who does not take them within a moment has
-// them queued, durably, in the event's shard, and everything that comes after is queued
-// behind them until the queue is empty. So a round never waits for long, nobody waits for
-// another's mailbox, and order is kept.
+// Each round reads the visible events after the cursor, matches them, delivers to each target in order, and advances
+// the cursor. If a target fails or is slow, its deliveries are queued durably in the event's shard, and later ones join
+// that queue until it is empty. This preserves order while keeping one target from delaying the others.
 //
-// The cursor's record moves last, while the next round delivers: it is one round behind at
-// most. What is done again after the leader was lost repeats deliveries, which the
-// targets' marks tell. Behind events that made no delivery it moves once in cursorEvery: a
-// new leader matches those again.
+// The cursor is saved during the next round, so it lags by at most one round of deliveries. A new leader repeats that
+// round, and the targets' high-water marks filter the duplicates. After events without deliveries, the cursor is saved
+// only once per cursorEvery.
 type OutboxRun struct {
 	Jobs    *jobs
 	term    uint64
-	claim   shard.Claim // the shard's home when the cursor was read: a split begins a new cursor and new queues
-	cursor  EventID     // behind what was delivered
-	version uint64      // of the cursor's record
-	replays bool        // so it also reads the events that merges have brought, which were all delivered
-	Known   bool        // the cursor has been read
-	// waits is the log index through which deliveries were left to wait. A view from before shows an empty queue, and
-	// what comes behind them would be given first: their target would take them for given.
+	claim   shard.Claim // owner of the cursor and queues; a split starts new ones
+	cursor  EventID     // last event processed
+	version uint64      // of the stored cursor
+	replays bool        // also read the already delivered events of absorbed shards
+	Known   bool        // the stored cursor has been loaded
+	// waits is the log index of the last enqueue. An older view would miss that queue and deliver later events first,
+	// after which the queued ones would be dropped as duplicates.
 	waits uint64
-	// moving says what came of the move that is under way; nil when none is.
+	// moving receives the result of the cursor save in progress, and is nil if there is none.
 	moving chan error
-	// unsaved is since when the cursor is ahead of its record, with no move begun; zero while it is not.
+	// unsaved is when the cursor first advanced beyond the last save, or zero if it has not.
 	unsaved time.Time
 	trimmed time.Time
 	down    downShards
 }
 
-// downShards are the shards that did not take a delivery a moment ago. Their other targets
-// are not tried one after the other, each for as long as the first.
+// downShards is a circuit breaker for shards that have just failed a delivery. It avoids a separate timeout for each of
+// their targets.
 type downShards struct {
 	mu    sync.Mutex
 	until map[shard.ShardID]time.Time
 }
 
-// cursorEvery is how long the cursor's record may stay behind events that made no delivery. Moving it each time would be
-// a second log entry for every lone change.
+// cursorEvery is how long saving the cursor may be deferred after events without deliveries. Saving it every time would
+// add a log entry to each isolated write.
 const cursorEvery = time.Second
 
-// downTime is for how long a shard is not tried again.
+// downTime is how long a failing shard is skipped.
 const downTime = time.Second
 
 func (d *downShards) note(id shard.ShardID, now time.Time) {
@@ -74,9 +71,9 @@ func (d *downShards) is(id shard.ShardID, now time.Time) bool {
 	return now.Before(d.until[id])
 }
 
-// loop returns when this node does not lead the term any more.
+// loop runs until this node stops leading the term or the shard is frozen.
 func (o *OutboxRun) loop(ctx context.Context) {
-	defer o.Moved() // nothing of the run is left behind
+	defer o.Moved() // do not leak the save's goroutine
 	j := o.Jobs
 	rest := outboxFirst
 	for ctx.Err() == nil {
@@ -99,7 +96,7 @@ func (o *OutboxRun) loop(ctx context.Context) {
 	}
 }
 
-// fail has the next round begin with what the cursor's record says.
+// fail logs err and makes the next round restart from the stored cursor.
 func (o *OutboxRun) fail(err error) {
 	j := o.Jobs
 	j.all.Outbox.failures.Inc()
@@ -114,7 +111,7 @@ func (o *OutboxRun) rest(ctx context.Context, d time.Duration) {
 	}
 }
 
-// sleep returns when there are events, leadership has changed, or it is time to trim or to move the cursor's record.
+// sleep waits for new events, a change of leadership, or the time to trim events or save the cursor.
 func (o *OutboxRun) sleep(ctx context.Context) {
 	clock := o.Jobs.Clock.Base
 	if o.trimmed.IsZero() {
@@ -144,11 +141,11 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 	}
 }
 
-// Round delivers some events; at is where the view stood, and more that there may be
-// events at or below it.
+// Round delivers one batch of events. It returns the index of its view, and whether undelivered events may remain at or
+// below that index.
 func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error) {
 	if !o.Known {
-		_ = o.Moved() // whatever came of it, the view has to show it
+		_ = o.Moved() // the view must include the pending save, if it commits
 	}
 	view, err := o.Jobs.View(ctx)
 	if err != nil {
@@ -162,7 +159,7 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	}()
 	at = view.Place.Index
 	if at < o.waits {
-		return false, at, shard.ErrNotLeader // another leads by now, and this node has not heard of it
+		return false, at, shard.ErrNotLeader // this node has been deposed without noticing
 	}
 	if o.Known && o.Jobs.homeIn(view.State()) != o.claim {
 		o.Known = false
@@ -202,7 +199,7 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	return more, at, o.advance(ctx, events[matched-1].EventID, len(lines) > 0)
 }
 
-// advance goes on behind an event. The cursor's record follows at once if anything was delivered.
+// advance moves the cursor past an event, and saves it immediately if anything was delivered.
 func (o *OutboxRun) advance(ctx context.Context, to EventID, delivered bool) error {
 	if shard.Asserts {
 		shard.Assert(to.after(o.cursor), "the outbox's cursor only moves forward")
@@ -213,8 +210,7 @@ func (o *OutboxRun) advance(ctx context.Context, to EventID, delivered bool) err
 	return o.save(ctx, delivered)
 }
 
-// save begins to move the cursor's record to the cursor, now or if that is due. The move
-// before has had a round's time: it is waited for.
+// save starts saving the cursor in the background if now is set or a save is due. It first waits for the previous save.
 func (o *OutboxRun) save(ctx context.Context, now bool) error {
 	if o.unsaved.IsZero() || !now && o.Jobs.Clock.Base.Now().Sub(o.unsaved) < cursorEvery {
 		return nil
@@ -228,7 +224,7 @@ func (o *OutboxRun) save(ctx context.Context, now bool) error {
 	return nil
 }
 
-// Moved waits for the move that is under way.
+// Moved waits for the cursor save in progress, if any.
 func (o *OutboxRun) Moved() error {
 	if o.moving == nil {
 		return nil
@@ -242,7 +238,7 @@ func (o *OutboxRun) cursorKey() record.Key {
 	return record.Key{Subject: o.claim.Own("cursor"), Table: record.OutboxCursors}
 }
 
-// Recall reads the cursor.
+// Recall loads the stored cursor.
 func (o *OutboxRun) Recall(view *shard.View) error {
 	o.claim = o.Jobs.homeIn(view.State())
 	found, _, err := view.Get(o.cursorKey())
@@ -250,13 +246,13 @@ func (o *OutboxRun) Recall(view *shard.View) error {
 		return err
 	}
 	if o.cursor, err = cutPlace(found.Body); found.Version == 0 {
-		o.cursor.Index = view.State().Bounds().Home().Since // all events before a split were given or queued
+		o.cursor.Index = view.State().Bounds().Home().Since // all events before a split were delivered or queued
 	}
 	o.cursor.Shard, o.version, o.Known, o.unsaved = o.Jobs.ID, found.Version, err == nil, time.Time{}
 	return err
 }
 
-// read returns the events behind the cursor; more says that the view has others.
+// read returns a batch of events after the cursor, and whether the view has more.
 func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error) {
 	size := 0
 	for e, err := range EventsBehind(view, o.Jobs.ID, o.cursor) {
@@ -274,18 +270,18 @@ func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error
 	return events, false, nil
 }
 
-// outboxLine is what a round has for one target, in order.
+// outboxLine holds one round's deliveries to one target, in order.
 type outboxLine struct {
 	to         record.Subject
 	deliveries []Delivery
-	queue      record.Key // the target's
-	queued     bool       // it is not empty
-	waits      uint64     // the log index through which some of it was queued
-	since      int64      // when the first of its events happened
+	queue      record.Key // key of the target's retry state
+	queued     bool       // the deliveries must go through the queue
+	waits      uint64     // log index of the last enqueue
+	since      int64      // time of the first event
 }
 
-// match asks what the first of the events make, as many as make not too much for memory, and
-// returns it by target.
+// match matches events until their deliveries reach outboxBytes. It returns the deliveries by target and the number of
+// events matched.
 func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event) (lines []*outboxLine, matched int, err error) {
 	if err := o.Jobs.all.AwaitControl(ctx); err != nil {
 		return nil, 0, err
@@ -294,7 +290,7 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 	for size := 0; matched < len(events) && size <= outboxBytes; matched++ {
 		e := events[matched]
 		of := view
-		if e.Index < view.State().Bounds().Since && !view.Holds(e.Subject) { // it is replayed, and a split has taken its subject
+		if e.Index < view.State().Bounds().Since && !view.Holds(e.Subject) { // a replayed event whose subject has moved in a split
 			if of, err = o.Jobs.all.View(ctx, e.Subject, shard.Freshness{}); err != nil {
 				return nil, 0, err
 			}
@@ -330,7 +326,7 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 	return lines, matched, nil
 }
 
-// deliver gives each line to its target, or queues what it does not take.
+// deliver sends each target its deliveries and queues those that fail.
 func (o *OutboxRun) deliver(ctx context.Context, lines []*outboxLine) error {
 	workers := make(chan struct{}, deliveryWorkers)
 	errs := make([]error, len(lines))
@@ -349,11 +345,11 @@ func (o *OutboxRun) deliver(ctx context.Context, lines []*outboxLine) error {
 	return errors.Join(errs...)
 }
 
-// lateDelivery is how long after its event a delivery is judged again before it is given, as one that waits is: the outbox
-// may have been held up for hours, and whom it tells of in another shard may be hidden by now.
+// lateDelivery is the event age beyond which a delivery is checked with Outbox.Withheld. The outbox may have been
+// blocked for hours, during which a patient in another shard may have become restricted.
 const lateDelivery = 5 * time.Second
 
-// deliverLine returns an error only when a delivery is neither given nor queued.
+// deliverLine delivers to one target. It returns an error only if a delivery was neither completed nor queued.
 func (o *OutboxRun) deliverLine(ctx context.Context, line *outboxLine) error {
 	j := o.Jobs
 	late := j.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
@@ -378,7 +374,7 @@ func (o *OutboxRun) deliverLine(ctx context.Context, line *outboxLine) error {
 	return nil
 }
 
-// giveLine returns what the target did not take, in order. A long line is not waited for.
+// giveLine delivers batches until one fails or DeliveryPatience has passed, and returns the remainder.
 func (o *OutboxRun) giveLine(ctx context.Context, line *outboxLine) (left []Delivery) {
 	j, left := o.Jobs, line.deliveries
 	shard, began := j.all.ShardOf(line.to).ID, j.Clock.Base.Now()
@@ -397,15 +393,15 @@ func (o *OutboxRun) giveLine(ctx context.Context, line *outboxLine) (left []Deli
 	return left
 }
 
-// isNobodys reports whether a delivery failed for a reason that is not its target's own:
-// the shard cannot be reached, has too much to do, or no room.
+// isNobodys reports whether err is a failure of the target's shard, such as unavailability, overload or a full disk,
+// rather than of the target itself.
 func isNobodys(err error) bool {
 	return errors.Is(err, shard.ErrUnavailable) || errors.Is(err, shard.ErrOverloaded) || errors.Is(err, shard.ErrReadOnly) || errors.Is(err, shard.ErrOutcomeUnknown) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// portion is as much of deliveries as one decision takes, most at the most: whole events,
-// which a target's mark tells apart, or a part of one that is more by itself.
+// portion returns the longest prefix that fits in one transaction. It ends at an event boundary, the granularity of a
+// high-water mark, unless the first event alone is too large.
 func portion(deliveries []Delivery, most int) []Delivery {
 	size, whole := 0, 0
 	for i := range deliveries {
@@ -419,11 +415,10 @@ func portion(deliveries []Delivery, most int) []Delivery {
 	return deliveries
 }
 
-// errMoved: another has moved the cursor, so another leads.
+// errMoved means that another leader has advanced the cursor.
 var errMoved = errors.New("cluster: the outbox's cursor was moved by another")
 
-// move moves the cursor's record to an event. The version is the move's own until its end
-// was waited for.
+// move stores the cursor. It owns o.version until its result has been received.
 func (o *OutboxRun) move(ctx context.Context, to EventID) error {
 	key := o.cursorKey()
 	version := o.version
@@ -447,7 +442,7 @@ func (o *OutboxRun) move(ctx context.Context, to EventID) error {
 	return err
 }
 
-// Trim drops the events that nobody will ask for again.
+// Trim deletes delivered events that are older than Outbox.Keep.
 func (o *OutboxRun) Trim(ctx context.Context) error {
 	j := o.Jobs
 	keep := j.all.config.Outbox.Keep
@@ -482,7 +477,7 @@ func appendPlace(b []byte, at EventID) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, at.Index), uint64(at.Ordinal))
 }
 
-// cutPlace reads what appendPlace wrote; nothing is before the first event.
+// cutPlace is the inverse of appendPlace. Empty input means the position before the first event.
 func cutPlace(b []byte) (at EventID, err error) {
 	if len(b) == 0 {
 		return EventID{Ordinal: -1}, nil

@@ -6,8 +6,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// EventsBehind yields the shard's events behind a place, in log order. Only a view of a replica
-// that is here has any.
+// EventsBehind yields the shard's events after the given one, in log order. v must be a local view.
 func EventsBehind(v *shard.View, of shard.ShardID, behind EventID) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		state := v.State()

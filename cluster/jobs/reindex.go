@@ -15,33 +15,30 @@ import (
 	"vertebra/storage/record"
 )
 
-// A build may find records by composites and terms that earlier ones did not know (index.Composite.Since,
-// index.Term.Since), or make search records of something more (index.Profile.Made). The leader of each
-// shard gives that to the records that were written before, through the log like every change, and notes
-// in the shard when all have it. Searches go another way until then.
+// A release may add composites or terms (index.Composite.Since, index.Term.Since) or change the content of search
+// records (index.Profile.Made). Each shard's leader then rewrites the existing records through the log, and stores a
+// marker when it has finished. Until then, searches use plans that do not need the additions.
 
 const (
-	// reindexEvery is how often a node looks whether a shard that it leads is to be reindexed: soon,
-	// since one that begins empty is done at once. While something goes wrong it waits longer each
-	// time, up to reindexPause: a record that cannot be written may stay for months.
+	// reindexEvery is how often a leader checks for reindexing work. It is short so that a new, empty shard is marked
+	// complete promptly. Failures, which can persist for months, back off up to reindexPause.
 	reindexEvery, reindexPause = shard.Tick, time.Minute
-	// reindexAtOnce is about how many records are looked at on one view, and how many decisions
-	// are taken together.
+	// reindexAtOnce is the approximate number of records per view and of transactions per batch.
 	reindexAtOnce = 256
 	// lookedBytes and reindexedBytes are what a record counts for with the node's scheduler:
 	// reading its search record, and writing it on all replicas.
 	lookedBytes, reindexedBytes = 128, 4 << 10
 )
 
-// errElsewhere: the shard is led by another node now, which begins from the start.
+// errElsewhere means that leadership has moved. The new leader restarts the scan.
 var errElsewhere = errors.New("cluster: another node reindexes the shard")
 
-// reindexing is how far a replica has reindexed its shard.
+// reindexing is a replica's progress through reindexing.
 type reindexing struct {
 	began   time.Time
-	since   uint64                       // the log index from which on every node's build knew what is added
-	records int                          // that were written again
-	next    map[record.Table]record.Slot // where to go on
+	since   uint64                       // log index from which all nodes write the new format
+	records int                          // records rewritten
+	next    map[record.Table]record.Slot // next slot to scan
 }
 
 // ReindexLoop reindexes and backfills the shards that this node leads, one after the other.
@@ -60,19 +57,19 @@ func (a *All) ReindexLoop(ctx context.Context) {
 			}
 			j := Of(r)
 			if j.isFrozen() || (shard.Merger{Replica: r}).FrozenNeighbour() != nil {
-				continue // both have noted the same, and the merged shard goes on from that
+				continue // keep both shards' markers equal until the merge
 			}
-			// After an error a backfill goes on where it was.
+			// A failed backfill resumes where it stopped.
 			var failed error
 			for _, b := range j.all.config.Backfills {
 				if j.Host.Places.Version() < b.Since {
-					continue // more would be left out behind it
+					continue // older nodes could still write records that need it
 				}
 				if err := j.Backfill(ctx, b); err != nil {
 					failed = errors.Join(failed, err)
 				}
 			}
-			// Until the last older build is gone, more is written that would have to be reindexed.
+			// Wait until no older node can write records in the old format.
 			if j.Host.Places.Version() >= j.all.config.composedSince() && !j.IsMade(ctx) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
@@ -85,7 +82,7 @@ func (a *All) ReindexLoop(ctx context.Context) {
 	}
 }
 
-// ComposedSince is the cluster version since which records are found by all that this build finds them by.
+// composedSince returns the cluster version from which all profiles have their current form.
 func (c Config) composedSince() int {
 	since := shard.VersionReindexes
 	for _, profile := range c.Profiles {
@@ -94,7 +91,7 @@ func (c Config) composedSince() int {
 	return since
 }
 
-// ComposedSince is the cluster version since which all composites and terms of a profile are there.
+// ComposedSince returns the cluster version from which a profile has all its current composites, terms and content.
 func ComposedSince(profile *index.Profile) int {
 	since := profile.Made
 	for _, composite := range profile.Composites {
@@ -106,11 +103,12 @@ func ComposedSince(profile *index.Profile) int {
 	return since
 }
 
-// madeNote is what a shard notes of a cluster version: all search records are made as by its builds. It
-// stands above the numbers of all composites.
+// madeNote returns the marker value meaning that all search records have the format of a cluster version. It is greater
+// than any composite number.
 func madeNote(version int) uint64 { return 1<<16 | uint64(version) }
 
-// Added lists what was added to that by which records are found, as a shard notes it: a search needs it.
+// Added returns the sorted marker values of the added composites and terms, which a shard must have before searches use
+// them.
 func (c Config) Added() (notes []uint64) {
 	for _, profile := range c.Profiles {
 		for _, composite := range profile.Composites {
@@ -128,7 +126,7 @@ func (c Config) Added() (notes []uint64) {
 	return slices.Compact(notes)
 }
 
-// owed is added, and how search records are made.
+// owed returns the values of [Config.Added] plus those for the content of search records.
 func (c Config) owed() []uint64 {
 	notes := c.Added()
 	for _, profile := range c.Profiles {
@@ -140,8 +138,7 @@ func (c Config) owed() []uint64 {
 	return slices.Compact(notes)
 }
 
-// IsWhole reports whether all records of the shard have the postings of all composites, and all terms.
-// Once they have, they do for good: whatever is written later has them.
+// IsWhole implements shard.Jobs. A true result is cached, since all later writes are complete too.
 func (j *jobs) IsWhole(ctx context.Context) bool {
 	if !j.whole.Load() && j.hasNoted(ctx, j.all.config.Added()) {
 		j.whole.Store(true)
@@ -149,12 +146,12 @@ func (j *jobs) IsWhole(ctx context.Context) bool {
 	return j.whole.Load()
 }
 
-// HasPostings reports whether all records of the shard have the postings of all composites.
+// HasPostings implements shard.Jobs.
 func (j *jobs) HasPostings(ctx context.Context) bool {
 	return j.whole.Load() || j.hasNoted(ctx, slices.DeleteFunc(j.all.config.Added(), func(note uint64) bool { return note >= madeNote(0) }))
 }
 
-// IsMade reports whether the shard is whole, and all search records are made as by this build.
+// IsMade implements shard.Jobs.
 func (j *jobs) IsMade(ctx context.Context) bool {
 	if !j.made.Load() && j.hasNoted(ctx, j.all.config.owed()) {
 		j.made.Store(true)
@@ -162,7 +159,7 @@ func (j *jobs) IsMade(ctx context.Context) bool {
 	return j.made.Load()
 }
 
-// hasNoted reports whether the shard's note has all of these.
+// hasNoted reports whether the shard's reindex marker contains all the values.
 func (j *jobs) hasNoted(ctx context.Context, notes []uint64) bool {
 	if len(notes) == 0 {
 		return true
@@ -176,20 +173,21 @@ func (j *jobs) hasNoted(ctx context.Context, notes []uint64) bool {
 	return err == nil && HasAll(note.Body, notes)
 }
 
-// CompositesKey is where a shard says which added composites all of its records have.
+// CompositesKey returns the key of the shard's reindex marker.
 func (j *jobs) CompositesKey() record.Key {
 	return noteKey(j.claim(), compositesNote)
 }
 
-// The names of the notes that a split or a merge hands down: that of the composites, and what those of backfills begin with. On disk.
+// The stored name of the reindex marker and the prefix of the backfill markers. Splits and merges carry these markers
+// over.
 const compositesNote, backfillNotes = "composites", "backfill/"
 
-// noteKey is where a shard has the note of a name.
+// noteKey returns the key of a shard's named marker.
 func noteKey(of shard.Claim, name string) record.Key {
 	return record.Key{Subject: of.Own(name), Table: record.ShardComposites}
 }
 
-// HasAll reports whether a shard's note has all of the numbers, which rise.
+// HasAll reports whether an encoded marker contains all the numbers, which must be sorted.
 func HasAll(note []byte, numbers []uint64) bool {
 	for len(note) > 0 && len(numbers) > 0 {
 		has, size := binary.Uvarint(note)
@@ -203,7 +201,7 @@ func HasAll(note []byte, numbers []uint64) bool {
 	return len(numbers) == 0
 }
 
-// noteComposites writes what all records of the shard have; with nothing it writes again what the note says.
+// noteComposites stores the reindex marker. If numbers is empty, it rewrites the current value.
 func (j *jobs) noteComposites(ctx context.Context, numbers []uint64) error {
 	key := j.CompositesKey()
 	return j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
@@ -222,8 +220,8 @@ func (j *jobs) noteComposites(ctx context.Context, numbers []uint64) error {
 	})
 }
 
-// note takes a decision on a note of the shard, and returns when this replica shows what came of it. A leader that was
-// deposed and does not know it would walk through what the shard was before, and miss what earlier builds wrote last.
+// note runs a transaction on a marker and waits until it is visible locally. Without the wait, a deposed leader could
+// scan stale state and miss the last writes of older releases.
 func (j *jobs) note(ctx context.Context, key record.Key, rule shard.Rule) error {
 	noted, err := j.Shard.Decide(ctx, key.Subject, record.RequestID{}, rule)
 	if err != nil {
@@ -232,11 +230,11 @@ func (j *jobs) note(ctx context.Context, key record.Key, rule shard.Rule) error 
 	return j.Visible.Wait(ctx, noted.Position.Of(j.ID).Index)
 }
 
-// Reindex gives every record of the shard the postings that it lacks. After an error it goes on
-// where it was: among millions of records one write gets no answer.
+// Reindex adds the missing postings to every record of the shard. It resumes after an error, since some of millions of
+// writes are likely to fail.
 func (j *jobs) Reindex(ctx context.Context) error {
 	if j.reindexing == nil {
-		// What earlier builds have proposed is in the log before this, so the walk sees it.
+		// Proposals from older releases precede this write in the log, so the scan sees them.
 		if err := j.noteComposites(ctx, nil); err != nil {
 			return err
 		}
@@ -278,8 +276,8 @@ func (j *jobs) Reindex(ctx context.Context) error {
 	return nil
 }
 
-// noteBegun returns the log index at which the shard's leader found for the first time that every node
-// knows what this build adds. Another leader goes by the same, and leaves alone what was done.
+// noteBegun returns the log index at which reindexing for the current format first started. The index is stored, so
+// that a later leader skips the records already rewritten.
 func (j *jobs) noteBegun(ctx context.Context) (uint64, error) {
 	key := noteKey(j.claim(), fmt.Sprint("composites/", j.all.config.composedSince()))
 	err := j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
@@ -301,14 +299,14 @@ func (j *jobs) noteBegun(ctx context.Context) (uint64, error) {
 	return begun.Index, err
 }
 
-// lookedAt is what looking through some slots has found.
+// lookedAt is the result of scanning some slots.
 type lookedAt struct {
-	looked  int          // records
-	lacking []record.Key // those of them that lack postings
-	next    record.Slot  // where to go on
+	looked  int          // records scanned
+	lacking []record.Key // records that need rewriting
+	next    record.Slot  // next slot to scan
 }
 
-// look looks through slots from low on, for about reindexAtOnce records.
+// look scans about reindexAtOnce records, starting at slot low, for those that need rewriting.
 func (j *jobs) look(ctx context.Context, table record.Table, to remaking, low, high record.Slot) (some lookedAt, err error) {
 	some.looked, some.next, err = j.walk(ctx, table, low, high, func(view *storage.View, found record.Record) error {
 		_, _, lacks, err := to.reindexed(view, found.Key)
@@ -320,8 +318,8 @@ func (j *jobs) look(ctx context.Context, table record.Table, to remaking, low, h
 	return some, err
 }
 
-// walk shows visit the records of a table from slot low on, about reindexAtOnce of them. It returns
-// how many those were, and the slot to go on with.
+// walk visits about reindexAtOnce records of a table, in whole slots starting at low. It returns the number visited and
+// the next slot.
 func (j *jobs) walk(ctx context.Context, table record.Table, low, high record.Slot, visit func(*storage.View, record.Record) error) (visited int, next record.Slot, err error) {
 	view, _, err := j.StateView(ctx)
 	if err != nil {
@@ -346,17 +344,16 @@ func (j *jobs) walk(ctx context.Context, table record.Table, low, high record.Sl
 	return visited, high + 1, nil
 }
 
-// remaking is what reindexing makes of the records of a table.
+// remaking describes how to reindex the records of one table.
 type remaking struct {
 	profile *index.Profile
-	// since is the log index before which search records are to be made again; 0: none are.
+	// Search records written before the log index since are regenerated. If it is 0, none are.
 	since    uint64
 	document func(record.Reader, record.Record, time.Time) (index.Document, error)
 	clock    *shard.ClusterClock
 }
 
-// reindexed returns a record's search record, the postings that it should have, and whether it has to be
-// written again. Postings that are none of the profile's stay.
+// reindexed returns a record's search record, the postings that it should have, and whether it needs rewriting.
 func (to remaking) reindexed(view *storage.View, key record.Key) (document []byte, postings []record.Posting, lacks bool, err error) {
 	document, has, made, err := view.SearchRecord(key)
 	if err != nil || len(document) == 0 {
@@ -369,7 +366,7 @@ func (to remaking) reindexed(view *storage.View, key record.Key) (document []byt
 	return document, postings, made < to.since || !same, nil
 }
 
-// postings returns those of a search record, and those that it has and that are none of the profile's.
+// postings returns the profile's postings for document, plus those in has that do not belong to the profile.
 func (to remaking) postings(document index.Document, has []record.Posting) (postings []record.Posting) {
 	for _, p := range to.profile.Postings(document) {
 		postings = append(postings, record.Posting(p))
@@ -398,7 +395,7 @@ func (j *jobs) reindexAll(ctx context.Context, to remaking, keys []record.Key) e
 	return nil
 }
 
-// rule decides what a record gets. The version that clients know stays.
+// rule returns the transaction that reindexes a record without changing its client-visible version.
 func (to remaking) rule(key record.Key) shard.Rule {
 	return func(v record.Reader) (record.Mutation, error) {
 		state, here := stateOf(v)

@@ -15,33 +15,35 @@ import (
 	"vertebra/storage/record"
 )
 
-// The leader of a shard splits it when the placement says so. The shard's state says how far that is, so any later leader goes
-// on from there:
+// A shard's leader splits it when the placement requests that. Progress is derived from the shard's state, so a new
+// leader can resume at any step:
 //
-//  1. divide, and sort until the new shard's keys are copied (storage/split.go)
-//  2. wait until the group's servers are settled and every replica that answers is ready
-//  3. hold new events back until the outbox has come to the end, and propose the split. Apply refuses it if an event slipped in
-//  4. sort until the postings that were given away are gone
+//   1. Propose the division, then sort commands until the new shard's keys are copied (storage/split.go).
+//   2. Wait until the configuration is stable and all reachable replicas are ready.
+//   3. Pause new events, drain the outbox and propose the split. Apply rejects it if another event has slipped in.
+//   4. Propose sort commands until the moved postings are removed.
 //
-// So no event is on its way at the split, and both halves begin their outboxes there. Deliveries that wait for a target stay in
-// their queue, in whichever half that is. The split's own mutation gives both halves a queue for that target that waits behind
-// the old one, and the notes of what the shard has reindexed and backfilled.
+// No event is in flight at the split, so both halves start their outboxes there. An existing delivery queue stays in
+// whichever half owns its subject. The split's mutation gives both halves a new queue that waits for the old one, and
+// copies the reindex and backfill markers to both.
 
 const (
-	// splitEvery is how often a leader looks whether a split can go on.
+	// splitEvery is how often a leader retries a waiting split.
 	splitEvery = 200 * time.Millisecond
 	// sortBytes is what one sort command counts for with the node's scheduler.
 	sortBytes = 128 << 10
-	// holdPatience bounds how long writes that make events wait for the outbox, and holdRest is the rest after that was in vain.
+	// holdPatience limits how long writes with events are paused while the outbox drains. holdRest is the delay after a
+	// failed attempt.
 	holdPatience, holdRest = time.Second, 5 * time.Second
 	// splitPatience bounds the other waits of a step.
 	splitPatience = 10 * time.Second
-	// maxHeldTargets bounds the targets that have deliveries waiting at a split: each takes two records of its mutation.
+	// maxHeldTargets limits the targets with queued deliveries at a split. Each adds two records to the split's
+	// mutation.
 	maxHeldTargets = 1000
 )
 
-// SplitLoop splits the shards that this node leads, or freezes them for a merge, a step of each in turn, until the node closes.
-// changed is told when the placement has changed, and reshaped when a shard has; a cluster without either does nothing else here.
+// SplitLoop advances the splits and merge freezes of the shards that this node leads, one step per shard in turn, until
+// ctx is done. It is woken by changed for placement changes, and by reshaped for splits and merges.
 func (a *All) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
@@ -69,7 +71,7 @@ func (a *All) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) 
 		if busy {
 			continue
 		}
-		if again == nil && a.Claims() != nil { // a replica may come here that has postings to remove
+		if again == nil && a.Claims() != nil { // a replica with postings left to remove may be moved here
 			again = a.host.Clock.Base.After(collectEvery)
 		}
 		select {
@@ -81,13 +83,13 @@ func (a *All) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) 
 	}
 }
 
-// size is what a shard took on disk in one of its generations.
+// size is a shard's disk usage in one generation.
 type size struct {
 	generation uint32
 	bytes      uint64
 }
 
-// Size is what the shard's records took on disk when its leader last looked, and the generation that it had then.
+// Size returns the shard's last measured disk usage, and its generation at the time.
 func (j *jobs) Size() (bytes uint64, generation uint32) {
 	if last := j.splitting.size.Load(); last != nil {
 		return last.bytes, last.generation
@@ -95,7 +97,7 @@ func (j *jobs) Size() (bytes uint64, generation uint32) {
 	return 0, 0
 }
 
-// SplitWaits says what the split or the merge of a shard that is led here waits for; nil while it goes on.
+// SplitWaits returns the reason why the shard's split or merge is waiting, or nil.
 func (j *jobs) SplitWaits() error {
 	if err := j.splitting.waits.Load(); err != nil {
 		return *err
@@ -103,7 +105,7 @@ func (j *jobs) SplitWaits() error {
 	return nil
 }
 
-// splitStep takes the next step. sorted says that the one after it can follow at once.
+// splitStep performs the next step. sorted reports whether another can follow immediately.
 func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorted bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, splitPatience)
 	defer cancel()
@@ -117,7 +119,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 		faultpoint.Reach(ctx, faultpoint.SplitSorted)
 		return true, j.Host.Scheduler.WaitBytes(ctx, background.Split, sortBytes, background.NoLimit)
 	case planned.New == 0 || planned.Generation != b.Generation:
-		return false, nil // the placement has not heard yet that it is done
+		return false, nil // the placement has not observed the finished split yet
 	case b.Next == 0:
 		result, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindDivide, Split: split}, shard.Turn{})
 		return result.Conflict == nil, err
@@ -145,19 +147,19 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	return false, err
 }
 
-// What splits and merges wait for.
+// Reasons for a split or merge to wait.
 var (
-	// errOutboxBehind: the outbox did not come to the end while events were held back.
+	// errOutboxBehind means that the outbox did not drain in time.
 	errOutboxBehind    = errors.New("the shard's events are not all delivered yet")
 	errServersChanging = errors.New("the shard's servers are changing")
 	errMoving          = errors.New("a replica is being moved")
 )
 
-// proposeDrained proposes a split or a freeze once the outbox has nothing left, and returns its log index. configured is that of
-// the configuration which the step was decided on.
+// proposeDrained drains the outbox, proposes the split or freeze that last builds, and returns its log index. It fails
+// if the raft configuration is no longer the one at index configured.
 func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(context.Context) (record.Command, error)) (uint64, error) {
 	delivers := j.all.config.Outbox != nil
-	if delivers { // first without holding any write: the outbox may be hours behind
+	if delivers { // drain before pausing writes, as the outbox may be hours behind
 		if _, err := j.drainOutbox(ctx); err != nil {
 			return 0, errOutboxBehind
 		}
@@ -168,7 +170,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 	context.AfterFunc(holding, shard.Splitter{Replica: j.Replica}.HoldEvents())
 	j.splitting.rested = j.Clock.Base.Now().Add(holdRest)
 	for holding.Err() == nil {
-		// Behind the marker, what was proposed before the hold is visible.
+		// The marker is a barrier for proposals made before the pause.
 		marked, err := j.Shard.Propose(holding, record.Command{Kind: record.KindMarker}, shard.Turn{})
 		floor := uint64(math.MaxUint64)
 		if err == nil && delivers {
@@ -179,7 +181,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 			break
 		}
 		faultpoint.Reach(ctx, faultpoint.OutboxDrained)
-		// Only a leader that has led all along is sure to see what its outbox has left to wait.
+		// Only an uninterrupted leader is sure to see every queue that its outbox has written.
 		if now, err := j.ProveHere(holding); err != nil || now != term {
 			break
 		}
@@ -202,7 +204,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 	return 0, errOutboxBehind
 }
 
-// handDown is the mutation by which both halves get what the shard has noted for itself.
+// handDown builds the split's mutation, which gives both halves the shard's markers and successors to its queues.
 func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutation, err error) {
 	view, _, err := j.StateView(ctx)
 	if err != nil {
@@ -221,7 +223,7 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 		if err != nil {
 			return m, err
 		}
-		m.Reads = append(m.Reads, record.Read{Key: noteKey(whole, name), Version: note.Version}) // or what is noted meanwhile is lost
+		m.Reads = append(m.Reads, record.Read{Key: noteKey(whole, name), Version: note.Version}) // do not lose a concurrent update
 		for _, half := range halves {
 			if found {
 				m.Writes = append(m.Writes, record.Write{Key: noteKey(half, name), Version: 1, Body: note.Body})
@@ -246,7 +248,7 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 	return m, nil
 }
 
-// noteNames are those of the notes that a shard keeps of what it has reindexed and backfilled.
+// noteNames returns the names of the reindex and backfill markers.
 func (c Config) noteNames() []string {
 	names := []string{compositesNote}
 	for _, backfill := range c.Backfills {
@@ -255,7 +257,7 @@ func (c Config) noteNames() []string {
 	return names
 }
 
-// waitingTargets lists the targets for which the shard's outbox has a queue in a view, and fails if they are too many.
+// waitingTargets lists the targets that have a delivery queue. It fails if there are more than maxHeldTargets.
 func (j *jobs) waitingTargets(view *storage.View) (all []record.Subject, err error) {
 	home := j.homeIn(view)
 	for found, err := range view.Records(record.OutboxTargets, home.Low, home.High) {
@@ -267,7 +269,7 @@ func (j *jobs) waitingTargets(view *storage.View) (all []record.Subject, err err
 			return nil, err
 		}
 		if found.Key != TargetKey(home, record.Subject(of.To)) {
-			continue // from before a split or a merge: the outbox's own queue waits behind it
+			continue // an inherited queue, for which the current one already waits
 		}
 		if all = append(all, record.Subject(of.To)); len(all) > maxHeldTargets {
 			return nil, fmt.Errorf("deliveries wait for more than %d targets", maxHeldTargets)
@@ -276,5 +278,5 @@ func (j *jobs) waitingTargets(view *storage.View) (all []record.Subject, err err
 	return all, nil
 }
 
-// homeIn is the claim that names the shard's cursor and queues in a view of a replica here.
+// homeIn returns the claim from which the keys of the shard's outbox cursor and queues are derived.
 func (j *jobs) homeIn(view *storage.View) shard.Claim { return shard.HomeOf(j.ID, view.Bounds()) }

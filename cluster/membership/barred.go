@@ -5,21 +5,22 @@ import (
 	"hash/fnv"
 )
 
-// After a recovery, the nodes that were given up could form the former cluster again among themselves. So the nodes that go on
-// say on their cards what is barred: the former cluster by its id, or single servers by ServerName. A node that finds one of its
-// own two names on any card, a stranger's too, is told with an event Barred.
+// After a recovery, the abandoned nodes could restart and revive the old cluster. To fence them, the surviving nodes
+// gossip a list of barred names, each either the old cluster's ID or a ServerName. A node that finds either of its own
+// names in any node's metadata, even from another cluster, gets a Barred event.
 
-// nameBytes is the size of a name on a card.
+// nameBytes is the encoded size of a barred name.
 const nameBytes = 8
 
-// ServerName is the name under which one incarnation of a node is barred.
+// ServerName returns the name under which one incarnation of a node is barred.
 func ServerName(id, incarnation string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(id + "@" + incarnation)) // never fails
 	return h.Sum64()
 }
 
-// SetBarred tells the others what is barred, the newest first. The oldest are left out where the card has no room.
+// SetBarred advertises the barred names, which must be ordered newest first. The oldest are dropped if the metadata is
+// full.
 func (g *Gossip) SetBarred(names []uint64) {
 	var packed []byte
 	for _, name := range names {
@@ -28,11 +29,11 @@ func (g *Gossip) SetBarred(names []uint64) {
 	changed := false
 	g.voice.change(func(c *card) { changed, c.barred = c.barred != string(packed), string(packed) })
 	if changed {
-		go func() { _ = g.list.UpdateNode(announceTimeout) }() // it is gossiped again and again
+		go func() { _ = g.list.UpdateNode(announceTimeout) }() // gossip retransmits it
 	}
 }
 
-// heedBarred looks for this node's names on another's card.
+// heedBarred emits a Barred event if c lists this node or its cluster.
 func (t *table) heedBarred(c card, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

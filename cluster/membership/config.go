@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Clock is what durations are measured by. Memberlist's own timers are the machine's.
+// Clock provides the time and timers. Memberlist itself always uses the system clock.
 type Clock interface {
 	Now() time.Time
 	After(d time.Duration) <-chan time.Time
@@ -24,7 +24,7 @@ type systemClock struct{}
 func (systemClock) Now() time.Time                         { return time.Now() }
 func (systemClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
-// Profile is how patient gossip is.
+// Profile selects the gossip timeouts for a kind of network.
 type Profile int
 
 // The profiles.
@@ -37,42 +37,39 @@ const (
 	Loopback
 )
 
-// Config is what gossip is made from. The zero value of a member that is not said to
-// be required is a sensible default.
+// Config configures a [Gossip]. Fields are optional unless marked as required.
 type Config struct {
 	// Node is this node; its ID and Incarnation are required. Started is filled in.
 	Node Node
-	// Expect is how many founders a new cluster has, when the data folder is empty; 0 on a
-	// node that belongs to a cluster already.
+	// Expect is the number of nodes that bootstrap a new cluster. It is 0 on a node that already belongs to a cluster.
 	Expect int
-	// Terms are what founders must agree on beside who they are, such as the number of
-	// shards: nodes with different ones never found a cluster together.
+	// Terms encodes the settings on which bootstrap nodes must agree, such as the number of shards.
 	Terms string
 	// Bind is where gossip listens, "ip:port", TCP and UDP. Required without a Transport.
 	Bind string
-	// Advertise is what others are told to use in place of Bind.
+	// Advertise, if set, is advertised instead of Bind.
 	Advertise string
 	// Transport replaces sockets.
 	Transport memberlist.Transport
-	// Keys encrypt gossip, the first of them; all are tried to read with. Required unless
-	// Open.
+	// Keys holds the encryption keys. The first encrypts, and all are tried for decryption. It is required unless
+	// [Open] is set.
 	Keys [][]byte
 	// Open lets a node gossip without encryption, on loopback.
 	Open bool
-	// Cluster keeps clusters apart that know each other's addresses and keys.
+	// Cluster is a label that separates clusters that share addresses and keys.
 	Cluster string
-	// Profile says how far apart nodes are.
+	// Profile selects the timeouts.
 	Profile Profile
-	// OnEvent is told each change, in order, from one goroutine.
+	// OnEvent is called for each change, in order, from one goroutine.
 	OnEvent func(Event)
-	// Belongs reports whether a node is looked for when it is not there; nil: all are.
+	// If set, Belongs reports whether to keep trying to reconnect to a missing node. By default all are tried.
 	Belongs func(id string) bool
-	// Listen is how long a founder listens for a cluster that is there already before it agrees to form
-	// one; 0 means three seconds.
+	// Listen is how long a node listens for an existing cluster before it votes to bootstrap one; 0 means three
+	// seconds.
 	Listen time.Duration
-	// Clock is the machine's clock; nil is the system's.
+	// Clock defaults to the system clock.
 	Clock Clock
-	// Logger takes memberlist's log at debug; nil discards it.
+	// Logger, if set, receives memberlist's log at debug level.
 	Logger *slog.Logger
 }
 
@@ -104,8 +101,8 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// memberlist returns the library's configuration. Names are node ids: a second node
-// under a taken id is what memberlist calls a conflict.
+// memberlist returns the library's configuration. Member names are node IDs, so memberlist reports a duplicate ID as a
+// conflict.
 func (c Config) memberlist() (*memberlist.Config, error) {
 	profiles := map[Profile]func() *memberlist.Config{
 		Wide: memberlist.DefaultWANConfig, Near: memberlist.DefaultLANConfig, Loopback: memberlist.DefaultLocalConfig,
@@ -119,7 +116,7 @@ func (c Config) memberlist() (*memberlist.Config, error) {
 	conf.LogOutput = logWriter{c.Logger}
 	conf.TCPTimeout = min(conf.TCPTimeout, 5*time.Second) // Join and Close wait for it
 	conf.DeadNodeReclaimTime = time.Second                // a failed node may come back at another address
-	conf.EnableCompression = false                        // cards are small, and what is encrypted does not compress
+	conf.EnableCompression = false                        // the messages are too small to benefit
 	var err error
 	if len(c.Keys) > 0 {
 		keys := slices.Clone(c.Keys)
@@ -154,11 +151,10 @@ func splitAddress(address string) (ip string, port int, err error) {
 	return host, int(number), nil
 }
 
-// logWriter hands memberlist's lines to slog. All of it is debug: what matters comes as
-// an event.
+// logWriter forwards memberlist's log to slog at debug level. Important changes are reported as events.
 type logWriter struct{ to *slog.Logger }
 
-// memberlistStamp is the length of the time that memberlist's logger begins lines with.
+// memberlistStamp is the length of the timestamp on memberlist's log lines.
 const memberlistStamp = len("2006/01/02 15:04:05 ")
 
 // Write implements io.Writer, a line at a time.

@@ -11,14 +11,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// voice is what this node says; it implements memberlist.Delegate.
+// voice publishes this node's metadata and relays load reports. It implements memberlist.Delegate.
 type voice struct {
 	table *table
 	queue memberlist.TransmitLimitedQueue
 
 	mu     sync.Mutex
 	card   card
-	number uint64 // of the last report
+	number uint64 // sequence number of the last load report
 }
 
 func newVoice(c card, t *table) *voice {
@@ -27,7 +27,7 @@ func newVoice(c card, t *table) *voice {
 	return v
 }
 
-// check reports whether the card fits, at the worst.
+// check returns an error if the metadata could exceed memberlist's size limit.
 func (v *voice) check() error {
 	widest := v.card
 	widest.founding.seen, widest.founding.vote, widest.founding.cluster = ^uint64(0), ^uint64(0), ^uint64(0)
@@ -54,7 +54,7 @@ func (v *voice) founding() founding {
 	return v.card.founding
 }
 
-// spread remembers a report and passes it on, if it is news.
+// spread stores a report and rebroadcasts it if it is new.
 func (v *voice) spread(r report) {
 	if v.table.reported(r) {
 		v.queue.QueueBroadcast(reportBroadcast{r.id, r.encode()})
@@ -68,7 +68,7 @@ func (v *voice) NodeMeta(int) []byte {
 	return v.card.encode()
 }
 
-// NotifyMsg implements memberlist.Delegate. What cannot be read is of another build.
+// NotifyMsg implements memberlist.Delegate. It ignores unknown messages, which another release may send.
 func (v *voice) NotifyMsg(message []byte) {
 	if r, err := decodeReport(message); err == nil {
 		v.spread(r)
@@ -80,7 +80,7 @@ func (v *voice) GetBroadcasts(overhead, limit int) [][]byte {
 	return v.queue.GetBroadcasts(overhead, limit)
 }
 
-// LocalState implements memberlist.Delegate: all reports, each behind its length.
+// LocalState implements memberlist.Delegate. It returns all load reports, each prefixed with its length.
 func (v *voice) LocalState(bool) (state []byte) {
 	for _, r := range v.table.allReports() {
 		state = record.AppendBytes(state, r.encode())
@@ -114,12 +114,11 @@ func (b reportBroadcast) Name() string    { return b.id }
 func (b reportBroadcast) Message() []byte { return b.message }
 func (b reportBroadcast) Finished()       {}
 
-// ear is what this node hears; it implements memberlist's delegates for events. They are
-// called under memberlist's lock: they note it in the table and do nothing else.
+// ear implements memberlist's notification delegates. They run under memberlist's lock, so they only update the table.
 type ear struct{ table *table }
 
-// NotifyAlive implements memberlist.AliveDelegate: who cannot be understood, says to be
-// another than its name, or is of another cluster, is no member.
+// NotifyAlive implements memberlist.AliveDelegate. It rejects a node whose metadata is malformed, contradicts its name,
+// or has another cluster's ID.
 func (e ear) NotifyAlive(n *memberlist.Node) error {
 	c, err := decodeCard(n.Meta)
 	if c.barred != "" {
@@ -136,8 +135,8 @@ func (e ear) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// NotifyMerge implements memberlist.MergeDelegate: with who knows only strangers nothing is
-// exchanged. Else one that is dead there would be suspected here, if their names are the same.
+// NotifyMerge implements memberlist.MergeDelegate. It rejects a peer whose live members all belong to another cluster.
+// Otherwise a dead node there would cast suspicion on a node of the same name here.
 func (e ear) NotifyMerge(peers []*memberlist.Node) (err error) {
 	for _, n := range peers {
 		if n.State != memberlist.StateAlive {
@@ -160,8 +159,8 @@ func (e ear) NotifyUpdate(n *memberlist.Node) {
 	}
 }
 
-// NotifyLeave implements memberlist.EventDelegate. Memberlist does not tell a goodbye
-// from a death: the last card does.
+// NotifyLeave implements memberlist.EventDelegate. Memberlist does not distinguish a graceful leave from a failure, so
+// the metadata has a flag for it.
 func (e ear) NotifyLeave(n *memberlist.Node) {
 	c, err := decodeCard(n.Meta)
 	e.table.parted(n.Name, err == nil && c.leaving)

@@ -1,17 +1,13 @@
-// Package membership says which nodes are there, where, and how loaded, by gossip
-// (hashicorp/memberlist, encrypted). All of it is a hint about life and distance. The
-// control group decides who owns what, and never asks here.
+// Package membership discovers nodes and their addresses, health and load through encrypted gossip
+// (hashicorp/memberlist). Its information is only a hint; the control group decides membership and ownership.
 //
-// The contract:
+//   - [Gossip.Members] returns the known nodes with their liveness and round-trip times. Config.OnEvent receives each
+//     change once and in order, from one goroutine, and may call any method except Close.
+//   - A second process that uses a live node's ID is never accepted. Every node that sees it, including the duplicate,
+//     gets a Conflict event.
+//   - Nodes that advertise a different cluster ID are not members.
+//   - [Gossip.WaitForExpected] returns the same list on every bootstrap node on which it succeeds.
+//   - Members, events, messages and retries are all bounded.
 //
-//   - Members is a snapshot of the nodes heard of, with how alive they are and the measured
-//     round trip. Config.OnEvent gets each change once and in order, from one goroutine; it
-//     may call anything in this package.
-//   - A second node under an id in use is never accepted. Everybody who hears of it, the
-//     node too, gets a Conflict.
-//   - Nodes that say they are of another cluster are Strangers, and no members.
-//   - WaitForExpected gives all founders of a cluster the same list, or none.
-//   - Everything is bounded: members, events, messages, retries.
-//
-// A Gossip may be used from any goroutine.
+// A Gossip is safe for concurrent use.
 package membership

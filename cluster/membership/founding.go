@@ -15,46 +15,41 @@ import (
 // maxFounders bounds Config.Expect.
 const maxFounders = 255
 
-// announceTimeout bounds the wait until a change of the card has gone out; gossip
-// repeats it anyway.
+// announceTimeout limits the wait for a metadata update to be sent. Gossip retransmits it in any case.
 const announceTimeout = time.Second
 
-// exchangeEvery is how often a founder exchanges all that it knows with another one. Gossip
-// loses packets on a busy machine, and memberlist by itself makes up for that only once or twice a
-// minute, for each step of the founding.
+// exchangeEvery is the interval between full state exchanges during bootstrap. A busy machine drops gossip packets, and
+// memberlist's own exchange would delay each bootstrap step by up to a minute.
 const exchangeEvery = time.Second
 
-// listenFirst is how long a founder listens before it votes. Each member of a living cluster looks for lost nodes
-// every seekEvery, and raft's candidates and followers without a leader call them as often: a member that can reach a founder
-// has done so by then. Founders that lost their disks know no other node, and may be given no addresses but their own.
+// listenFirst is how long a bootstrap node listens before it votes. A node whose disk was wiped may know no member of
+// its old cluster. Those members retry lost nodes every seekEvery, and raft does so as often, so any that can reach the
+// node will have done so by then.
 const listenFirst = 3 * time.Second
 
-// claimKept is how long a founder waits for gossip to find it after a node of a cluster has called for its
-// former self. Older builds look for lost nodes every 15 s.
+// claimKept is how long bootstrap is suspended after a cluster member contacts this node's previous incarnation. Older
+// releases retry lost nodes only every 15 s.
 const claimKept = 20 * time.Second
 
-// exchangesToAgree is after how many exchanges founders that see each other should have agreed.
+// exchangesToAgree is the number of exchanges without agreement after which a warning is logged.
 const exchangesToAgree = 10
 
-// The errors of founding.
+// Errors returned by WaitForExpected.
 var (
-	// ErrNotFounding: this node's Config.Expect says that it founds no cluster of this size.
+	// ErrNotFounding means that the requested size does not match Config.Expect.
 	ErrNotFounding = errors.New("membership: this node founds no cluster of this size")
-	// ErrFounded: there is a cluster already. Ask it to be let in; it may have a place for
-	// this node, which crashed while it was founded.
+	// ErrFounded means that a cluster already exists and the caller should join it. The cluster may already list this
+	// node, if the node crashed during bootstrap.
 	ErrFounded = errors.New("membership: a cluster is there already")
 )
 
-// WaitForExpected waits until n founders, this one among them, see each other and have
-// settled on one list, and returns it by id: the same on all of them. They are the n
-// smallest ids of the nodes with the same Config.Expect; a node that is not among them
-// waits until the context ends, or a node says that it belongs to a cluster. Call it
-// from one goroutine at a time.
+// WaitForExpected blocks until n bootstrap nodes, including this one, agree on the initial members, and returns them
+// sorted by ID. They are the n smallest IDs among the nodes with the same Config.Expect. Any other node waits until ctx
+// is done or a cluster exists. Calls must not be concurrent.
 //
-// Two steps keep two lists from both being settled on. A node votes for a list once
-// all on it see just this list, and never for another; the list stands once all on it
-// voted for it. Two lists that share a node cannot both stand. See DESIGN.md for what
-// else prevents two foundings.
+// Agreement has two phases. A node votes, at most once, for a list that all nodes on it propose. The list is final once
+// all of them have voted for it. Two overlapping lists therefore cannot both become final. DESIGN.md describes the
+// other safeguards against bootstrapping twice.
 func (g *Gossip) WaitForExpected(ctx context.Context, n int) ([]Member, error) {
 	if n < 1 || n != g.config.Expect {
 		return nil, fmt.Errorf("%w: %d, not %d", ErrNotFounding, n, g.config.Expect)
@@ -64,7 +59,7 @@ func (g *Gossip) WaitForExpected(ctx context.Context, n int) ([]Member, error) {
 	g.work.Go(func() { g.exchange(waiting) })
 	for {
 		var listened <-chan time.Time
-		// For how long this node has yet to listen before it votes.
+		// Compute how much longer to listen before voting.
 		now := g.config.Clock.Now()
 		left := g.config.Listen - now.Sub(g.began)
 		if c := g.claim.Load(); c != nil {
@@ -100,19 +95,19 @@ func (g *Gossip) WaitForExpected(ctx context.Context, n int) ([]Member, error) {
 	}
 }
 
-// Claimed notes that a node of a cluster has called for this node's former self: its disk was emptied, or is not
-// mounted. While that node lives, no other cluster may be formed here.
+// Claimed records that a cluster member has tried to contact a previous incarnation of this node, whose disk must be
+// wiped or unmounted. The node does not bootstrap a new cluster while such attempts continue.
 func (g *Gossip) Claimed(by string) {
 	g.claim.Store(&claim{by, g.config.Clock.Now()})
 }
 
-// claim is a node's call for the former self of this one.
+// claim is an attempt to contact this node's previous incarnation.
 type claim struct {
 	by string
 	at time.Time
 }
 
-// Claimant returns the node that lately called for this node's former self, "" for none.
+// Claimant returns the node that recently tried to contact this node's previous incarnation, or "".
 func (g *Gossip) Claimant() string {
 	if c := g.claim.Load(); c != nil && g.config.Clock.Now().Sub(c.at) < claimKept {
 		return c.by
@@ -120,8 +115,8 @@ func (g *Gossip) Claimant() string {
 	return ""
 }
 
-// exchange tells and asks one live node after the other all that is known, until the
-// context ends. It warns when that does not make founders agree.
+// exchange runs a full state exchange with each live node in turn until ctx is done. It logs a warning if the bootstrap
+// nodes keep disagreeing.
 func (g *Gossip) exchange(ctx context.Context) {
 	for turn, differing := 0, 0; ; turn++ {
 		select {
@@ -136,29 +131,29 @@ func (g *Gossip) exchange(ctx context.Context) {
 		for _, m := range foundersOf(members, plans, g.config.Expect, g.config.Node.ID) {
 			seen[plans[m.ID].seen] = true
 		}
-		if len(seen) < 2 || seen[0] { // unless all see their full number, and yet not the same list
+		if len(seen) < 2 || seen[0] { // they agree, or some do not see enough nodes yet
 			differing = 0
 		} else if differing++; differing == exchangesToAgree {
 			g.config.Logger.Warn("the nodes that are to form the cluster do not agree: each must be started with the same settings", "here", g.config.Terms)
 		}
 		others := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Liveness != Alive || m.ID == g.config.Node.ID })
 		if len(others) > 0 {
-			_, _ = g.list.Join([]string{others[turn%len(others)].Address}) // another one is next
+			_, _ = g.list.Join([]string{others[turn%len(others)].Address}) // the next turn tries another node
 		}
 	}
 }
 
-// SetFounded tells the others that this node belongs to a cluster, so that nobody
-// founds another. Call it when the control group is durable here, and again when the id
-// of the cluster is known: until then that is 0. From then on nodes of other clusters are strangers.
+// SetFounded advertises that this node belongs to a cluster, which stops others from bootstrapping one. Call it with 0
+// once the control group is durable locally, and again with the cluster ID when that is known. Nodes with a different
+// ID are rejected from then on.
 func (g *Gossip) SetFounded(cluster uint64) {
 	f := g.voice.founding()
 	f.founded, f.cluster = true, cluster
 	g.announce(f)
 }
 
-// settle returns what this node announces next: the founders that it sees, and its one vote. It does not vote while mayVote
-// is false, nor where there is a cluster already.
+// settle returns this node's next bootstrap state: its proposed list and its vote. It does not vote if mayVote is false
+// or a cluster already exists.
 func (f founding) settle(founders []Member, plans map[string]founding, terms string, mayVote bool) founding {
 	f.seen = 0
 	if uint64(len(founders)) == f.expect {
@@ -174,8 +169,8 @@ func (f founding) settle(founders []Member, plans map[string]founding, terms str
 	return f
 }
 
-// stands reports whether all have voted as this node has. One that has founded by that
-// vote had seen so.
+// stands reports whether this node's vote is final: all nodes on the list have cast it, or one has already bootstrapped
+// with it.
 func (f founding) stands(voted []Member, plans map[string]founding) bool {
 	if f.vote == 0 {
 		return false
@@ -184,8 +179,8 @@ func (f founding) stands(voted []Member, plans map[string]founding) bool {
 	return all || founded(plans, func(vote uint64) bool { return vote == f.vote })
 }
 
-// foundedElsewhere: a node belongs to a cluster that this one has not voted for and
-// does not see the founders of.
+// foundedElsewhere reports whether some node belongs to a cluster other than the one that this node proposes or voted
+// for.
 func foundedElsewhere(f founding, plans map[string]founding) bool {
 	return founded(plans, func(vote uint64) bool { return vote == 0 || vote != f.seen && vote != f.vote })
 }
@@ -199,10 +194,9 @@ func founded(plans map[string]founding, by func(vote uint64) bool) bool {
 	return false
 }
 
-// foundersOf lists the n smallest ids of the live nodes that found a cluster of n, if
-// this one is among them.
+// foundersOf returns the first n live nodes that expect a cluster of n, or nil if self is not among them.
 func foundersOf(members []Member, plans map[string]founding, n int, self string) (founders []Member) {
-	for _, m := range members { // by id
+	for _, m := range members { // sorted by ID
 		if m.Liveness == Alive && plans[m.ID].expect == uint64(n) && len(founders) < n {
 			founders = append(founders, m)
 		}
@@ -213,8 +207,7 @@ func foundersOf(members []Member, plans map[string]founding, n int, self string)
 	return founders
 }
 
-// digest is a number for a list of servers, where they stand and the terms on which they
-// found a cluster; never 0.
+// digest hashes the nodes' identities and data centres with the bootstrap settings. It never returns 0.
 func digest(founders []Member, terms string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write(record.AppendBytes(nil, terms)) // never fails
@@ -224,8 +217,7 @@ func digest(founders []Member, terms string) uint64 {
 	return cmp.Or(h.Sum64(), 1)
 }
 
-// announce says how far the founding has come here. It is gossiped again and again, so
-// that it was not sent in time does not matter.
+// announce publishes the bootstrap state. A timeout is harmless because gossip retransmits it.
 func (g *Gossip) announce(f founding) {
 	g.voice.change(func(c *card) { c.founding = f })
 	if err := g.list.UpdateNode(announceTimeout); err != nil {

@@ -18,8 +18,7 @@ type outcome struct {
 	err  error
 }
 
-// found starts one node per number that expects so many founders, and returns what each
-// was told.
+// found bootstraps one node per number and returns each node's result.
 func found(t *testing.T, n *network, expect int, numbers []int, within time.Duration) map[string]outcome {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), within)
@@ -65,7 +64,7 @@ func TestFoundersAgree(t *testing.T) {
 	}
 }
 
-// On a machine that is busy with other things packets are lost, here all of them.
+// Bootstrap succeeds over streams even if every packet is lost.
 func TestFoundersAgreeThoughPacketsAreLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
@@ -88,7 +87,7 @@ func TestTwoFoundersOfThreeWait(t *testing.T) {
 	})
 }
 
-// Founders that were started with different settings wait for each other, and say why.
+// Nodes with different bootstrap settings keep waiting and log a warning.
 func TestFoundersOnOtherTermsSaySo(t *testing.T) {
 	for terms, warned := range map[string]bool{"6 shards": false, "8 shards": true} {
 		bubble(t, func(t *testing.T) {
@@ -125,8 +124,7 @@ func TestOneTooManyFoundsNothingElse(t *testing.T) {
 	})
 }
 
-// TestNobodyFoundsBesideACluster: the same command line on a later node, and on a
-// founder that crashed after its vote.
+// Neither a later node with the same flags nor one that crashed after voting bootstraps a second cluster.
 func TestNobodyFoundsBesideACluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
@@ -188,8 +186,7 @@ func TestOnlyFoundersFound(t *testing.T) {
 	})
 }
 
-// TestAVoteIsForEver: the votes that a node says never change, whatever it sees, so two
-// lists that share a node cannot both stand.
+// A node never changes its vote, so two overlapping lists cannot both become final.
 func TestAVoteIsForEver(t *testing.T) {
 	members := func(ids ...string) (list []Member) {
 		for _, id := range ids {
@@ -216,8 +213,7 @@ func TestAVoteIsForEver(t *testing.T) {
 	}
 }
 
-// wiped closes nodes and starts them again with empty disks, as founders that are told each other's addresses alone. It
-// returns what the founding of each came to.
+// wiped restarts nodes with empty disks and only each other's addresses, and returns each bootstrap's error.
 func wiped(t *testing.T, n *network, nodes []*Gossip, quietly bool, after time.Duration) []error {
 	t.Helper()
 	for i, g := range nodes {
@@ -244,8 +240,7 @@ func wiped(t *testing.T, n *network, nodes []*Gossip, quietly bool, after time.D
 	return errs
 }
 
-// Founders whose disks were emptied together know only each other. Living members find them before they form
-// another cluster, however the founders ended.
+// Surviving members reach wiped nodes before these bootstrap a new cluster, whether they left gracefully or crashed.
 func TestFoundersWithEmptyDisksAreFound(t *testing.T) {
 	for _, founders := range []int{1, 3} {
 		for _, quietly := range []bool{true, false} {
@@ -273,8 +268,8 @@ func TestFoundersWithEmptyDisksAreFound(t *testing.T) {
 	}
 }
 
-// A first start takes a few seconds. While a member calls for a founder's former self it goes on, and after that for longer
-// than gossip of any build needs to find the founder.
+// Bootstrap waits a few seconds. It is suspended while a member contacts the node's previous incarnation, and for long
+// enough afterwards for any release to reconnect.
 func TestFoundersListenFirst(t *testing.T) {
 	for name, test := range map[string]struct{ claimed, least, most time.Duration }{
 		"nobody calls": {0, listenFirst, listenFirst + 2*time.Second},

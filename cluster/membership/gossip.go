@@ -17,16 +17,16 @@ const (
 	// joinBackoffMin and joinBackoffMax bound the wait between two attempts to join.
 	joinBackoffMin = 250 * time.Millisecond
 	joinBackoffMax = 10 * time.Second
-	// farewellTimeout bounds how long Close waits for the goodbye to go out.
+	// farewellTimeout limits how long Close waits to announce that the node is leaving.
 	farewellTimeout = 2 * time.Second
 )
 
-// ErrClosed: the gossip was closed.
+// ErrClosed is returned after Close.
 var ErrClosed = errors.New("membership: closed")
 
 var errStranger = errors.New("the nodes there are of another cluster")
 
-// Gossip is one node's part in the gossip. Close it.
+// Gossip is a node's endpoint of the gossip protocol. It must be closed.
 type Gossip struct {
 	config Config
 	list   *memberlist.Memberlist
@@ -34,19 +34,19 @@ type Gossip struct {
 	table  *table
 	voice  *voice
 
-	// second: another process had this node's id before, and still runs.
+	// second is set if an older process with this node's ID is still running.
 	second atomic.Bool
 
-	// joining are the addresses that Join was last given.
+	// joining holds the addresses last passed to Join.
 	joining atomic.Pointer[[]string]
-	// unanswered is why the last attempt to join failed.
+	// unanswered is the error of the last attempt to join.
 	unanswered atomic.Pointer[error]
 	contacts   contacts
 	began      time.Time
-	// claim is the last one that was heard.
+	// claim is the latest attempt to contact the previous incarnation.
 	claim atomic.Pointer[claim]
 
-	// voted is the list that this node voted for; WaitForExpected's alone.
+	// voted is the list that this node voted for. It is owned by WaitForExpected.
 	voted []Member
 
 	rotating sync.Mutex
@@ -55,8 +55,7 @@ type Gossip struct {
 	work     sync.WaitGroup
 }
 
-// Start begins to listen and to gossip. It knows nobody before Join, or before
-// somebody joins it.
+// Start starts listening and gossiping. The node knows no peers until it calls Join or another node joins it.
 func Start(config Config) (*Gossip, error) {
 	config, err := config.withDefaults()
 	if err != nil {
@@ -82,20 +81,20 @@ func Start(config Config) (*Gossip, error) {
 	return g, nil
 }
 
-// Address is where this node gossips, "ip:port". Memberlist changes what it says of this node itself
-// while others read it.
+// Address returns this node's gossip address as "ip:port". It avoids memberlist's local node, which is modified
+// concurrently.
 func (g *Gossip) Address() string { return g.table.member(g.config.Node.ID).Address }
 
-// Members lists the nodes that were heard of, this one included, by id.
+// Members returns all known nodes, including this one, sorted by ID.
 func (g *Gossip) Members() []Member {
 	members, _, _ := g.table.snapshot()
 	return members
 }
 
-// Strangers lists the nodes of other clusters that were heard lately. They are no members.
+// Strangers returns the recently seen nodes of other clusters.
 func (g *Gossip) Strangers() []Member { return g.table.strange() }
 
-// SetLoad spreads this node's load.
+// SetLoad broadcasts this node's load.
 func (g *Gossip) SetLoad(load Load) {
 	v := g.voice
 	var r report
@@ -107,9 +106,8 @@ func (g *Gossip) SetLoad(load Load) {
 	v.spread(r)
 }
 
-// Join contacts the addresses ("host:port") until one of them answers, with waits that
-// double up to ten seconds, until the context ends. Those that did not answer are found
-// by gossip, or tried again later: the one that did may be this node itself.
+// Join contacts the addresses ("host:port") until one responds or ctx is done, backing off up to ten seconds. The
+// others are retried in the background, since the responder may be this node itself.
 func (g *Gossip) Join(ctx context.Context, addresses []string) error {
 	g.joining.Store(&addresses)
 	for wait := joinBackoffMin; ; wait = min(2*wait, joinBackoffMax) {
@@ -131,7 +129,7 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) error {
 	}
 }
 
-// Unanswered returns why the last attempt of Join failed, nil when it did not.
+// Unanswered returns the error of the last attempt to join, or nil.
 func (g *Gossip) Unanswered() error {
 	if err := g.unanswered.Load(); err != nil {
 		return *err
@@ -139,8 +137,7 @@ func (g *Gossip) Unanswered() error {
 	return nil
 }
 
-// joinOnce tries each address once. All are tried: one that answers may be as lonely
-// as this node.
+// joinOnce tries every address once. It continues after a success, because that peer may be isolated too.
 func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 	contacted := 0
 	errs := []error{errors.New("no address")}
@@ -152,7 +149,7 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 		n, err := g.list.Join([]string{address})
 		contacted += n
 		if of := errors.Unwrap(err); of != nil {
-			err = of // without memberlist's heading over a list of one
+			err = of // drop memberlist's multi-error heading
 		}
 		errs = append(errs, err)
 	}
@@ -165,12 +162,12 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 	return errors.Join(errs...)
 }
 
-// tell hands events to OnEvent, outside memberlist's locks.
+// tell delivers events to OnEvent outside memberlist's locks.
 func (g *Gossip) tell() {
 	for {
 		for _, event := range g.table.take() {
 			if event.Kind == Conflict {
-				// It is none where a node came back at another address while its old one is still thought to be alive.
+				// A node that restarts at a new address conflicts with its own stale entry, so require both to respond.
 				both := g.answers(event.Was.ID, event.WasAddress) && (event.Self || g.answers(event.Member.ID, event.Member.Address))
 				if !both {
 					g.table.forgive(event)
@@ -194,7 +191,7 @@ func (g *Gossip) answers(id, address string) bool {
 	if g.isClosed() {
 		return false // Close must not wait for pings
 	}
-	at, err := net.ResolveUDPAddr("udp", address) // ip:port, nothing is looked up
+	at, err := net.ResolveUDPAddr("udp", address) // a literal IP, so no DNS lookup
 	if err == nil {
 		_, err = g.list.Ping(id, at)
 	}
@@ -210,17 +207,17 @@ func (g *Gossip) isClosed() bool {
 	}
 }
 
-// Close says goodbye, so that the others know at once, and stops. It waits until nothing of it runs any more, except
-// attempts to reach lost nodes, which end within seconds; OnEvent must not call it. A goodbye that no member hears is no
-// error: to them the node is then lost, and not gone.
+// Close announces that the node is leaving and stops gossip. It waits for all goroutines except reconnection attempts,
+// which end within seconds. It must not be called from OnEvent. A lost announcement is not an error; peers then see the
+// node as failed.
 func (g *Gossip) Close() (err error) {
 	g.closing.Do(func() {
 		close(g.closed)
-		if !g.second.Load() { // the others would take the first for gone
+		if !g.second.Load() { // a duplicate's announcement would evict the original
 			g.voice.change(func(c *card) { c.leaving = true })
 			began := time.Now()
 			missed := g.list.UpdateNode(farewellTimeout)
-			left := max(farewellTimeout-time.Since(began), time.Millisecond) // none would be for ever
+			left := max(farewellTimeout-time.Since(began), time.Millisecond) // zero would mean no timeout
 			if missed = errors.Join(missed, g.list.Leave(left)); missed != nil {
 				g.config.Logger.Debug("nobody heard the goodbye", "error", missed)
 			}

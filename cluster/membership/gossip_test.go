@@ -83,8 +83,7 @@ func TestDeadAndLeavingNodesAreToldApart(t *testing.T) {
 	})
 }
 
-// A node that is told to stop has a few seconds for all of it, also when the others stop with it
-// and nobody is left to hear the goodbye.
+// Close returns promptly even if all nodes stop together and none receives the announcement.
 func TestTheGoodbyeIsShort(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes, _ := three(t, newNetwork())
@@ -112,7 +111,7 @@ func TestACutHealsByItself(t *testing.T) {
 		await(t, 5*time.Minute, "both sides notice", func() bool {
 			return liveness(nodes[0], "n3") == Failed && liveness(nodes[2], "n1") == Failed && liveness(nodes[2], "n2") == Failed
 		})
-		pass(time.Hour) // memberlist has long given up
+		pass(time.Hour) // long after memberlist stops retrying
 		n.setCut("127.0.0.1:3", false)
 		await(t, time.Minute, "all are back", func() bool {
 			return liveness(nodes[0], "n3") == Alive && liveness(nodes[2], "n1") == Alive && liveness(nodes[2], "n2") == Alive
@@ -161,13 +160,13 @@ func TestACopiedFolderIsAConflict(t *testing.T) {
 	}
 }
 
-// TestANodeComesBackAtAnotherAddress before the others know that it was away: that is no
-// conflict, since the old address does not answer.
+// A node that restarts at a new address before its failure is detected causes no conflict, since the old address does
+// not respond.
 func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
 		nodes, watchers := three(t, n)
-		n.setCut("127.0.0.1:2", true) // it is dead, and said nothing
+		n.setCut("127.0.0.1:2", true) // a crash, with no announcement
 		w := &watcher{}
 		again := testConfig(n, 8)
 		again.Node.ID, again.Node.Incarnation, again.OnEvent = "n2", "inc2", w.see
@@ -210,8 +209,7 @@ func TestJoinTriesAgain(t *testing.T) {
 	})
 }
 
-// All nodes are told the same addresses to join, their own among them. Two that start while nothing gets
-// through between them each find only themselves, and must not leave it at that.
+// Two partitioned nodes whose join lists include themselves keep trying until they find each other.
 func TestWhoFoundOnlyItselfTriesAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
@@ -256,7 +254,7 @@ func TestKeysKeepStrangersOutAndRotate(t *testing.T) {
 	})
 }
 
-// Keys that leaked are dropped at once, and none of them may stay good.
+// Rotate revokes several keys at once, as is needed after a leak.
 func TestKeysAreDroppedTogether(t *testing.T) {
 	key := func(number int) []byte { return bytes.Repeat([]byte{byte(number)}, 16) }
 	for old := 1; old < maxKeys; old++ {

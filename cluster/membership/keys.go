@@ -13,12 +13,11 @@ import (
 // maxKeys bounds the keys that are tried on each message.
 const maxKeys = 8
 
-// ErrKeys: not gossip keys.
+// ErrKeys means that the gossip keys are invalid.
 var ErrKeys = errors.New("membership: want 1 to 8 keys of 16, 24 or 32 bytes in base64, one a line")
 
-// ParseKeys reads a file of keys: one a line in base64, the first is written with and
-// all are read with. Empty lines and those that begin with # are skipped. Errors do not
-// show what is in the file.
+// ParseKeys parses a key file with one base64 key per line, primary key first. It skips empty lines and lines that
+// start with #. Errors never include the file's contents.
 func ParseKeys(file []byte) (keys [][]byte, err error) {
 	for number, line := range bytes.Split(file, []byte("\n")) {
 		line = bytes.TrimSpace(line)
@@ -46,9 +45,8 @@ func checkKeys(keys [][]byte) error {
 	return nil
 }
 
-// Rotate replaces the keys while the node runs. To change a key without a gap, give
-// every node [old, new], then [new, old], then [new]. A node that gossips without
-// encryption refuses.
+// Rotate replaces the keys at run time. To change a key without downtime, give every node [old, new], then [new, old],
+// then [new]. It fails if gossip is unencrypted.
 func (g *Gossip) Rotate(keys [][]byte) error {
 	if err := checkKeys(keys); err != nil {
 		return err
@@ -66,7 +64,7 @@ func (g *Gossip) Rotate(keys [][]byte) error {
 	if err := g.ring.UseKey(keys[0]); err != nil {
 		return err
 	}
-	for _, old := range slices.Clone(g.ring.GetKeys()) { // the ring's own slice: removing a key moves those behind it
+	for _, old := range slices.Clone(g.ring.GetKeys()) { // RemoveKey modifies the ring's slice
 		if !slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(key, old) }) {
 			if err := g.ring.RemoveKey(old); err != nil {
 				return err

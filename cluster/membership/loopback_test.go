@@ -9,7 +9,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestLoopback runs three nodes over real sockets, and leaves nothing behind.
+// TestLoopback runs three nodes over real sockets and checks for goroutine leaks.
 func TestLoopback(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

@@ -11,12 +11,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// network carries gossip in memory, so that a test runs in a bubble where time is
-// free. Links can be cut, and have a delay.
+// network is an in-memory network with partitions and delay, for use under synctest.
 type network struct {
 	mu    sync.Mutex
 	ports map[string]*port
-	cut   map[string]bool // addresses that nothing reaches and nothing leaves
+	cut   map[string]bool // isolated addresses
 	delay time.Duration
 	deaf  bool // all packets are lost, and only streams arrive
 }
@@ -68,11 +67,11 @@ func (p *port) WriteTo(b []byte, address string) (time.Time, error) {
 	sent := time.Now()
 	to, err := p.net.reach(p.address(), address)
 	if err != nil || p.net.deaf {
-		return sent, nil // a packet is lost without a word
+		return sent, nil // silently dropped
 	}
 	packet := &memberlist.Packet{Buf: append([]byte(nil), b...), From: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: p.number}}
-	// Never at once: in a synctest bubble such timers run in the goroutine that sets them, and
-	// two at a time crash the race detector.
+	// Avoid a zero delay: under synctest such timers run on the calling goroutine, and two at once crash the race
+	// detector.
 	time.AfterFunc(max(p.net.delay, time.Nanosecond), func() {
 		packet.Timestamp = time.Now()
 		select {
@@ -110,7 +109,7 @@ func (p *port) Shutdown() error {
 	return nil
 }
 
-// watcher keeps the events that a node was told.
+// watcher records a node's events.
 type watcher struct {
 	mu     sync.Mutex
 	events []Event
@@ -191,8 +190,8 @@ func member(g *Gossip, id string) Member {
 	return Member{}
 }
 
-// bubble runs a test in fake time. Memberlist's last probes end by themselves a moment
-// after it was closed; what does not is a leak, and the bubble fails.
+// bubble runs a test in fake time. It lets memberlist's last probes finish, after which any remaining goroutine fails
+// the test.
 func bubble(t *testing.T, test func(*testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })

@@ -11,25 +11,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxStringBytes bounds each text that a node says about itself.
+// maxStringBytes limits each string in a node's metadata.
 const maxStringBytes = 255
 
-// Node is what a node says about itself.
+// Node is the description that a node advertises.
 type Node struct {
 	ID          string
 	Incarnation string
 	DataCentre  string
-	// HTTP, GRPC and Peer are where it is reached, "host:port".
+	// HTTP, GRPC and Peer are its addresses, as "host:port".
 	HTTP, GRPC, Peer string
-	// Version is the build that it runs.
+	// Version is the release that it runs.
 	Version string
-	// Started is when its process began, to the millisecond; it tells a copied folder
-	// from the same node at a new address.
+	// Started is the process start time, to the millisecond. It distinguishes two processes that use copies of one data
+	// directory.
 	Started time.Time
 	Load    Load
 }
 
-// Load is how busy a node is.
+// Load is a node's load and health.
 type Load struct {
 	WritesPerSecond uint64
 	ReadsPerSecond  uint64
@@ -37,30 +37,30 @@ type Load struct {
 	CPUPermille   uint64
 	DiskUsedBytes uint64
 	DiskFreeBytes uint64
-	// ReadOnly: the disk is full or failing.
+	// ReadOnly means that the disk is full or failing.
 	ReadOnly bool
-	// Slow: what the node has to write takes so long that it does not lead, or its clock is behind.
+	// Slow means that the node must not lead because its writes are slow or its clock is behind.
 	Slow bool
-	// ClockAhead and ClockBehind: the machine's clock is far from most others'.
+	// ClockAhead and ClockBehind mean that the node's clock is far from most others.
 	ClockAhead, ClockBehind bool
 	// Serving is set while requests arrive from clients. Earlier releases ignore it, and never set it.
 	Serving bool
 }
 
-// founding is how far a node has come in founding a cluster; see WaitForExpected.
+// founding is a node's bootstrap state; see WaitForExpected.
 type founding struct {
-	expect     uint64 // 0: it does not found
-	seen, vote uint64 // digests of the founders that it sees and has settled on
-	founded    bool   // it belongs to a cluster
-	cluster    uint64 // the id of that; 0: it does not know it yet
+	expect     uint64 // 0 if the node is not bootstrapping
+	seen, vote uint64 // digests of the proposed list and the list voted for
+	founded    bool   // the node belongs to a cluster
+	cluster    uint64 // the cluster's ID, or 0 if not yet known
 }
 
-// card is all that travels as memberlist's node meta.
+// card is the content of memberlist's node metadata.
 type card struct {
 	node     Node
 	founding founding
 	leaving  bool
-	// barred are names, packed: see barred.go.
+	// barred holds the concatenated barred names; see barred.go.
 	barred string
 }
 
@@ -82,8 +82,7 @@ const (
 	flagServing
 )
 
-// encode writes a card. What a later build adds goes to the end: decoders ignore what
-// they do not know.
+// encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
 func (c card) encode() []byte {
 	b := []byte{cardFormat}
 	n := c.node
@@ -122,10 +121,10 @@ func decodeCard(b []byte) (c card, err error) {
 		*number = d.Uvarint()
 	}
 	n.Load = d.load()
-	if len(d.Rest) > 0 { // older builds end here
+	if len(d.Rest) > 0 { // absent in older releases
 		c.founding.cluster = d.Uvarint()
 	}
-	if len(d.Rest) > 0 { // or here
+	if len(d.Rest) > 0 { // likewise
 		c.barred = string(d.Bytes())
 	}
 	if d.Bad || n.ID == "" || n.Incarnation == "" {
@@ -157,8 +156,7 @@ func (l Load) append(b []byte) []byte {
 	return b
 }
 
-// report is one node's load as it is broadcast: a later one of the same process
-// replaces it.
+// report is a broadcast of one node's load. A later report from the same process supersedes it.
 type report struct {
 	id      string
 	started int64 // milliseconds
@@ -166,8 +164,8 @@ type report struct {
 	load    Load
 }
 
-// newer reports whether a report takes the place of another. Of two processes that is the one which
-// runs, as far as it is known, by when it started: a clock may have been put back between them.
+// newer reports whether r supersedes than. Between two processes, the one known to be running, whose start time is
+// runs, wins. Start times alone are unreliable because the clock may have been set back.
 func (r report) newer(than report, runs int64) bool {
 	switch {
 	case r.started == than.started:
@@ -198,7 +196,7 @@ func decodeReport(b []byte) (r report, err error) {
 	return r, nil
 }
 
-// decoder cuts the parts of a message.
+// decoder decodes the fields of a message.
 type decoder struct{ record.Cutter }
 
 func (d *decoder) text() string {

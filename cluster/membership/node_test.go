@@ -39,7 +39,7 @@ func TestCardsRoundTrip(t *testing.T) {
 				t.Fatalf("%+v became %+v: %v", c, got, err)
 			}
 		}
-		unbarred := len(encoded) - 1 // a card of a build that bars none ends here
+		unbarred := len(encoded) - 1 // the length in a release without barred names
 		older := unbarred - len(binary.AppendUvarint(nil, c.founding.cluster))
 		c.founding.cluster = 0
 		if got, err := decodeCard(encoded[:older]); err != nil || got != c {
@@ -68,7 +68,7 @@ func TestReportsRoundTrip(t *testing.T) {
 	})
 }
 
-// A clock that was put back, or a copy that was started by mistake and said more, silences nobody.
+// The running process's load reports win despite a clock that was set back or a duplicate process.
 func TestTheLoadIsThatOfTheProcessThatRuns(t *testing.T) {
 	table := newTable("n1", time.Now)
 	later := time.UnixMilli(2000).UTC()
@@ -87,8 +87,8 @@ func TestTheLoadIsThatOfTheProcessThatRuns(t *testing.T) {
 	}
 }
 
-// A node that is back with an empty disk before anybody missed it has gossiped since then, and not for as
-// long as the one before it: operators were told that it had been a stranger here for long.
+// A new incarnation resets Member.Since even if the old one was never seen to fail. Otherwise the status would report
+// the node as foreign.
 func TestANodeWithAnotherDiskIsHereSinceItCame(t *testing.T) {
 	now := time.UnixMilli(1000)
 	table := newTable("n1", func() time.Time { return now })
@@ -175,7 +175,7 @@ func TestConfigsThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestBarredNamesFitTheCard: as many of the newest as there is room for, and whole ones.
+// The metadata holds as many whole barred names as fit, newest first.
 func TestBarredNamesFitTheCard(t *testing.T) {
 	names := strings.Repeat("01234567", 30)
 	for length := 0; length <= maxStringBytes; length++ {

@@ -9,25 +9,24 @@ import (
 )
 
 const (
-	// seekEvery is how often a node looks for lost nodes. Memberlist gives up on them, and a healed data
-	// centre must come back without help. Founders that lost their disks are found this way before they form
-	// another cluster: they listen for longer than this (see listenFirst).
+	// seekEvery is how often a node retries lost nodes. Memberlist stops trying, but a partition must heal by itself.
+	// The retries also reach wiped nodes before they bootstrap a new cluster; see listenFirst.
 	seekEvery = time.Second
-	// seeksAtOnce bounds how many are tried each time, in turn.
+	// seeksAtOnce is the number of addresses tried each time, in rotation.
 	seeksAtOnce = 8
-	// namedEvery is how often an address to join is tried that has answered. It may be a name, of which
-	// gossip cannot tell which member is behind it.
+	// namedEvery is the retry interval for a join address that has responded. It may be a host name, which cannot be
+	// matched to a member.
 	namedEvery = 15 * time.Second
 )
 
-// contacts are the attempts to reach nodes that are not known to be there, by address.
+// contacts tracks reconnection attempts by address.
 type contacts struct {
 	mu       sync.Mutex
 	underWay map[string]bool
 	answered map[string]time.Time
 }
 
-// reconnect looks for nodes that are not there, a few each time, in turn.
+// reconnect periodically contacts missing nodes.
 func (g *Gossip) reconnect() {
 	for turn := 0; ; turn += seeksAtOnce {
 		select {
@@ -35,8 +34,8 @@ func (g *Gossip) reconnect() {
 			return
 		case <-g.config.Clock.After(seekEvery):
 		}
-		// Addresses that Join was given where no member is known, and those of nodes that failed or left. A node that left comes
-		// back by itself, unless its disk was emptied meanwhile and it knows no other node.
+		// Try the join addresses that match no member, and nodes that failed or left. A node that left normally rejoins
+		// by itself, but cannot if its disk was wiped and it knows no peer.
 		var missing []string
 		if joining := g.joining.Load(); joining != nil {
 			now := g.config.Clock.Now()
@@ -60,8 +59,8 @@ func (g *Gossip) reconnect() {
 	}
 }
 
-// contact exchanges all that is known with the node at an address, beside the caller and once at a time. Close does not wait
-// for it: a machine that is off takes the whole time that a connection may.
+// contact starts a full state exchange with address, unless one is running. Close does not wait for it, because
+// dialling a dead host takes the full timeout.
 func (g *Gossip) contact(address string) {
 	c := &g.contacts
 	c.mu.Lock()
@@ -74,21 +73,21 @@ func (g *Gossip) contact(address string) {
 	}
 	c.underWay[address] = true
 	go func() {
-		_, err := g.list.Join([]string{address}) // the log has why not
+		_, err := g.list.Join([]string{address}) // memberlist logs the error
 		now := g.config.Clock.Now()
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.underWay, address)
 		maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return now.Sub(at) >= namedEvery })
-		// Memberlist keeps the text of an error alone.
+		// Memberlist preserves only the text of the error.
 		if err == nil || strings.Contains(err.Error(), errStranger.Error()) {
 			c.answered[address] = now
 		}
 	}()
 }
 
-// Seek contacts a node that another part of the program has found to run under a new incarnation, unless
-// gossip knows that one.
+// Seek contacts a node that the caller has seen with a new incarnation, unless gossip already knows that incarnation to
+// be alive.
 func (g *Gossip) Seek(id, incarnation string) {
 	if m := g.table.member(id); m.ID != "" && (m.Incarnation != incarnation || m.Liveness != Alive) {
 		g.contact(m.Address)

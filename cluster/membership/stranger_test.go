@@ -15,8 +15,7 @@ func ids(members []Member) (ids []string) {
 	return ids
 }
 
-// Nodes of two clusters that came together before either knew its id part when they do. A node that
-// knows none, or has an older build, is let in.
+// Two clusters that mixed before they knew their IDs separate once they do. A node without a cluster ID is accepted.
 func TestClustersPart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
@@ -43,8 +42,7 @@ func TestClustersPart(t *testing.T) {
 	})
 }
 
-// A node of another cluster that is told to join is refused, and hears why. That it has the name of one
-// that is there stops neither.
+// A node of another cluster fails to join, with a clear error. Sharing an ID with a member stops neither node.
 func TestAnotherClusterIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()

@@ -13,17 +13,16 @@ const (
 	maxMembers = 1024
 	// maxEvents bounds the events that wait for OnEvent.
 	maxEvents = 4096
-	// strangerKept is how long a node of another cluster is remembered after it was heard: at
-	// least as long as Join waits before it tries again.
+	// strangerKept is how long a node of another cluster is remembered. It exceeds Join's maximum backoff.
 	strangerKept = time.Minute
-	// roundTripWeight is the weight of the newest measurement, one part in so many.
+	// roundTripWeight is the inverse weight of a new sample in the smoothed round-trip time.
 	roundTripWeight = 4
 )
 
-// Liveness is what gossip thinks of a node.
+// Liveness is a node's state according to gossip.
 type Liveness string
 
-// How alive a node is.
+// The liveness states.
 const (
 	Alive  Liveness = "alive"
 	Failed Liveness = "failed"
@@ -33,42 +32,40 @@ const (
 // Member is a node as this one sees it.
 type Member struct {
 	Node
-	// Address is where it gossips, "ip:port".
+	// Address is its gossip address, as "ip:port".
 	Address  string
 	Liveness Liveness
-	// Since is when Liveness of this Incarnation began here.
+	// Since is when this incarnation was first seen in its current Liveness.
 	Since time.Time
-	// RoundTrip is measured, and smoothed; 0 until it was.
+	// RoundTrip is the smoothed round-trip time, or 0 before the first probe.
 	RoundTrip time.Duration
-	// Heard is when the node last answered this one; zero until it did.
+	// Heard is the time of the last successful probe, or zero.
 	Heard time.Time
 	// Cluster is the id of the node's cluster. It is set only for nodes of other clusters.
 	Cluster uint64
 }
 
-// EventKind is what happened.
+// EventKind is the type of an [Event].
 type EventKind string
 
 // The kinds of events.
 const (
-	// Joined: a node is there, for the first time or again.
+	// Joined means that a node appeared or returned.
 	Joined EventKind = "joined"
-	// Updated: a node says something else about itself. Another incarnation in Was is an
-	// emptied disk.
+	// Updated means that a node's description changed. A different incarnation in Was indicates a wiped disk.
 	Updated EventKind = "updated"
-	// Left: a node said goodbye.
+	// Left means that a node left gracefully.
 	Left EventKind = "left"
-	// Lost: a node does not answer, and did not say goodbye.
+	// Lost means that a node stopped responding without leaving.
 	Lost EventKind = "lost"
-	// Conflict: two processes use one node id, a copied folder for instance, and both answer.
-	// Member is who has the id here, Was the other one.
+	// Conflict means that two live processes have the same node ID, for example after a data directory was copied.
+	// Member is the accepted process and Was is the other.
 	Conflict EventKind = "conflict"
-	// Stranger: a node of another cluster gossips here. If it was taken for a member, it is none any
-	// longer.
+	// Stranger means that a node of another cluster was seen. If it was listed as a member, it has been removed.
 	Stranger EventKind = "stranger"
-	// Barred: Member says that a recovery has given this node up.
+	// Barred means that, according to Member, a recovery has excluded this node.
 	Barred EventKind = "barred"
-	// Overrun: events were dropped; take a new snapshot.
+	// Overrun means that events were dropped. Call Members to resynchronise.
 	Overrun EventKind = "overrun"
 )
 
@@ -76,21 +73,21 @@ const (
 type Event struct {
 	Kind   EventKind
 	Member Member
-	// Was is the node before an update, and in a conflict the other one.
+	// Was is the node's previous description, or the other process in a conflict.
 	Was Node
-	// WasAddress is where the other one of a conflict gossips.
+	// WasAddress is the gossip address of the other process in a conflict.
 	WasAddress string
-	// Self: the event is about this node. In a conflict the one that started later must stop.
+	// Self means that the event concerns this node's ID.
 	Self bool
 }
 
-// MustStop reports whether this process is the one of a conflict that must stop: two of one name
-// would both vote.
+// MustStop reports whether this process is the later of two with the same ID. It must stop, or the node could vote
+// twice.
 func (e Event) MustStop() bool {
 	return e.Kind == Conflict && e.Self && !e.Member.Started.Before(e.Was.Started)
 }
 
-// table is what gossip has said. Its lock is never held while anything else is called.
+// table holds the state learned from gossip. Its lock is never held while calling out.
 type table struct {
 	mu      sync.Mutex
 	self    string
@@ -98,14 +95,14 @@ type table struct {
 	members map[string]Member
 	plans   map[string]founding
 	reports map[string]report
-	// strangers are the nodes of other clusters that were heard.
+	// strangers holds recently seen nodes of other clusters.
 	strangers map[string]Member
-	// conflicts are those that were reported, so that each is told once.
+	// conflicts deduplicates Conflict events.
 	conflicts map[conflict]bool
 	events    []Event
 	overrun   bool
-	barred    bool          // and that was reported
-	waiting   chan struct{} // has one token when events wait
+	barred    bool          // a Barred event has been emitted
+	waiting   chan struct{} // signalled when events is not empty
 	changed   chan struct{} // closed and replaced when members or plans change
 }
 
@@ -121,7 +118,7 @@ func newTable(self string, now func() time.Time) *table {
 	}
 }
 
-// heard takes what a live node says about itself.
+// heard records a live node's metadata.
 func (t *table) heard(c card, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -157,8 +154,8 @@ func (t *table) heard(c card, address string) {
 	t.wake()
 }
 
-// stranger reports whether a live node says that it is of another cluster than this one, and
-// remembers it. Who does not know its cluster yet, or has an older build, is no stranger.
+// stranger reports whether c belongs to another cluster, and records it if so. A node without a cluster ID, such as a
+// new node or an older release, is accepted.
 func (t *table) stranger(c card, address string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -175,11 +172,11 @@ func (t *table) stranger(c card, address string) bool {
 	m.Node, m.Address, m.Liveness, m.Heard = c.node, address, Alive, now
 	m.Cluster = c.founding.cluster
 	if len(t.strangers) >= maxMembers {
-		clear(t.strangers) // they are heard again
+		clear(t.strangers) // live ones will be added again
 	}
 	t.strangers[id] = m
 	was, known := t.members[id]
-	if known = known && was.Incarnation == m.Incarnation; known { // from before both knew their clusters
+	if known = known && was.Incarnation == m.Incarnation; known { // it joined before both sides knew their cluster IDs
 		delete(t.members, id)
 		delete(t.plans, id)
 		delete(t.reports, id)
@@ -191,7 +188,7 @@ func (t *table) stranger(c card, address string) bool {
 	return true
 }
 
-// strange lists the strangers that were heard lately, by id.
+// strange returns the recently seen nodes of other clusters, sorted by ID.
 func (t *table) strange() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -207,7 +204,7 @@ func (t *table) member(id string) Member {
 	return t.members[id]
 }
 
-// parted takes that a node is dead or has left.
+// parted records that a node has failed or left gracefully.
 func (t *table) parted(id string, said bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -226,7 +223,7 @@ func (t *table) parted(id string, said bool) {
 	t.wake()
 }
 
-// clash takes that somebody else uses the id of a node.
+// clash records that a second process is using a node's ID.
 func (t *table) clash(other card, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -235,21 +232,20 @@ func (t *table) clash(other card, address string) {
 		return
 	}
 	if len(t.conflicts) >= maxMembers {
-		clear(t.conflicts) // told twice is better than not at all
+		clear(t.conflicts) // a repeated event is better than a missed one
 	}
 	t.conflicts[c] = true
 	t.emit(Event{Kind: Conflict, Member: t.members[c.id], Was: other.node, WasAddress: address})
 }
 
-// forgive forgets a conflict that was none: one of the two does not answer. Should it
-// come up again it is looked at again.
+// forgive forgets an unconfirmed conflict, so that it is checked again if it recurs.
 func (t *table) forgive(e Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.conflicts, conflict{e.Was.ID, e.WasAddress, e.Was.Incarnation, e.Was.Started.UnixMilli()})
 }
 
-// measured takes an answer of a node.
+// measured records a probe's round-trip time.
 func (t *table) measured(id string, roundTrip time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -265,7 +261,7 @@ func (t *table) measured(id string, roundTrip time.Duration) {
 	t.members[id] = m
 }
 
-// reported takes a node's load and says whether it was news.
+// reported stores a load report and returns whether it was new.
 func (t *table) reported(r report) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -324,7 +320,7 @@ func (t *table) emit(e Event) {
 	}
 }
 
-// take returns the events that wait, in order.
+// take removes and returns the pending events.
 func (t *table) take() []Event {
 	t.mu.Lock()
 	defer t.mu.Unlock()

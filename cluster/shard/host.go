@@ -21,7 +21,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Host is all that shards and replicas know of the node that they are on. They share one.
+// Host holds the node's resources and configuration, which all of its shards and replicas share.
 type Host struct {
 	Server     string // the node's raft server id
 	DataCentre string
@@ -29,7 +29,7 @@ type Host struct {
 	Profiles   map[record.Table]*index.Profile
 	Queries    map[string]index.QueryMaker
 	Log        *slog.Logger
-	Tracer     trace.Tracer // nil: no spans are made
+	Tracer     trace.Tracer // nil disables tracing
 
 	Clock ClusterClock
 	Store *storage.Store
@@ -46,83 +46,84 @@ type Host struct {
 
 	ElectionTimeout time.Duration
 	Limits          consensus.Limits
-	// Failed is told that a replica's group has ended for good.
+	// Failed is called when a replica's raft group fails permanently.
 	Failed func(*Replica, error)
 
-	// ReadLeases says when replicas here take read leases.
+	// ReadLeases controls when local replicas request read leases.
 	ReadLeases LeaseSetting
-	// EarlierLeases reports whether leases may last that were given by an earlier leader of a data shard.
+	// EarlierLeases reports whether a previous leader of a data shard may have granted leases that are still valid.
 	EarlierLeases func() bool
-	// Retiring: the node is closing, and takes and gives no read leases.
+	// Retiring is set during shutdown, when the node neither requests nor grants read leases.
 	Retiring atomic.Bool
 	Background
 }
 
-// Beside is the work that no write waits for.
+// Beside groups the work that runs off the write path.
 type Beside struct {
 	Indexer  Indexer
 	Recalled Recalled
 }
 
-// Peers is the way to the other nodes, which are named by their raft server ids.
+// Peers is the transport to other nodes, which it identifies by raft server ID.
 type Peers interface {
 	consensus.TermPeers
-	// Call asks a node. After an error it cannot be known whether the node has seen the question.
+	// Call sends an RPC. After an error, the peer may or may not have received it.
 	Call(ctx context.Context, server string, kind byte, question []byte) ([]byte, error)
-	// CallUnless is Call that ends when the server is silent and elsewhere says that another can be asked.
+	// CallUnless is like Call, but stops waiting if the server is unresponsive and elsewhere reports that there is an
+	// alternative.
 	CallUnless(ctx context.Context, server string, kind byte, question []byte, elsewhere func() bool) ([]byte, error)
 	Stream(ctx context.Context, server string, kind byte, head []byte) (net.Conn, error)
-	// Group is a shard's end of raft's transport; nil on a node that stands alone.
+	// Group returns a shard's raft transport, or nil on a standalone node.
 	Group(id ShardID) (*transport.Group, error)
-	// Spread tells a node what has become visible, if it can be reached.
+	// Spread sends a visible index to a peer, with no guarantee of delivery.
 	Spread(to raft.ServerID, v transport.Visible) error
-	// Alive reports whether a server answers, as far as is known, and others lists those that do.
+	// Alive reports whether a server is believed to be reachable. Others lists all such peers.
 	Alive(server placement.Server) bool
 	Others() []string
-	// RoundTrip is measured; false when there is no connection.
+	// RoundTrip returns the measured round-trip time, or false if there is no connection.
 	RoundTrip(server string) (time.Duration, bool)
 	Loads() map[string]placement.Load
 }
 
-// Map is what the control group says, as far as it is known here.
+// Map is this node's possibly stale view of the control group's state.
 type Map interface {
 	Replicas(id ShardID) []placement.Replica
-	// Leader is the server that ought to lead; "" when that is not known.
+	// Leader returns the preferred leader's server ID, or "" if unknown.
 	Leader(id ShardID) string
-	// Centre is the data centre that a node is in; "" when that is not known.
+	// Centre returns a node's data centre, or "" if unknown.
 	Centre(node string) string
-	// Split is the split of a shard that is under way.
+	// Split returns the shard's pending split.
 	Split(id ShardID) PlannedSplit
-	// Merge is the merge that is to end a shard.
+	// Merge returns the pending merge that will absorb the shard.
 	Merge(id ShardID) PlannedMerge
-	// Version is the cluster version.
+	// Version returns the cluster version.
 	Version() int
-	// Leases reports whether all servers heed read leases.
+	// Leases reports whether all the servers honour read leases.
 	Leases(servers []raft.Server) bool
 }
 
-// Disk is told what waits for the disk, and knows how the disk is.
+// Disk monitors the latency of disk operations and the free space.
 type Disk interface {
-	// Starts notes in under that something begins; ends that it is over, and how long it took.
+	// Starts records the start time of an operation in under. Ends clears it and records the latency.
 	Starts(under *atomic.Int64) time.Duration
 	Ends(under *atomic.Int64, began time.Duration, of func(*Pacer) *Latencies)
-	// RoomForLog returns when there is room to append.
+	// RoomForLog blocks until there is enough disk space to append to the log.
 	RoomForLog(ctx context.Context) error
-	// IsReadOnly: there is too little room to take writes.
+	// IsReadOnly reports whether there is too little disk space to accept writes.
 	IsReadOnly() bool
-	// Hangs: the disk has stood still for a while.
+	// Hangs reports whether the disk has been stalled for some time.
 	Hangs() bool
 }
 
-// Background is the work that goes on beside callers. Closing the node waits for it.
+// Background tracks the goroutines that the node waits for when it closes.
 type Background struct {
-	Ctx     context.Context // ends with the node
+	Ctx     context.Context // cancelled when the node closes
 	Stop    context.CancelFunc
 	Work    sync.WaitGroup
-	running sync.RWMutex // between what begins work and what ends it
+	running sync.RWMutex // orders Run against End
 }
 
-// Run begins work that Close waits for; false when the node is closed.
+// Run starts task in a tracked goroutine. It returns false if the node is closed.
 func (b *Background) Run(task func()) bool {
 	b.running.RLock()
 	defer b.running.RUnlock()
@@ -133,17 +134,17 @@ func (b *Background) Run(task func()) bool {
 	return true
 }
 
-// End ends the context, after which no work begins.
+// End cancels the context. Run starts nothing afterwards.
 func (b *Background) End() {
 	b.running.Lock()
 	defer b.running.Unlock()
 	b.Stop()
 }
 
-// Uptime is for how long the node has run at a time, by the monotonic clock.
+// Uptime returns the monotonic time from the node's start to at.
 func (h *Host) Uptime(at time.Time) time.Duration { return at.Sub(h.Started) }
 
-// CentreOfServer is where a server stands; "" is not known.
+// CentreOfServer returns a server's data centre, or "" if unknown.
 func (h *Host) CentreOfServer(server string) string {
 	peer, err := transport.ParseServerID(raft.ServerID(server))
 	if err != nil {
@@ -152,7 +153,7 @@ func (h *Host) CentreOfServer(server string) string {
 	return h.Places.Centre(peer.Node)
 }
 
-// CallAt asks one node, and turns the verdict that its answer begins with into an error.
+// CallAt sends an RPC and converts the response's status byte to an error.
 func (h *Host) CallAt(ctx context.Context, server string, kind byte, question []byte) ([]byte, error) {
 	answer, err := h.Peers.Call(ctx, server, kind, question)
 	if err != nil || len(answer) == 0 {
@@ -164,7 +165,7 @@ func (h *Host) CallAt(ctx context.Context, server string, kind byte, question []
 	return answer[1:], nil
 }
 
-// Ask is CallAt with JSON.
+// Ask is like CallAt, but encodes the request and response as JSON.
 func (h *Host) Ask(ctx context.Context, server string, kind byte, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {
@@ -177,7 +178,7 @@ func (h *Host) Ask(ctx context.Context, server string, kind byte, question, answ
 	return json.Unmarshal(raw, answer)
 }
 
-// AnswerJSON answers what another node sent with Ask.
+// AnswerJSON decodes a JSON request from [Host.Ask], calls the handler and encodes its result.
 func AnswerJSON[Q, A any](question []byte, answer func(Q) (A, error)) ([]byte, error) {
 	var q Q
 	if err := json.Unmarshal(question, &q); err != nil {

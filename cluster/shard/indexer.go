@@ -33,64 +33,68 @@ type Indexer struct {
 	kick chan struct{}
 
 	mu sync.Mutex
-	// replicas are those of the data shards. The map is replaced under mu, and never changed.
+	// replicas holds the data shards' replicas. The map is copied on write, under mu.
 	replicas atomic.Pointer[map[ShardID]*Replica]
-	// noting is held from reading which index a queue continues to setting Searchable by it.
+	// noting makes reading QueueContinues and setting Searchable atomic.
 	noting sync.Mutex
-	// damaged: a search could not read the index. The node ends for that, and others search until it has.
+	// damaged is set when a search cannot read the index. The node then exits, and until it does, other nodes serve the
+	// searches.
 	damaged atomic.Bool
 }
 
-// indexed is how a replica stands with the search index.
+// indexed is a replica's indexing state.
 type indexed struct {
-	// Searchable: the index has all of the shard but what the store's queue has. lagging: that is too much for a search.
+	// Searchable means that the index and the queue together cover the shard. lagging means that the queue is too long
+	// for a search to process.
 	Searchable, lagging atomic.Bool
-	// epoch counts how often the shard's documents were removed: a search that began before has to do without them.
+	// epoch increases whenever the shard's documents are removed. A search from an earlier epoch must not use the
+	// index.
 	epoch atomic.Uint64
-	// remaining is the estimate of how long it takes until the replica is searchable and keeps up.
+	// remaining is the estimated time until the replica is searchable and caught up.
 	remaining atomic.Int64
-	// followed is the log index up to which the engine has been given the queue. It is raised under Indexer.mu.
+	// followed is the log index up to which the queue has been fed to the engine. It is written under Indexer.mu.
 	followed atomic.Uint64
 
-	// The rest is Indexer.mu's. ahead is how far the index was at the start, when the state may have lost more than it.
+	// The remaining fields are guarded by Indexer.mu. ahead is the index's position at startup, which can exceed the
+	// applied index after a crash.
 	ahead   uint64
 	paused  bool
 	walk    *walk
 	backlog progress
 }
 
-// progress is where some work stood when it began.
+// progress records the start time and position of a task.
 type progress struct {
 	began time.Time
 	from  uint64
 }
 
-// remaining estimates how long the work takes from at to an end.
+// remaining estimates the nanoseconds needed to get from at to end.
 func (p progress) remaining(now time.Time, at, end uint64) int64 {
 	return int64(float64(now.Sub(p.began)) * float64(end-min(at, end)) / float64(max(at-min(p.from, at), 1)))
 }
 
 const (
-	// followEvery is how long changes gather in the store before the loop reads them.
+	// followEvery is how long changes accumulate between passes of the loop.
 	followEvery = 500 * time.Millisecond
-	// portion is about how many elements of a queue are given to the engine at once.
+	// portion is the approximate number of queue items in a batch.
 	portion = 256
-	// searchPortions is how many of them a search reads at most.
+	// searchPortions is the maximum number of batches that a search processes.
 	searchPortions = 32
-	// maxWaiting bounds the updates that wait in the engine's memory. The loop leaves a third of it to searches.
+	// maxWaiting limits the updates buffered in the engine. The loop leaves a third of it for searches.
 	maxWaiting = 45_000
 )
 
-// droppedNote is this node's note of how far the store's queue was dropped.
+// droppedNote is the local key that records how far the index queue has been truncated.
 const droppedNote = "index.dropped"
 
-// Begin comes before all else.
+// Begin initialises the indexer. It must be called before any other method.
 func (x *Indexer) Begin(h *Host) {
 	x.host, x.kick = h, make(chan struct{}, 1)
 	x.replicas.Store(&map[ShardID]*Replica{})
 }
 
-// Profiles are those of all documents in the index.
+// Profiles returns the profiles of all indexed documents.
 func (x *Indexer) Profiles() []*index.Profile {
 	all := slices.Collect(maps.Values(x.host.Profiles))
 	if x.host.Recalled.Profile != nil {
@@ -99,7 +103,7 @@ func (x *Indexer) Profiles() []*index.Profile {
 	return all
 }
 
-// Profile is that of a table's documents; nil for a table that is not in the index.
+// Profile returns the profile of a table's documents, or nil if the table is not indexed.
 func (x *Indexer) Profile(table record.Table) *index.Profile {
 	if x.host.Recalled.Documents[table] != nil {
 		return x.host.Recalled.Profile
@@ -107,7 +111,7 @@ func (x *Indexer) Profile(table record.Table) *index.Profile {
 	return x.host.Profiles[table]
 }
 
-// open takes up a replica of a data shard, before anything is applied to it.
+// open registers a data shard's replica. It must be called before any entry is applied.
 func (x *Indexer) open(r *Replica) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -118,10 +122,10 @@ func (x *Indexer) open(r *Replica) error {
 	case err != nil:
 	case applied == 0:
 		err = errors.Join(engine.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID)}), r.State.SetQueueContinues(engine.Name(), b.Generation))
-	case has < dropped: // the index has gone back
+	case has < dropped: // the index was rolled back
 		err = r.State.SetQueueContinues("", b.Generation)
 	default:
-		// What is applied again is given again: an earlier state of its record may come from a queue that a merge has emptied.
+		// Index replayed entries again: an older version of a record may arrive from a queue that a merge had emptied.
 		r.ahead = has
 		r.followed.Store(min(has, applied))
 	}
@@ -134,7 +138,7 @@ func (x *Indexer) open(r *Replica) error {
 	return x.recall(r)
 }
 
-// close lets go of a replica.
+// close unregisters a replica.
 func (x *Indexer) close(r *Replica) {
 	if r.settings != nil {
 		return
@@ -148,7 +152,7 @@ func (x *Indexer) close(r *Replica) {
 	}
 }
 
-// recall sets Searchable by the store's note. It follows each change of the note.
+// recall sets Searchable from the store's QueueContinues value. Call it whenever that value changes.
 func (x *Indexer) recall(r *Replica) error {
 	x.noting.Lock()
 	defer x.noting.Unlock()
@@ -161,12 +165,12 @@ func (x *Indexer) recall(r *Replica) error {
 	return err
 }
 
-// isIndexed reports whether a search may ask the index about the shard.
+// isIndexed reports whether searches can use the index for this replica.
 func (r *Replica) isIndexed() bool {
 	return r.Searchable.Load() && !r.lagging.Load() && !r.Host.Indexer.damaged.Load()
 }
 
-// wake tells the loop that there may be work.
+// wake signals the loop that there may be work.
 func (x *Indexer) wake() {
 	select {
 	case x.kick <- struct{}{}:
@@ -174,7 +178,7 @@ func (x *Indexer) wake() {
 	}
 }
 
-// Run is the loop.
+// Run runs the indexing loop until ctx is done.
 func (x *Indexer) Run(ctx context.Context) {
 	for {
 		select {
@@ -193,7 +197,7 @@ func (x *Indexer) Run(ctx context.Context) {
 	}
 }
 
-// drain works until the engine has all that is visible, and reports whether all replicas are searchable then.
+// drain feeds all visible changes to the engine, and reports whether every replica is then searchable.
 func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error) {
 	for more := true; more && err == nil; {
 		more, whole = false, true
@@ -222,7 +226,7 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 	return whole, err
 }
 
-// awaitRoom returns when the engine's queue has room for the loop.
+// awaitRoom blocks until the engine's buffer is below the loop's limit.
 func (x *Indexer) awaitRoom(ctx context.Context) error {
 	for ctx.Err() == nil && x.host.Index.Lag().Queued > maxWaiting*2/3 {
 		select {
@@ -233,7 +237,7 @@ func (x *Indexer) awaitRoom(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Settle returns when bleve has on disk all that is visible of the replicas.
+// Settle blocks until all visible changes are indexed and flushed to disk.
 func (x *Indexer) Settle(ctx context.Context) error {
 	for {
 		whole, err := x.drain(ctx, false)
@@ -250,7 +254,7 @@ func (x *Indexer) Settle(ctx context.Context) error {
 	}
 }
 
-// Remaining estimates how long it takes until the index has all that is visible; 0 while it keeps up.
+// Remaining estimates the time until the index has caught up. It returns 0 if the index is keeping up.
 func (x *Indexer) Remaining() (longest time.Duration) {
 	for _, r := range *x.replicas.Load() {
 		if !r.isIndexed() {
@@ -260,7 +264,7 @@ func (x *Indexer) Remaining() (longest time.Duration) {
 	return longest
 }
 
-// follow gives the engine the next portion of a replica's queue, and reports whether more is visible.
+// follow feeds the next batch of a replica's queue to the engine, and reports whether more is visible.
 func (x *Indexer) follow(r *Replica) (more bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -279,7 +283,8 @@ func (x *Indexer) follow(r *Replica) (more bool, err error) {
 	return true, nil
 }
 
-// catchUp gives the engine all that a view shows, for a search that began in an epoch. It returns errNotIndexed where it cannot.
+// catchUp feeds the queue to the engine up to the view's index, for a search that began in epoch. It returns
+// errNotIndexed if it cannot.
 func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -298,15 +303,16 @@ func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 		}
 	}
 	if now, then := r.State.Bounds(), view.Bounds(); now.Generation != then.Generation {
-		return ErrNotHeld // a split: the queue was read without the slots that the view still has
+		return ErrNotHeld // after a split, the queue omits slots that the view still has
 	}
 	return nil
 }
 
-// give gives the engine a portion of the queue up to a visible index, and reports whether there is more. The caller has mu.
+// give feeds the engine one batch of the queue, up to the visible index to, and reports whether more remains. The
+// caller must hold mu.
 func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 	from := r.followed.Load()
-	if from >= to || r.paused || r.State.Bounds().Into != 0 { // the merge hands a frozen shard's queue on
+	if from >= to || r.paused || r.State.Bounds().Into != 0 { // a frozen shard's queue passes to the surviving shard
 		return false, nil
 	}
 	var updates []index.Update
@@ -333,14 +339,14 @@ func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 		u := index.Update{Slot: uint16(queued.Key.Slot()), ID: DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
 		if made != nil && view == nil {
 			if view, err = r.State.View(r.Visible.Load()); errors.Is(err, storage.ErrCollected) {
-				return false, nil // V is about to rise, which wakes the loop
+				return false, nil // the visible index is about to advance and wake the loop
 			} else if err != nil {
 				return false, err
 			}
 			defer view.Close()
 		}
 		if made != nil && !view.Bounds().Owns(queued.Key.Slot()) {
-			return false, nil // a split or a merge has come between, after which V rises
+			return false, nil // wait for the split or merge to become visible
 		}
 		if made != nil {
 			now, exists, err := view.Get(queued.Key)
@@ -350,7 +356,7 @@ func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 				u.Document = made(now)
 			}
 			if queued.First && !u.Skips && len(u.Document) == 0 {
-				continue // a deletion costs bleve a look into each segment
+				continue // a needless deletion would make bleve search every segment
 			}
 		}
 		updates = append(updates, u)
@@ -367,7 +373,7 @@ func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 	return more, nil
 }
 
-// Persisted is told that the engine has a shard on disk up to a log index: the store need not queue that any longer.
+// Persisted truncates a shard's queue after the engine has made it durable up to a log index.
 func (x *Indexer) Persisted(id uint16, upTo uint64) {
 	r := (*x.replicas.Load())[ShardID(id)]
 	if r == nil {
@@ -375,10 +381,10 @@ func (x *Indexer) Persisted(id uint16, upTo uint64) {
 	}
 	r.life.RLock()
 	defer r.life.RUnlock()
-	if upTo = min(upTo, r.followed.Load()); r.Ctx.Err() != nil || upTo == 0 { // it may be of a replica that was here before
+	if upTo = min(upTo, r.followed.Load()); r.Ctx.Err() != nil || upTo == 0 { // the notification may be for an earlier replica
 		return
 	}
-	// The note is written first: should only it survive a crash, the index is asked for more than it needs to have.
+	// Record the truncation first. A crash in between then only makes the check at startup stricter than necessary.
 	err := r.State.SetLocal(droppedNote, binary.AppendUvarint(nil, upTo))
 	if err == nil {
 		err = r.State.DropQueue(upTo)

@@ -14,8 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Machine is a replica as consensus sees it: the state machine that entries are
-// applied to. It is mechanical; what it may not do is decide.
+// Machine is a replica's raft state machine. It applies entries mechanically and contains no policy.
 type Machine struct{ *Replica }
 
 // Apply implements consensus.StateMachine.
@@ -44,7 +43,7 @@ func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
 	return answers, err
 }
 
-// apply applies entries that wait for nothing but the disk.
+// apply applies a batch and makes it visible. It waits only for the disk, never for another shard.
 func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 	began := m.Host.Disk.Starts(&m.Pace.Applying)
 	defer func() { m.Host.Disk.Ends(&m.Pace.Applying, began, appliesOf) }()
@@ -57,7 +56,7 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 	}
 	m.wantsCopy.Store(false)
 	if Asserts {
-		m.Clock.Base.Now() // where the simulator may stall: applied, and not yet fed
+		m.Clock.Base.Now() // a yield point for the simulator before Fed advances
 	}
 	answers := make([][]any, len(batch))
 	for i, entry := range batch {
@@ -85,7 +84,7 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 	return answers, nil
 }
 
-// DecodeEntries returns entries of a log as the store applies them.
+// DecodeEntries decodes raft entries into storage entries.
 func DecodeEntries(entries []consensus.Entry) ([]storage.Entry, error) {
 	batch := make([]storage.Entry, len(entries))
 	for i, entry := range entries {
@@ -101,13 +100,11 @@ func DecodeEntries(entries []consensus.Entry) ([]storage.Entry, error) {
 	return batch, nil
 }
 
-// holdBack slows the log down that a replica gets to catch up with, for as long as it has
-// no vote: nobody waits for it, and the node has clients. One that votes hurries: it may
-// have to lead.
+// holdBack throttles log replication to a learner that is catching up, to protect the node's clients. Voters are not
+// throttled, since they may have to lead.
 //
-// It waits before entries are written, in raft's own loop: the leader sends more when it
-// is answered. When only applying them waited, a shard's whole log came at once, and for a
-// second both nodes did little else than read, send, sync and flush it.
+// It blocks raft's loop before the append, which applies backpressure to the leader. Throttling only the apply would
+// let the whole log arrive at once and saturate both nodes.
 func (r *Replica) holdBack(entries [][]byte) {
 	if r.Current.Load() || r.Votes() {
 		return
@@ -120,28 +117,28 @@ func (r *Replica) holdBack(entries [][]byte) {
 	if growth := r.headway.note(r.Clock.Base.Now(), r.announced.Load()); growth > 0 {
 		atMost = min(atMost, time.Duration(float64(len(entries))/(catchUpBy*growth)*float64(time.Second)))
 	}
-	_ = r.Host.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // its end is the replica's
+	_ = r.Host.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // fails only if the replica closes
 }
 
-// holdBackMost bounds one wait. Sixteen parts of an append may wait behind each other, and
-// the leader takes who does not answer for ten seconds for lost (transport.Timing.Append).
+// holdBackMost limits one wait. Up to sixteen parts of an append can queue, and the leader times out after ten seconds
+// (transport.Timing.Append).
 const holdBackMost = 500 * time.Millisecond
 
-// catchUpBy is how many times as fast as a shard is written a replica catches up with its
-// log, however busy the node is: slower ones might never come to the end of it.
+// catchUpBy is the minimum catch-up rate as a multiple of the shard's write rate. It ensures that a throttled replica
+// eventually catches up.
 const catchUpBy = 2
 
 // Votes reports whether the replica is a voter of its group, as far as it knows.
 func (r *Replica) Votes() bool {
 	g := r.Group()
 	if g == nil {
-		return true // its log is being read again
+		return true // still replaying the local log
 	}
 	voters, _ := g.Voters()
 	return slices.Contains(voters, raft.ServerID(r.Server))
 }
 
-// effects does what an applied command changes beside the state.
+// effects updates the in-memory state after a command is applied.
 func (m Machine) effects(c *record.Command, result record.Result) {
 	if c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil {
 		m.Changes.Add(1)
@@ -158,21 +155,20 @@ func (m Machine) AppliedIndex() uint64 { return m.State.AppliedIndex() }
 // AppliedTerm implements consensus.StateMachine.
 func (m Machine) AppliedTerm() uint64 { return m.State.AppliedTerm() }
 
-// Flush implements consensus.StateMachine: what was applied is durable when it
-// returns, so that the log that made it may be truncated.
+// Flush implements consensus.StateMachine. It makes the applied state durable so that the log can be truncated.
 func (m Machine) Flush() error { return m.State.Flush() }
 
-// SnapshotMeta implements consensus.StateMachine: the log index that the state is at. The
-// state does not travel through raft: the receiver pulls it.
+// SnapshotMeta implements consensus.StateMachine. A raft snapshot carries only the applied index, and the receiver
+// pulls the state separately.
 func (m Machine) SnapshotMeta() ([]byte, error) { return SnapshotMeta(m.State) }
 
-// SnapshotMeta describes a state to other nodes, which then ask for it.
+// SnapshotMeta returns the raft snapshot payload for state, which is its applied index.
 func SnapshotMeta(state *storage.Shard) ([]byte, error) {
 	return binary.AppendUvarint(nil, state.AppliedIndex()), nil
 }
 
-// Restore implements consensus.StateMachine: the state is pulled from the nearest replica
-// that has it, which may be past what the meta names.
+// Restore implements consensus.StateMachine. It pulls the state from the nearest replica, at or beyond the index in
+// meta.
 func (m Machine) Restore(meta []byte) error {
 	atLeast, n := binary.Uvarint(meta)
 	if n <= 0 {
