@@ -29,7 +29,7 @@ func (n *Node) answerPeer(ctx context.Context, from transport.Peer, kind byte, b
 	}
 	defer func() {
 		if p := recover(); p != nil { // the value is not logged, because it may hold patient data
-			n.Log.Error("a call of another node panicked", "call", shard.CallName(kind), "type", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
+			n.Log.Error("panic while handling a peer request", "call", shard.CallName(kind), "type", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
 			answer, err = nil, errPanicked
 			if kind == shard.CallProposeAll { // an error would imply that nothing was proposed
 				answer, err = shard.SayVerdict(nil, ErrOutcomeUnknown)

@@ -134,9 +134,9 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 		switch delete(c.expected, at); {
 		case !found && !n.holds(record.Slot(slot)): // never searched, and erased before the node owns the slot again
 		case !found:
-			c.find(at, "bleve has a document that state does not have, or has it twice")
+			c.find(at, "bleve has a duplicate document, or one that is not in the store")
 		case want != digest:
-			c.find(at, "bleve has other terms than the search record")
+			c.find(at, "bleve's terms differ from the search record")
 		}
 		return true
 	})

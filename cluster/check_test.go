@@ -50,11 +50,11 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 		"lacks a document": func(n *Node, r *shard.Replica) error {
 			return n.Index.Append([]index.Update{{Slot: uint16(person("s1").Slot()), ID: shard.DocumentID(person("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
-		"does not have": func(n *Node, r *shard.Replica) error {
+		"not in the store": func(n *Node, r *shard.Replica) error {
 			return n.Index.Append([]index.Update{{Slot: uint16(person("nobody").Slot()), ID: shard.DocumentID(person("nobody")), Profile: 1,
 				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
-		"other terms": func(n *Node, r *shard.Replica) error {
+		"terms differ": func(n *Node, r *shard.Replica) error {
 			return n.Index.Append([]index.Update{{Slot: uint16(person("s1").Slot()), ID: shard.DocumentID(person("s1")), Profile: 1,
 				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},

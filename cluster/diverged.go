@@ -36,7 +36,7 @@ func (h *holder) failedGroup(r *shard.Replica, err error) {
 // replaceDiverged replaces a diverged replica with an empty one, retrying until it succeeds. The replica serves no
 // requests during that time.
 func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError) {
-	h.Log.Error("a replica has diverged from its shard, and acknowledged writes may be lost: have disks of other nodes gone back to an earlier state? It is replaced",
+	h.Log.Error("a replica has diverged from its shard and is being replaced; acknowledged writes may be lost; check whether other nodes' disks were rolled back",
 		"shard", r.ID, "committed", why.Committed, "copy", h.folder.CopyPath())
 	h.folder.Count("replica")
 	r.Current.Store(false)
@@ -48,7 +48,7 @@ func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError)
 		if err == nil || h.Ctx.Err() != nil || r.Shard.IsRetired() {
 			return
 		}
-		h.Log.Error("a diverged replica is not replaced yet", "shard", r.ID, "error", err)
+		h.Log.Error("cannot replace a diverged replica; will retry", "shard", r.ID, "error", err)
 		select {
 		case <-h.Clock.Base.After(restoreAgain):
 		case <-h.Ctx.Done():
@@ -92,7 +92,7 @@ func (h *holder) replace(r *shard.Replica) error {
 	if err != nil {
 		return err
 	}
-	h.Log.Warn("the replica begins anew, and gets its state from the shard's others", "shard", r.ID)
+	h.Log.Warn("rebuilding the diverged replica from the shard's other replicas", "shard", r.ID)
 	if r.ID == 0 {
 		h.Run(func() { h.followAnew(fresh) })
 	}
@@ -112,7 +112,7 @@ func (h *holder) followAnew(r *shard.Replica) {
 	r.Recalls.Store(true) // takes effect with the next entry; the marker below ensures that there is one
 	for r.Recalls.Load() && r.Ctx.Err() == nil {
 		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
-			h.Log.Info("the control group's records are not read anew yet", "error", err)
+			h.Log.Info("cannot reload the control group's records; will retry", "error", err)
 		}
 		select {
 		case <-h.Clock.Base.After(shard.PullEvery):

@@ -138,7 +138,7 @@ func (h *holder) openReplicas() error {
 			}
 		}
 		if h.Numbered(id) == nil {
-			return fmt.Errorf("%w: the folder holds shard %d, and does not say which slots that has", folder.ErrDamaged, id)
+			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", folder.ErrDamaged, id)
 		}
 		if was := has[id]; was.How == erasing {
 			next := holding{}
@@ -231,7 +231,7 @@ func (h *holder) rejoin(r *shard.Replica) {
 			}
 			return
 		}
-		h.Log.Warn("the state of a shard is still to come", "shard", r.ID, "error", err)
+		h.Log.Warn("cannot complete a shard's snapshot transfer; will retry", "shard", r.ID, "error", err)
 		select {
 		case <-h.Clock.Base.After(restoreAgain):
 		case <-r.Ctx.Done():
@@ -358,7 +358,7 @@ func (h *holder) tidyLoop(ctx context.Context, changed <-chan struct{}) {
 			return
 		}
 		if err := h.tidy(ctx); err != nil && ctx.Err() == nil {
-			h.Log.Warn("a replica that has left the node is not erased yet", "error", err)
+			h.Log.Warn("cannot erase a replica that has left the node; will retry", "error", err)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 	if err := h.Store.Flush(); err != nil {
 		return err
 	}
-	h.Log.Info("erasing what is left of a shard that was absorbed", "shard", id)
+	h.Log.Info("erasing the remains of a merged shard", "shard", id)
 	defer faultpoint.Reach(ctx, faultpoint.MergeErased)
 	return h.erase(ctx, id, holding{})
 }

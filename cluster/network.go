@@ -136,7 +136,7 @@ func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte
 		return
 	}
 	if err := h.snapshots.Serve(ctx, string(from.ServerID()), head, conn); err != nil {
-		h.Log.Info("a snapshot was not sent to its end", "to", from.Node, "error", err)
+		h.Log.Info("snapshot transfer was interrupted", "to", from.Node, "error", err)
 	}
 }
 

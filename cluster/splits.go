@@ -23,10 +23,10 @@ func (h *holder) holdLoop(ctx context.Context, split, placed <-chan struct{}) {
 		var again <-chan time.Time
 		if h.Claims() != nil {
 			if err := h.eraseAbsorbed(ctx); err != nil && ctx.Err() == nil {
-				h.Log.Warn("a shard that was absorbed is not erased yet", "error", err)
+				h.Log.Warn("cannot erase a merged shard; will retry", "error", err)
 			}
 			if err := h.holdNewShards(ctx); err != nil && ctx.Err() == nil {
-				h.Log.Warn("a shard that a split has made is not opened yet", "error", err)
+				h.Log.Warn("cannot open a shard created by a split; will retry", "error", err)
 			}
 			again = h.Clock.Base.After(tidyEvery)
 		}

@@ -29,7 +29,7 @@ func (w *watch) silence(r *shard.Replica, now time.Time) time.Duration {
 }
 
 // errStandsStill means that a raft loop is blocked on neither the disk nor the state machine, which indicates a bug.
-var errStandsStill = errors.New("raft stands still on this node for no known reason, and others lead in its place: restart it")
+var errStandsStill = errors.New("raft loop is stalled on this node: restart it")
 
 // StandsStill returns an error if the raft loop of a shard that this node leads, or recently led, has been stalled for
 // a long time with no disk operation pending. The node should then be restarted.

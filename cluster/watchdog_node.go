@@ -23,7 +23,7 @@ const (
 )
 
 // errFull: the disk has no room for the log. It is seen only by a group that is closing.
-var errFull = errors.New("cluster: no room for the log")
+var errFull = errors.New("cluster: no disk space for the log")
 
 // watch is what a node knows of its own health.
 type watch struct {
@@ -135,7 +135,7 @@ func (w *watch) look(now time.Time) shard.Cause {
 	w.mu.Unlock()
 	w.slow.Store(why != "")
 	if began {
-		w.node.Log.Warn("this node is slow and leads nothing for a while", "cause", string(why), "at_least", length)
+		w.node.Log.Warn("this node is slow; giving up leadership temporarily", "cause", string(why), "at_least", length)
 	}
 	switch {
 	case full:
@@ -172,7 +172,7 @@ func (w *watch) oldest(now time.Time) (appending, applying, silent time.Duration
 		appending, applying, silent = max(appending, a), max(applying, b), max(silent, c)
 	}
 	if w.still.Swap(still) == nil && still != nil {
-		w.node.Log.Error("raft stands still for no known reason: restart this node", "shard", *still)
+		w.node.Log.Error("raft loop is stalled; restart this node", "shard", *still)
 	}
 	return appending, applying, silent
 }
@@ -236,7 +236,7 @@ func (w *watch) measureRoom() {
 		w.roomy = make(chan struct{})
 	}
 	if was.ReadOnly != w.room.ReadOnly || was.Full != w.room.Full {
-		w.node.Log.Warn("room on the disk", "read_only", w.room.ReadOnly, "takes_no_log", w.room.Full, "available_bytes", usage.Available)
+		w.node.Log.Warn("disk space state changed", "read_only", w.room.ReadOnly, "takes_no_log", w.room.Full, "available_bytes", usage.Available)
 	}
 }
 

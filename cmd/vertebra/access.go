@@ -20,13 +20,13 @@ import (
 // accessCommand returns the commands that manage access control through the admin API (api.Edge.Operator).
 func accessCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	cmd := group("access", "Register applications and their keys, and say what they may do",
+	cmd := group("access", "Manage applications, keys, permissions and rate limits",
 		o.accessAppCommand(), o.showCommand("show API-KEY", "Show a registered application", applicationNames, &access.Client{}),
-		o.accessListCommand(), o.removeCommand("remove API-KEY", "Remove an application with its keys and pointer permissions; its tokens end in at most ten minutes", applicationNames),
+		o.accessListCommand(), o.removeCommand("remove API-KEY", "Remove an application with its keys and pointer permissions; its tokens expire within ten minutes", applicationNames),
 		o.accessKeyCommand(), accessTokenCommand(p), o.accessPermissionCommand(), o.accessDomainCommand(), o.accessIssuerCommand(), o.accessSessionCommand(),
 		o.accessOrganisationCommand(), o.accessLimitCommand(), o.accessLimitsCommand())
 	o.flags(cmd.PersistentFlags())
-	cmd.PersistentFlags().Bool("force", false, "take names as they are typed, also unknown ones")
+	cmd.PersistentFlags().Bool("force", false, "accept unknown names instead of treating them as misspellings")
 	return cmd
 }
 
@@ -35,7 +35,7 @@ func (o *operator) accessAppCommand() *cobra.Command {
 	var scopes, attributes []string
 	var privileged, bound bool
 	var cmd *cobra.Command
-	cmd = command("app API-KEY", "Register an application, or change what is said of it", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	cmd = command("app API-KEY", "Register or update an application", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		change, flags := access.ClientChange{APIKey: args[0]}, cmd.Flags()
 		if flags.Changed("name") {
 			change.Name = &name
@@ -67,13 +67,13 @@ func (o *operator) accessAppCommand() *cobra.Command {
 		return o.show(ctx, http.MethodPost, "applications", change, &access.Client{})
 	})
 	flags := cmd.Flags()
-	flags.StringVar(&name, "name", "", "name, for people")
-	flags.StringVar(&organisation, "organisation", "", "ODS code of whose application it is")
-	flags.StringSliceVar(&scopes, "scope", nil, "what its tokens may be used for; all of them, each time")
-	flags.StringSliceVar(&attributes, "attribute", nil, "what its callers are told beyond what others are; all of them, each time")
-	flags.StringVar(&keysURL, "jwks-url", "", "https URL where it publishes its keys, in place of keys that are added here")
-	flags.BoolVar(&privileged, "privileged", false, "its tokens are those of a privileged application")
-	flags.BoolVar(&bound, "certificate-bound", false, "its tokens are good only over the client certificate that they were asked for with")
+	flags.StringVar(&name, "name", "", "display name")
+	flags.StringVar(&organisation, "organisation", "", "ODS code of the organisation that owns the application")
+	flags.StringSliceVar(&scopes, "scope", nil, "scopes granted to the application's tokens; replaces the current list")
+	flags.StringSliceVar(&attributes, "attribute", nil, "attributes that let the application see additional data; replaces the current list")
+	flags.StringVar(&keysURL, "jwks-url", "", "HTTPS URL of the application's JSON Web Key Set, used instead of registered keys")
+	flags.BoolVar(&privileged, "privileged", false, "give the application privileged access")
+	flags.BoolVar(&bound, "certificate-bound", false, "bind each token to the client certificate that requested it")
 	return cmd
 }
 
@@ -84,23 +84,23 @@ func (o *operator) accessKeyCommand() *cobra.Command {
 		}
 		return o.show(ctx, http.MethodPost, "applications", to, &access.Client{})
 	}
-	return group("key", "Make, add and remove the keys that an application signs with; no node is started again",
+	return group("key", "Manage an application's signing keys; changes need no restart",
 		o.accessNewKeyCommand(),
-		command("add API-KEY FILE", "Add the JSON Web Key of a file, or all of a JSON Web Key Set", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		command("add API-KEY FILE", "Add the public keys in a JSON Web Key or JSON Web Key Set file", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			keys, err := readKeys(args[1])
 			if err != nil {
 				return misuse(fmt.Errorf("access key add: %w", err))
 			}
 			return change(ctx, access.ClientChange{APIKey: args[0], AddKeys: keys})
 		}),
-		command("remove API-KEY KID", "Remove a key: what it signs is refused from then on", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+		command("remove API-KEY KID", "Remove a key, so that the application can no longer sign in with it", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			return change(ctx, access.ClientChange{APIKey: args[0], RemoveKeys: []string{args[1]}})
 		}))
 }
 
 func (o *operator) accessPermissionCommand() *cobra.Command {
 	var permission api.PointerPermission
-	cmd := command("permission API-KEY ORGANISATION", "Say which types of pointers an organisation may see through an application; without types none",
+	cmd := command("permission API-KEY ORGANISATION", "Set the pointer types that an organisation may access through an application (none by default)",
 		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			permission.Application, permission.Organisation = args[0], args[1]
 			if err := o.checkNames(ctx, typedNames{application: args[0], organisation: args[1], types: permission.Types, flags: permission.Flags}); err != nil {
@@ -108,17 +108,17 @@ func (o *operator) accessPermissionCommand() *cobra.Command {
 			}
 			return o.call(ctx, http.MethodPost, "permissions", permission, &struct{}{})
 		})
-	cmd.Flags().StringSliceVar(&permission.Types, "type", nil, "type of pointer, system|code; repeatable")
-	cmd.Flags().StringSliceVar(&permission.Flags, "flag", nil, "permission of the record locator's contract, such as allow-all-pointer-types; repeatable")
+	cmd.Flags().StringSliceVar(&permission.Types, "type", nil, "pointer type, as system|code; repeatable")
+	cmd.Flags().StringSliceVar(&permission.Flags, "flag", nil, "record locator permission, such as allow-all-pointer-types; repeatable")
 	return cmd
 }
 
 func (o *operator) accessDomainCommand() *cobra.Command {
 	rotate := false
-	cmd := command("domain NAME", "Make a domain of pseudonyms, or give one a new key", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	cmd := command("domain NAME", "Create a pseudonym domain, or rotate its key", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		return o.call(ctx, http.MethodPost, "domains", map[string]any{"domain": args[0], "rotate": rotate}, &struct{}{})
 	})
-	cmd.Flags().BoolVar(&rotate, "rotate", false, "give the domain a new key; pseudonyms of the older ones still open")
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the domain's key; existing pseudonyms can still be re-identified")
 	return cmd
 }
 
@@ -126,7 +126,7 @@ func (o *operator) accessDomainCommand() *cobra.Command {
 func (o *operator) accessIssuerCommand() *cobra.Command {
 	var issuer access.Issuer
 	var file string
-	add := command("add ISSUER", "Register one, or replace its registration; without keys they are found by OpenID Connect's discovery",
+	add := command("add ISSUER", "Register or replace an identity provider; its keys default to OpenID Connect discovery",
 		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
 			issuer.Issuer = args[0]
 			if file != "" {
@@ -139,28 +139,28 @@ func (o *operator) accessIssuerCommand() *cobra.Command {
 			}
 			return o.show(ctx, http.MethodPost, "issuers", issuer, &access.Issuer{})
 		})
-	add.Flags().StringVar((*string)(&issuer.Provider), "provider", string(access.CIS2), "what its tokens say: cis2 (healthcare workers) or nhs-login (patients)")
-	add.Flags().StringVar(&file, "jwks", "", "file of its JSON Web Key Set")
-	add.Flags().StringVar(&issuer.KeysURL, "jwks-url", "", "https URL of its JSON Web Key Set")
-	add.Flags().StringSliceVar(&issuer.Audiences, "audience", nil, "ids under which it knows applications, the tokens' aud; none: the API key")
-	add.Flags().StringVar(&issuer.RolesURL, "roles-url", "", "https URL of a healthcare worker's roles now, {user} for the id; asked at each refresh")
-	return group("issuer", "Register the identity providers whose id_tokens are exchanged for tokens of users", add,
+	add.Flags().StringVar((*string)(&issuer.Provider), "provider", string(access.CIS2), "token format: cis2 (healthcare workers) or nhs-login (patients)")
+	add.Flags().StringVar(&file, "jwks", "", "file with the provider's JSON Web Key Set")
+	add.Flags().StringVar(&issuer.KeysURL, "jwks-url", "", "HTTPS URL of the provider's JSON Web Key Set")
+	add.Flags().StringSliceVar(&issuer.Audiences, "audience", nil, "accepted values of an ID token's aud claim (default the application's API key)")
+	add.Flags().StringVar(&issuer.RolesURL, "roles-url", "", "HTTPS URL of a healthcare worker's current roles, with {user} for the ID; fetched on each token refresh")
+	return group("issuer", "Manage the identity providers whose ID tokens can be exchanged for user tokens", add,
 		o.showCommand("show ISSUER", "Show a registered identity provider", issuerNames, &access.Issuer{}),
-		o.removeCommand("remove ISSUER", "Believe it no more; tokens that were given out end in at most ten minutes", issuerNames))
+		o.removeCommand("remove ISSUER", "Stop trusting an identity provider; tokens already issued expire within ten minutes", issuerNames))
 }
 
 // accessOrganisationCommand returns the commands that manage organisations and their systems.
 func (o *operator) accessOrganisationCommand() *cobra.Command {
 	var organisation access.Organisation
-	add := command("add ODS", "Register one with all of its systems, or replace its registration", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	add := command("add ODS", "Register or replace an organisation and its systems", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		organisation.ODS = args[0]
 		return o.show(ctx, http.MethodPost, "organisations", organisation, &access.Organisation{})
 	})
-	add.Flags().StringVar(&organisation.Name, "name", "", "name, for people")
-	add.Flags().StringSliceVar(&organisation.ASIDs, "asid", nil, "system of 12 digits; repeatable: all of them, each time")
-	return group("org", "Register organisations and which systems (ASIDs) are theirs", add,
+	add.Flags().StringVar(&organisation.Name, "name", "", "display name")
+	add.Flags().StringSliceVar(&organisation.ASIDs, "asid", nil, "12-digit system ID; repeatable, and replaces the current list")
+	return group("org", "Manage organisations and their systems (ASIDs)", add,
 		o.showCommand("show ODS", "Show a registered organisation", organisationNames, &access.Organisation{}),
-		o.removeCommand("remove ODS", "Remove one; its systems are nobody's then", organisationNames))
+		o.removeCommand("remove ODS", "Remove an organisation and unregister its systems", organisationNames))
 }
 
 func (o *operator) showCommand(use, short string, of nameKind, into any) *cobra.Command {
@@ -190,7 +190,7 @@ func (o *operator) show(ctx context.Context, method, path string, body, into any
 
 // accessSessionCommand returns the command that ends a user's sessions.
 func (o *operator) accessSessionCommand() *cobra.Command {
-	end := command("end USER", "End all sessions of a user, on all nodes: their tokens are good for two seconds at most", cobra.ExactArgs(1),
+	end := command("end USER", "End all of a user's sessions on all nodes within two seconds", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) (err error) {
 			user := args[0]
 			if user == "-" {
@@ -200,12 +200,12 @@ func (o *operator) accessSessionCommand() *cobra.Command {
 			}
 			return o.call(ctx, http.MethodPost, "sessions/end", map[string]string{"user": user}, &struct{}{})
 		})
-	end.Long = "End all sessions of a user, on all nodes. Refresh tokens are refused at once, access tokens within two seconds.\n" +
-		"The user may sign in again unless the identity provider refuses it.\n\n" +
-		"USER is the id of a healthcare worker (nhsid_useruid). With - the user is read from standard input:\n" +
-		"a patient's NHS number belongs there, and not on a command line."
+	end.Long = "End all of a user's sessions. Refresh tokens are rejected at once, and access tokens within two seconds.\n" +
+		"The user can sign in again unless the identity provider prevents it.\n\n" +
+		"USER is a healthcare worker's ID (nhsid_useruid), or - to read the user from standard input.\n" +
+		"Use standard input for a patient, to keep the NHS number off the command line."
 	end.Example = "  vertebra access session end 555254239107\n  echo 9000000009 | vertebra access session end -"
-	return group("session", "End the sessions of a user", end)
+	return group("session", "Manage user sessions", end)
 }
 
 func (o *operator) accessLimitCommand() *cobra.Command {
@@ -216,7 +216,7 @@ func (o *operator) accessLimitCommand() *cobra.Command {
 		To   quota.Own `json:"to"`
 	}
 	cmd := command("limit all|each|application|service|operation [NAME]",
-		"Say how often callers may call: all together, each application, one of them, or in a service or operation",
+		"Set a rate limit for the cluster, an application, a service or an operation",
 		cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) (err error) {
 			if change.To.Quota, err = quota.ParseRate(rate); err != nil {
 				return misuse(err)
@@ -232,26 +232,26 @@ func (o *operator) accessLimitCommand() *cobra.Command {
 			}
 			return o.call(ctx, http.MethodPost, "limits", change, &struct{}{})
 		})
-	cmd.Long = `Say how often callers may call.
+	cmd.Long = `Set a rate limit.
 
-  limit each --quota 300/1m --spike 15          every application that has no limit of its own
-  limit application my-system --quota 6000/1m   one application; what is left open each has
+  limit each --quota 300/1m --spike 15          default for every application
+  limit application my-system --quota 6000/1m   one application; unset values use the default
   limit service summaries --quota 300/1m        each application within a service
   limit operation demographics/CreatePatient --spike 3
-                                                all applications together
-  limit all --spike 1500                        everything together
+                                                one operation, across all applications
+  limit all --spike 1500                        all requests together
 
-Without flags the limit is taken away. It holds for the whole cluster, and is in force on
-every node within two seconds. --quota is requests/interval (s, m, h, d), of the clock:
-300/1m is 300 in each minute. --spike is requests in a second.`
+Without flags, the limit is removed. Limits are cluster-wide and take effect within two seconds.
+--quota is requests/interval (s, m, h or d) in fixed windows: 300/1m allows 300 requests in each
+clock minute. --spike is requests per second.`
 	cmd.Flags().StringVar(&rate, "quota", "", "requests/interval, such as 300/1m")
-	cmd.Flags().IntVar(&change.To.Spike, "spike", 0, "requests in a second")
-	cmd.Flags().IntVar(&change.To.Weight, "weight", 0, "of an application: how much of a full node it has beside others, 1 to 100")
+	cmd.Flags().IntVar(&change.To.Spike, "spike", 0, "maximum requests per second")
+	cmd.Flags().IntVar(&change.To.Weight, "weight", 0, "the application's relative share of an overloaded node, from 1 to 100")
 	return cmd
 }
 
 func (o *operator) accessLimitsCommand() *cobra.Command {
-	return command("limits [APPLICATION]", "Show how often callers may call", cobra.MaximumNArgs(1), func(ctx context.Context, args []string) error {
+	return command("limits [APPLICATION]", "Show the rate limits", cobra.MaximumNArgs(1), func(ctx context.Context, args []string) error {
 		call := "limits"
 		if len(args) > 0 {
 			call += "?application=" + url.QueryEscape(args[0])
@@ -273,9 +273,9 @@ func readKeys(file string) ([]json.RawMessage, error) {
 	case len(text) == 0:
 		return nil, fmt.Errorf("%s is empty", file)
 	case bytes.Contains(text, []byte("-----BEGIN ")):
-		return nil, fmt.Errorf("%s is a PEM file: make a JSON Web Key with a kid of the public key in it", file)
+		return nil, fmt.Errorf("%s is a PEM file: convert its public key to a JSON Web Key with a kid", file)
 	case err != nil:
-		return nil, fmt.Errorf("%s is no JSON: %w", file, textfile.Explain(text, err))
+		return nil, fmt.Errorf("%s is not valid JSON: %w", file, textfile.Explain(text, err))
 	case text[0] == '[':
 		return nil, fmt.Errorf(`%s is a list of keys without the set around it: make it {"keys": [...]}`, file)
 	case text[0] != '{':
@@ -286,7 +286,7 @@ func readKeys(file string) ([]json.RawMessage, error) {
 	}
 	switch err := json.Unmarshal(text, &set); {
 	case err != nil:
-		return nil, fmt.Errorf("%s has keys that are no list", file)
+		return nil, fmt.Errorf("%s has a keys field that is not an array", file)
 	case set.Keys == nil:
 		return []json.RawMessage{text}, nil
 	case len(set.Keys) == 0:

@@ -73,7 +73,7 @@ func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
 	}
 	mistakes, warnings := typed.judge(registered)
 	if len(mistakes) > 0 {
-		return misuse(fmt.Errorf("%s\nNothing was changed. If the name is meant as it is: --force", strings.Join(mistakes, "\n")))
+		return misuse(fmt.Errorf("%s\nNothing was changed. If the name is correct, use --force", strings.Join(mistakes, "\n")))
 	}
 	if err == nil { // older versions cannot list registrations
 		for _, warning := range warnings {
@@ -214,6 +214,6 @@ func (o *operator) accessListCommand() *cobra.Command {
 		}
 		return table.Flush()
 	})
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print all of each, as JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the full registrations as JSON")
 	return cmd
 }

@@ -37,7 +37,7 @@ import (
 const newKeyBits = 3072
 
 func (o *operator) accessNewKeyCommand() *cobra.Command {
-	cmd := command("new API-KEY FILE", "Make a key pair: the private key goes to a new file, the public one to the application", cobra.ExactArgs(2),
+	cmd := command("new API-KEY FILE", "Generate a key pair, write the private key to a new file, and register the public key", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
 			apiKey, path := args[0], args[1]
 			if err := o.call(ctx, http.MethodGet, applicationNames.path+url.QueryEscape(apiKey), nil, &access.Client{}); err != nil {
@@ -53,7 +53,7 @@ func (o *operator) accessNewKeyCommand() *cobra.Command {
 			}
 			file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return misuse(fmt.Errorf("the key needs a new file: %w", err))
+				return misuse(fmt.Errorf("cannot create the key file: %w", err))
 			}
 			jwk, kid := access.PublicJWK(&key.PublicKey)
 			err = errors.Join(pem.Encode(file, &pem.Block{Type: "PRIVATE KEY", Bytes: private}), file.Sync(), file.Close())
@@ -72,7 +72,7 @@ func (o *operator) accessNewKeyCommand() *cobra.Command {
 
 func accessTokenCommand(p *program) *cobra.Command {
 	var keyFile, kid, base, certificates string
-	cmd := command("token API-KEY", "Sign in as an application and print its token, which lasts ten minutes", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	cmd := command("token API-KEY", "Sign in as an application and print an access token, valid for ten minutes", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		signIn, err := newSignIn(args[0], keyFile, kid, base, certificates)
 		if err != nil {
 			return misuse(err)
@@ -85,18 +85,18 @@ func accessTokenCommand(p *program) *cobra.Command {
 	})
 	cmd.Example = "  vertebra access token my-system --key my-system.key --url https://n1.vertebra.example:8080 --certs certs"
 	flags := cmd.Flags()
-	flags.StringVar(&keyFile, "key", "", "file of the application's private RSA key, PEM")
+	flags.StringVar(&keyFile, "key", "", "PEM file with the application's private RSA key")
 	flags.StringVar(&kid, "kid", "", kidUsage)
 	flags.StringVar(&base, "url", defaultURL, urlUsage)
-	flags.StringVar(&certificates, "certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for a node that speaks TLS")
+	flags.StringVar(&certificates, "certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for connecting over TLS")
 	return cmd
 }
 
 // Defaults and help texts shared by the commands that sign in.
 const (
 	defaultURL = "http://127.0.0.1:8080"
-	urlUsage   = "where to sign in: a node's own address for clients, or one of its --public-url"
-	kidUsage   = "id under which the key was added; empty is that of a key of access key new"
+	urlUsage   = "base URL for signing in: a node's HTTP address or one of its --public-url values"
+	kidUsage   = "key ID (default the ID that 'access key new' assigned)"
 )
 
 // errNoToken means that the token endpoint rejected the request and that retrying will not help.
@@ -109,9 +109,9 @@ func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 	case keyFile == "":
 		return nil, &settingError{"key", "is required: the file that `vertebra access key new` wrote"}
 	case err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https":
-		return nil, &settingError{"url", fmt.Sprintf("%q is not like https://HOST:PORT", base)}
+		return nil, &settingError{"url", fmt.Sprintf("%q is not of the form https://HOST:PORT", base)}
 	case endpoint.Scheme == "http" && !isLoopback(net.JoinHostPort(endpoint.Hostname(), "0")):
-		return nil, &settingError{"url", fmt.Sprintf("%q is not loopback: a token does not travel without TLS, so say https", base)}
+		return nil, &settingError{"url", fmt.Sprintf("%q is not loopback: use https to protect the token", base)}
 	}
 	key, err := readPrivateKey(keyFile)
 	if err != nil {
@@ -137,7 +137,7 @@ func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		answer, err := client.Do(request)
 		if err != nil {
-			return "", fmt.Errorf("%w: --url names a node's port for clients, and --certs the certificates for it", err)
+			return "", fmt.Errorf("%w: check that --url is a node's HTTP port and that --certs has the certificates for it", err)
 		}
 		defer answer.Body.Close()
 		said, err := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
@@ -146,21 +146,21 @@ func newSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 		}
 		refusal := gjson.GetBytes(said, "error_description").Str
 		if answer.StatusCode >= http.StatusInternalServerError || answer.StatusCode == http.StatusTooManyRequests {
-			return "", fmt.Errorf("%s answers %s: %s", endpoint, answer.Status, refusal)
+			return "", fmt.Errorf("%s returned %s: %s", endpoint, answer.Status, refusal)
 		}
 		switch { // translate an error about a JWT claim into advice about the flags
 		case refusal == "":
-			refusal = "--url names the port for clients of a node that checks tokens itself (--access strict)"
+			refusal = "check that --url is the HTTP port of a node that runs with --access strict"
 		case strings.Contains(refusal, "'aud'"):
 			refusal += " (--url is neither the node's own address nor one of its --public-url)"
 		case strings.Contains(refusal, "'iss'"):
 			refusal += " (no application has this API key)"
 		case strings.Contains(refusal, "'kid'"):
-			refusal += " (the application has no such key; one of `access key add` needs its --kid)"
+			refusal += " (the application has no such key; a key from `access key add` needs --kid)"
 		case strings.Contains(refusal, "'exp'"):
 			refusal += " (this machine's clock and the cluster's differ by minutes)"
 		}
-		return "", fmt.Errorf("%w: %s answers %s: %s", errNoToken, endpoint, answer.Status, refusal)
+		return "", fmt.Errorf("%w: %s returned %s: %s", errNoToken, endpoint, answer.Status, refusal)
 	}, nil
 }
 

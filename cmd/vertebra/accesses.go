@@ -33,7 +33,7 @@ type accesses struct {
 // openAccesses opens the audit log of a running node and starts shipping it to the cluster.
 func openAccesses(ctx context.Context, node *cluster.Node, s settings, with parts) (*accesses, error) {
 	if !s.Audit {
-		with.log.Warn("FOR MEASUREMENTS ONLY: nobody writes down who looks at whom")
+		with.log.Warn("audit logging is disabled; use --audit=false only for benchmarks")
 		return nil, nil
 	}
 	over := edge.NodeCluster{Node: node}
@@ -67,7 +67,7 @@ func (a *accesses) log() edge.AccessLog {
 }
 
 // errUnwritten is returned to health checks, which must not see the underlying error.
-var errUnwritten = errors.New("accesses cannot be written down")
+var errUnwritten = errors.New("cannot write the audit log")
 
 // able returns an error while the audit log is unwritable, which makes the node reject every request.
 func (a *accesses) able() error {
@@ -100,13 +100,13 @@ func (m accessMetrics) Collect(out chan<- prometheus.Metric) {
 	counter := func(name, help string, v uint64) {
 		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), prometheus.CounterValue, float64(v))
 	}
-	counter("vertebra_audit_accesses_total", "Accesses written down.", c.Accesses)
-	counter("vertebra_audit_writes_total", "Writes to the audit log; one holds the accesses that waited.", c.Writes)
+	counter("vertebra_audit_accesses_total", "Audit entries written.", c.Accesses)
+	counter("vertebra_audit_writes_total", "Writes to the audit log, each with a batch of entries.", c.Writes)
 	counter("vertebra_audit_written_bytes_total", "Bytes written to the audit log.", c.Bytes)
-	counter("vertebra_audit_failures_total", "Writes and syncs of the audit log that failed; accesses are refused then.", c.Failures)
+	counter("vertebra_audit_failures_total", "Failed writes and syncs of the audit log. Requests are rejected while it is unwritable.", c.Failures)
 	number, _ := m.log.End()
 	shipped, _ := m.log.Unshipped()
-	out <- prometheus.MustNewConstMetric(prometheus.NewDesc("vertebra_audit_unshipped_lines", "Lines of the audit log that only this node has.", nil, nil),
+	out <- prometheus.MustNewConstMetric(prometheus.NewDesc("vertebra_audit_unshipped_lines", "Audit log lines that have not been replicated from this node yet.", nil, nil),
 		prometheus.GaugeValue, float64(number-min(shipped, number)))
 }
 

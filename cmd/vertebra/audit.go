@@ -26,7 +26,7 @@ import (
 
 func auditCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	cmd := group("audit", "Ask who looked at whom, and check that nobody changed what was written down about it",
+	cmd := group("audit", "Query, export and verify the audit log",
 		o.auditPersonCommand(), o.auditUserCommand(), o.auditExportCommand(), o.auditVerifyCommand())
 	o.flags(cmd.PersistentFlags())
 	return cmd
@@ -39,33 +39,33 @@ type auditQuestion struct {
 
 func (q *auditQuestion) flags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&q.from, "from", "", "accesses from this time on, such as 2026-11-20T12:00:00Z")
-	flags.StringVar(&q.to, "to", "", "accesses up to this time")
+	flags.StringVar(&q.from, "from", "", "start of the time range, such as 2026-11-20T12:00:00Z")
+	flags.StringVar(&q.to, "to", "", "end of the time range")
 	flags.StringVar(&q.token, "token-file", "", "file with an access token that has the scope "+access.AuditScope+"; also VERTEBRA_TOKEN_FILE")
-	flags.StringVar(&q.application, "application", "", "application that asks, as a gateway would say it to a node of --access gateway")
+	flags.StringVar(&q.application, "application", "", "application to query as, for a node that runs with --access gateway")
 	cmd.MarkFlagsMutuallyExclusive("application", "token-file")
-	flags.StringVar(&q.reason, "reason", "", "why it is asked, which is written down")
+	flags.StringVar(&q.reason, "reason", "", "reason for the query, recorded in the audit log")
 }
 
 func (o *operator) auditPersonCommand() *cobra.Command {
 	var q auditQuestion
-	cmd := command("person", "Print who looked at a person's data; the NHS number comes on standard input", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("person", "Print the accesses to a patient's data; reads the NHS number from standard input", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		number, err := o.readLine(100)
 		if err != nil {
 			return fmt.Errorf("audit: standard input: %w", err)
 		}
 		return o.printAccesses(ctx, q, map[string]any{"nhsNumber": number})
 	})
-	cmd.Long = `Print who looked at a person's data, as FHIR AuditEvents, one a line.
+	cmd.Long = `Print the accesses to a patient's data as FHIR AuditEvents, one per line.
 
-The NHS number is read from standard input, where no process list or shell history shows it.`
+The NHS number is read from standard input, to keep it out of process lists and shell history.`
 	q.flags(cmd)
 	return cmd
 }
 
 func (o *operator) auditUserCommand() *cobra.Command {
 	var q auditQuestion
-	cmd := command("user ID", "Print whose data a user looked at, or an application where no user was named", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+	cmd := command("user ID", "Print the accesses by a user, or by an application acting without a user", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		return o.printAccesses(ctx, q, map[string]any{"user": args[0]})
 	})
 	q.flags(cmd)
@@ -74,7 +74,7 @@ func (o *operator) auditUserCommand() *cobra.Command {
 
 func (o *operator) auditExportCommand() *cobra.Command {
 	var q auditQuestion
-	cmd := command("export", "Print all accesses; verify --from checks what was printed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("export", "Print all audit entries in a form that 'audit verify --from' can check", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		return o.printAccesses(ctx, q, map[string]any{})
 	})
 	q.flags(cmd)
@@ -106,8 +106,8 @@ func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request m
 		}
 		headers.Set("Authorization", "Bearer "+string(bytes.TrimSpace(token)))
 	} else {
-		return misuse(errors.New("audit: who asks? --token-file names a token with the scope " + access.AuditScope +
-			"; a node of --access gateway wants --application"))
+		return misuse(errors.New("audit: credentials are required: use --token-file with a token that has the scope " + access.AuditScope +
+			", or --application if the node runs with --access gateway"))
 	}
 	if q.reason != "" {
 		headers.Set("Vertebra-Reason", q.reason)
@@ -115,10 +115,10 @@ func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request m
 	return o.stream(ctx, "accesses", headers, request, func(answer *http.Response) error {
 		if kind := answer.Header.Get("Content-Type"); kind != archive.ContentType { // other versions may send an error with a success status
 			text, _ := io.ReadAll(io.LimitReader(answer.Body, maxClusterBytes))
-			return fmt.Errorf("audit: %s has not answered the question: %s", answer.Request.URL.Host, cmp.Or(outcomeText(text), "its answer is "+kind))
+			return fmt.Errorf("audit: %s did not return audit entries: %s", answer.Request.URL.Host, cmp.Or(outcomeText(text), "the response has content type "+kind))
 		}
 		if _, err := io.Copy(o.stdout, answer.Body); err != nil {
-			return fmt.Errorf("audit: the answer was cut off: %w", err)
+			return fmt.Errorf("audit: the response was cut off: %w", err)
 		}
 		return nil
 	})
@@ -128,7 +128,7 @@ func (o *operator) auditVerifyCommand() *cobra.Command {
 	var data, from, key string
 	var source keySource
 	var ask bool
-	cmd := command("verify (--data DIR | --from FILE)", "Check that no line of a node's log, or of an export, was removed, changed, moved or added",
+	cmd := command("verify (--data DIR | --from FILE)", "Check a node's audit log, or an export, for tampering",
 		cobra.NoArgs, func(ctx context.Context, _ []string) error {
 			report, err := o.verifyAudit(ctx, source, data, from, key, ask)
 			if err != nil {
@@ -147,28 +147,28 @@ func (o *operator) auditVerifyCommand() *cobra.Command {
 			fmt.Fprintf(o.stdout, "log %s, lines %d to %d, %d accesses, %s; key %x: %d findings\n",
 				report.Log, report.First, report.Last, report.Accesses, ends, []byte(report.Key), len(report.Findings))
 			if len(report.Findings) > 0 {
-				return &statusError{exitFindings, errors.New("audit verify: what was written down was changed")}
+				return &statusError{exitFindings, errors.New("audit verify: the audit log has been altered")}
 			}
 			return nil
 		})
-	cmd.Long = `Check that no line of a node's log, or of an export, was removed, changed, moved or added.
+	cmd.Long = `Check that no line of a node's audit log, or of an export, was removed, changed, moved or added.
 
-With --ask the cluster is asked by which key the node signs, and how far its log had come:
-that finds a log whose end was cut off, or which was made anew. The status is 3 when
-something is found.`
+With --ask, the command fetches the node's public key and last known log position from the
+cluster. That also detects a log that was truncated or recreated. The exit status is 3 if there
+are findings.`
 	flags := cmd.Flags()
-	flags.StringVar(&data, "data", "", "data folder of a node; it may be running")
+	flags.StringVar(&data, "data", "", "data directory of a node, which may be running")
 	source.flags(flags)
-	flags.StringVar(&from, "from", "", "file that audit export, person or user printed")
-	flags.StringVar(&key, "key", "", "public key of the node, hexadecimal")
-	flags.BoolVar(&ask, "ask", false, "ask the cluster, at --admin, what it knows of the log")
+	flags.StringVar(&from, "from", "", "file with the output of 'audit export', 'audit person' or 'audit user'")
+	flags.StringVar(&key, "key", "", "the node's public key, in hexadecimal")
+	flags.BoolVar(&ask, "ask", false, "verify against the key and log position stored in the cluster at --admin")
 	return cmd
 }
 
 func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from, key string, ask bool) (audit.Report, error) {
 	public, err := hex.DecodeString(key)
 	if err != nil || key != "" && len(public) != ed25519.PublicKeySize || (data == "") == (from == "") {
-		return audit.Report{}, misuse(errors.New("audit verify: one of --data and --from, and a key of 64 hexadecimal digits if any"))
+		return audit.Report{}, misuse(errors.New("audit verify: use exactly one of --data and --from; --key, if set, must be 64 hexadecimal digits"))
 	}
 	if key == "" {
 		public = nil
@@ -207,10 +207,10 @@ func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from
 	}
 	anchor := audit.Anchor{Number: known.Number}
 	if anchor.Link, err = hex.DecodeString(known.Link); err != nil {
-		return report, fmt.Errorf("audit verify: the answer is not understood: %w", err)
+		return report, fmt.Errorf("audit verify: invalid response: %w", err)
 	}
 	if public, err = hex.DecodeString(known.Key); err != nil {
-		return report, fmt.Errorf("audit verify: the answer is not understood: %w", err)
+		return report, fmt.Errorf("audit verify: invalid response: %w", err)
 	}
 	return verify(public, anchor)
 }
@@ -221,7 +221,7 @@ func isOpen(fs storage.FS, keys *sealed.Keyring, folder string) error {
 	_, err := sealed.Check(fs, keys, true, folder)
 	switch {
 	case errors.Is(err, sealed.ErrNoKey):
-		return misuse(errors.New("audit verify: the folder is encrypted: give --" + keyFileFlag))
+		return misuse(errors.New("audit verify: the data directory is encrypted: give --" + keyFileFlag))
 	case errors.Is(err, sealed.ErrWrongKey), errors.Is(err, sealed.ErrVersionMissing):
 		return misuse(fmt.Errorf("audit verify: %w", err))
 	}

@@ -61,7 +61,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 		status    int
 		says      string
 	}{
-		{encrypted, "", exitUsage, "the folder is encrypted: give --encryption-key-file"},
+		{encrypted, "", exitUsage, "the data directory is encrypted: give --encryption-key-file"},
 		{encrypted, wrong, exitUsage, "not the one that the folder was encrypted with"},
 		{encrypted, right, 0, "0 findings"},
 		{plain, "", 0, "0 findings"},

@@ -31,25 +31,24 @@ type benchSettings struct {
 func (p *program) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure a running node: reads by NHS number and traces, each answer checked",
-		Long: `Measure a running node: reads by NHS number and traces, each answer checked.
+		Short: "Benchmark patient reads and traces on a running node, checking every response",
+		Long: `Benchmark patient reads and traces on a running node, checking every response.
 
-The node must hold the people of --patients and --seed, as 'vertebra dev' has them or
-'vertebra generate' and 'vertebra load' put them there. Each workload is run by --clients
-that ask again as soon as they are answered. CPU is the node's, an operation.
+The node must hold the synthetic patients given by --patients and --seed, from 'vertebra dev' or
+from 'vertebra generate' and 'vertebra load'. Each client sends its next request as soon as it
+receives a response. The CPU column is the node's CPU time per operation.
 
---fresh N renames N people, traces each at once in every way, and gives the old name
-back: all have to be found. Without --workload it is run after all workloads; with
---workload none, alone.
+--fresh N renames N patients, checks that every kind of trace finds each one immediately, and
+restores the names. It runs after the workloads, or alone with --workload none.
 
-Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrongly.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	addTargetFlags(flags, 5, 1)
-	flags.String("token", "", "bearer token; better given as VERTEBRA_TOKEN, which no process list shows")
-	flags.StringSlice("workload", nil, "only these workloads, by name; none runs none")
-	flags.Int("fresh", 0, "how many people to rename and trace at once")
+	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
+	flags.StringSlice("workload", nil, "workloads to run, or none (default all)")
+	flags.Int("fresh", 0, "number of patients to rename and then trace immediately")
 	cmd.RunE = configured(p, (*benchSettings).validate, p.runBench)
 	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
 		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand())
@@ -63,13 +62,13 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrong
 func addTargetFlags(flags *pflag.FlagSet, seconds, warmUp int) {
 	flags.String("http", "127.0.0.1:8080", "FHIR address of the node")
 	flags.String("grpc", "127.0.0.1:9090", "gRPC address of the node")
-	flags.String("admin", "127.0.0.1:7070", "address of the node's metrics; empty leaves out its CPU")
-	flags.Int("patients", 1000, "how many people of the seed the node holds")
-	flags.Uint64("seed", 1, "seed of the people, and of the choice among them")
-	flags.Int("clients", 4, "clients that ask at the same time, 1024 at most")
-	flags.Int("seconds", seconds, "how long each workload is measured")
+	flags.String("admin", "127.0.0.1:7070", "admin address of the node; if empty, CPU time is not measured")
+	flags.Int("patients", 1000, "number of synthetic patients that the node holds")
+	flags.Uint64("seed", 1, "random seed for the patients and requests")
+	flags.Int("clients", 4, "number of concurrent clients, up to 1024")
+	flags.Int("seconds", seconds, "seconds to measure each workload")
 	flags.Int("warm-up", warmUp, "seconds that each workload runs before it is measured")
-	flags.String("json", "", "file for the report")
+	flags.String("json", "", "write the report to this file")
 }
 
 // noWorkload is the --workload value that selects no workload.
@@ -100,14 +99,14 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 func (f *faults) checkLoopback(a namedAddress) {
 	err := checkAddress(a.value)
 	f.check(err == nil, a.name, "%v", err)
-	f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command has no TLS, and people do not travel without", a.value)
+	f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command does not support TLS, so it runs only against local nodes", a.value)
 }
 
 // runBench checks that the node holds the expected patients and then measures it.
 func (p *program) runBench(ctx context.Context, s benchSettings, workloads []bench.Workload) error {
 	err := bench.Check(ctx, s.target(), s.measuring(time.Now()))
 	if errors.Is(err, bench.ErrOtherPeople) {
-		return fmt.Errorf("%s: %w: --patients and --seed have to be those that it was loaded with", s.HTTP, err)
+		return fmt.Errorf("%s: %w: --patients and --seed must match the loaded data", s.HTTP, err)
 	}
 	if err != nil {
 		return err
@@ -140,7 +139,7 @@ func (p *program) measure(ctx context.Context, workloads []bench.Workload, s ben
 		}
 	}
 	if n := report.Wrong(); n > 0 {
-		return &statusError{exitFindings, fmt.Errorf("%d operations were answered wrongly or not at all", n)}
+		return &statusError{exitFindings, fmt.Errorf("%d operations failed or returned an incorrect response", n)}
 	}
 	return nil
 }

@@ -22,11 +22,11 @@ import (
 func (p *program) benchReportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "report FILE...",
-		Short: "Show runs as a page of HTML that needs nothing else, and as a table",
+		Short: "Print benchmark results as a table, or write a self-contained HTML report",
 		Args:  cobra.MinimumNArgs(1),
 	}
-	html := cmd.Flags().String("html", "", "file for the page")
-	markdown := cmd.Flags().Bool("markdown", false, "print Markdown, with a table for each run, in place of the table for a terminal")
+	html := cmd.Flags().String("html", "", "write an HTML report to this file")
+	markdown := cmd.Flags().Bool("markdown", false, "print Markdown tables instead of plain text")
 	cmd.RunE = failing(func(_ *cobra.Command, files []string) error {
 		runs, err := readRuns(files)
 		if err != nil {
@@ -63,38 +63,38 @@ type compareSettings struct {
 func (p *program) benchCompareCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare [OLD NEW]",
-		Short: "Say whether a build is faster or slower than another, or that it cannot be told",
-		Long: `Say whether a build is faster or slower than another, or that it cannot be told.
+		Short: "Test whether one build is significantly faster or slower than another",
+		Long: `Test whether one build is significantly faster or slower than another.
 
-With --old and --new two programs are run in turns, each on a cluster of its own, and
-compared pair by pair: what slows the machine for a while slows both. Both are started
---stages times, so that what a process happens to be like is not taken for the program. The other flags are
-those of 'vertebra bench run'; by default it is one node, and a closed loop.
+With --old and --new, each binary runs its own cluster. They are measured in alternating turns
+and compared pairwise, so that background load affects both alike. Both are started --stages
+times to average out differences between processes. The other flags are as for 'vertebra bench
+run', and default to one node and a closed loop.
 
-OLD and NEW are files of 'vertebra bench run --json' instead. Runs that were made one after
-the other differ by what the machine did meanwhile, so that only a larger difference counts;
---paired says that their turns were made in pairs, as --out of this command keeps them.
+Alternatively, OLD and NEW are files from 'vertebra bench run --json'. Separate runs are
+noisier, so a larger difference is required. Use --paired for files that this command wrote with
+--out.
 
-Servers' CPU an operation and the median latency are compared, by ranks, with an interval of
-99 %: bench/verdict tells why.
+Server CPU per operation and median latency are compared by a rank test at 99% confidence. See
+bench/verdict for the method.
 
-Exit status: 0 faster or cannot tell, 1 stopped, 2 wrong use, 3 slower.`,
+Exit status: 0 faster or inconclusive, 1 error, 2 invalid usage, 3 slower.`,
 		Args: cobra.MatchAll(cobra.MaximumNArgs(2), func(_ *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return errors.New("there have to be two files")
+				return errors.New("two files are required")
 			}
 			return nil
 		}),
 	}
 	flags := cmd.Flags()
 	addRunFlags(flags)
-	flags.String("old", "", "the program to compare with")
-	flags.String("new", "", "the program that is compared")
-	flags.Int("stages", 4, "how often both programs are started")
-	flags.Int("pairs", 8, "pairs of turns of each start; --measure is how long a turn is")
-	flags.Bool("paired", false, "the turns of the files were made in pairs")
-	flags.Float64("least", 0, "the smallest difference that counts, as a share; 0 is 0.05 in pairs and 0.08 else")
-	flags.String("out", "", "folder for both runs and their page")
+	flags.String("old", "", "baseline binary")
+	flags.String("new", "", "binary to compare with the baseline")
+	flags.Int("stages", 4, "number of times to start both binaries")
+	flags.Int("pairs", 8, "pairs of turns per stage; each turn lasts for --measure")
+	flags.Bool("paired", false, "the two files were measured in alternating turns")
+	flags.Float64("least", 0, "smallest significant difference, as a fraction (default 0.05 if paired, otherwise 0.08)")
+	flags.String("out", "", "directory for both results and an HTML report")
 	replaceDefaults(cmd, map[string]string{"nodes": "1", "shards": "2", "warm-up": "500ms", "measure": "400ms", "people": "500", "clients": "4"})
 	cmd.RunE = failing(func(cmd *cobra.Command, files []string) error {
 		var s compareSettings
@@ -124,7 +124,7 @@ func (s compareSettings) rule(pairs bool) verdict.Rule {
 // compareBinaries measures the two binaries alternately and prints the verdict.
 func (p *program) compareBinaries(ctx context.Context, s compareSettings) error {
 	if s.Old == "" || s.New == "" || s.Stages < 1 || s.Pairs < 1 || s.Stages*s.Pairs < 8 || s.Stages*s.Pairs > 60 {
-		return &statusError{exitUsage, errors.New("either two files, or --old and --new and between 8 and 60 pairs in all --stages")}
+		return &statusError{exitUsage, errors.New("give either two files, or --old and --new with --stages times --pairs between 8 and 60")}
 	}
 	var plans [2]harness.Plan
 	for k, binary := range []string{s.Old, s.New} {
@@ -166,7 +166,7 @@ func (p *program) writeVerdict(a, b outcome.Run, rule verdict.Rule) error {
 		return err
 	}
 	if c.Verdict == verdict.Slower {
-		return &statusError{exitFindings, errors.New("it is slower")}
+		return &statusError{exitFindings, errors.New("the new build is slower")}
 	}
 	return nil
 }
@@ -174,17 +174,17 @@ func (p *program) writeVerdict(a, b outcome.Run, rule verdict.Rule) error {
 func (p *program) benchGateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gate FILE...",
-		Short: "Hold runs to limits on the servers' CPU an operation",
-		Long: `Hold runs to limits on the servers' CPU an operation.
+		Short: "Fail if server CPU per operation exceeds a limit",
+		Long: `Fail if server CPU per operation exceeds a limit.
 
-FILEs are of 'vertebra bench run --json'. --limits is a list such as
-[{"workload":"reads","client":"http","server_cpu_us_per_op":80}]; a run that has no limit in
-it does not pass. Time is not held to anything: a machine that others use takes it.
+Each FILE comes from 'vertebra bench run --json'. The --limits file holds a list such as
+[{"workload":"reads","client":"http","server_cpu_us_per_op":80}]. A run without a limit fails.
+Latency is not checked, because it is unreliable on a shared machine.
 
-Exit status: 0 within the limits, 2 wrong use, 3 over a limit, or not to be told.`,
+Exit status: 0 within the limits, 2 invalid usage, 3 over a limit or inconclusive.`,
 		Args: cobra.MinimumNArgs(1),
 	}
-	limitsFile := cmd.Flags().String("limits", "", "file with the limits; needed")
+	limitsFile := cmd.Flags().String("limits", "", "JSON file with the limits (required)")
 	cmd.RunE = failing(func(_ *cobra.Command, files []string) error {
 		text, err := textfile.Read(*limitsFile)
 		if err != nil {

@@ -31,29 +31,29 @@ type growthSettings struct {
 func (p *program) benchGrowthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "growth",
-		Short: "Measure what reads and traces cost as the people that are held grow in number",
-		Long: `Measure what reads and traces cost as the people that are held grow in number.
+		Short: "Measure how the cost of reads and traces grows with the number of patients",
+		Long: `Measure how the cost of reads and traces grows with the number of patients.
 
-A cluster of 'vertebra serve' processes is started on loopback and filled up to each of
---people in turn. When it has come to rest, every --workload is asked for --measure by
---clients that ask as soon as they are answered, after --warm-up, which is to be long enough
-to warm the cache. CPU is that of all nodes, an operation.
+The command starts a local cluster of 'vertebra serve' processes and loads it up to each size in
+--people. Once the cluster is idle, each --workload runs for --warm-up, which should be long
+enough to fill the cache, and then for --measure. Each client sends its next request as soon as
+it receives a response. The CPU column is the CPU time of all nodes per operation.
 
-Exit status: 0 measured, 1 stopped, 2 wrong use.`,
+Exit status: 0 success, 1 error, 2 invalid usage.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
-	flags.IntSlice("people", []int{10_000, 100_000, 1_000_000}, "sizes, rising")
-	flags.Int("asked", 0, "how many of them are asked for at each size, so that the cache stays as warm; 0 is all")
-	flags.StringSlice("workload", []string{"reads", "trace-exact", "trace-year", "trace-sound", "trace-typo", "trace-wildcard"}, "what is asked at each size")
-	flags.Int("clients", 4, "clients that ask at the same time, 1024 at most")
-	flags.Duration("warm-up", 5*time.Second, "what passes before anything is counted")
-	flags.Duration("measure", 10*time.Second, "how long each workload is counted")
-	flags.Int("nodes", 1, "nodes of the cluster")
-	flags.Int("shards", 2, "data shards of the cluster")
-	flags.Uint64("seed", 1, "what people and operations are drawn from")
-	flags.String("binary", "", "the vertebra that is run; empty is this one")
-	flags.String("json", "", "file for what was seen")
+	flags.IntSlice("people", []int{10_000, 100_000, 1_000_000}, "numbers of patients to measure at, in ascending order")
+	flags.Int("asked", 0, "number of distinct patients to request, to keep the working set constant; 0 means all")
+	flags.StringSlice("workload", []string{"reads", "trace-exact", "trace-year", "trace-sound", "trace-typo", "trace-wildcard"}, "workloads to run at each size")
+	flags.Int("clients", 4, "number of concurrent clients, up to 1024")
+	flags.Duration("warm-up", 5*time.Second, "how long to run before measuring")
+	flags.Duration("measure", 10*time.Second, "how long to measure each workload")
+	flags.Int("nodes", 1, "number of nodes")
+	flags.Int("shards", 2, "number of data shards")
+	flags.Uint64("seed", 1, "random seed for patients and operations")
+	flags.String("binary", "", "vertebra binary to run (default this one)")
+	flags.String("json", "", "write the results to this file")
 	cmd.RunE = configured(p, (*growthSettings).growth, p.runGrowth)
 	return cmd
 }
@@ -74,16 +74,16 @@ func (p *program) runGrowth(ctx context.Context, s growthSettings, growth harnes
 func (s *growthSettings) growth() (g harness.Growth, err error) {
 	var f faults
 	f.check(len(s.People) > 0 && slices.IsSorted(s.People) && s.People[0] >= 16 && s.People[len(s.People)-1] <= maxPatients, "people",
-		"%v are not sizes from 16 to %d, rising", s.People, maxPatients)
-	f.check(s.Asked == 0 || s.Asked >= 16, "asked", "%d is neither 0 nor 16 at least", s.Asked)
+		"%v must be ascending sizes from 16 to %d", s.People, maxPatients)
+	f.check(s.Asked == 0 || s.Asked >= 16, "asked", "%d must be 0 or at least 16", s.Asked)
 	f.check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
-	f.check(s.WarmUp >= 0, "warm-up", "%v is below 0", s.WarmUp)
-	f.check(s.Measure > 0, "measure", "%v is not above 0", s.Measure)
+	f.check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
+	f.check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.check(s.Nodes >= 1 && s.Nodes <= maxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, maxNodes)
 	f.check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
 	for _, name := range s.Workload {
 		mix, err := bench.MixOf(name)
-		f.check(err == nil && !mix.NeedsRecords() && !mix.NeedsMailbox(), "workload", "%q is not one of people alone", name)
+		f.check(err == nil && !mix.NeedsRecords() && !mix.NeedsMailbox(), "workload", "%q is not a demographics-only workload", name)
 		g.Mixes = append(g.Mixes, mix)
 	}
 	config, err := labConfig(s.Binary)

@@ -36,25 +36,25 @@ func (p *program) benchMatchingCommand() *cobra.Command {
 		Short: "Measure the accuracy and speed of batch traces and death registrations on a running node",
 		Long: `Measure the accuracy and speed of batch traces and death registrations on a running node.
 
-The node runs 'vertebra serve --access gateway' and holds the people of --patients and
---seed. It receives two files of --rows, one with NHS numbers and one with misspelt names,
-while a client reads people. Then it receives --registrations deaths with typical mistakes.
-A fifth of them are hard cases: twins, spouses, a parent and child with one name, namesakes
-and swapped NHS numbers. The command loads these relatives itself. The deaths stay
+The node must run 'vertebra serve --access gateway' and hold the patients given by --patients
+and --seed. It receives two files of --rows rows, one with NHS numbers and one with misspelt
+names, while a client reads patients. Then it receives --registrations deaths with typical
+mistakes. A fifth of them are hard cases: twins, spouses, a parent and child with one name,
+namesakes and swapped NHS numbers. The command loads these relatives itself. The deaths stay
 recorded, so they can be measured only once on a node.
 
-Exit status: 0 measured, 1 stopped, 2 wrong use, 3 a living person was marked dead.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked dead.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	flags.String("http", defaultMatchingHTTP, "FHIR address of the node")
-	flags.String("grpc", "", "its gRPC address, for loading relatives; 127.0.0.1:9090 if --http has its default")
-	flags.String("admin", "127.0.0.1:7070", "its admin address")
-	flags.Int("patients", 1000, "how many people of the seed the node holds")
-	flags.Uint64("seed", 1, "seed of the people, and of the mistakes")
-	flags.Int("clients", 4, "registrars that send at the same time, 1024 at most")
-	flags.Int("registrations", 100, "deaths; a fifth of the people at most")
-	flags.Int("rows", 2000, "rows of each file; 0 sends none")
+	flags.String("grpc", "", "gRPC address of the node, for loading relatives; 127.0.0.1:9090 if --http has its default")
+	flags.String("admin", "127.0.0.1:7070", "admin address of the node")
+	flags.Int("patients", 1000, "number of synthetic patients that the node holds")
+	flags.Uint64("seed", 1, "random seed for the patients and the injected mistakes")
+	flags.Int("clients", 4, "number of concurrent registrars, up to 1024")
+	flags.Int("registrations", 100, "number of deaths to register, up to a fifth of --patients")
+	flags.Int("rows", 2000, "rows per batch trace file; 0 skips batch traces")
 	cmd.RunE = configured(p, (*matchingSettings).validate, p.runMatching)
 	return cmd
 }

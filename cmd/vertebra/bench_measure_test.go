@@ -13,7 +13,7 @@ func TestMeasurementsRefuseWhatTheyCannotMeasure(t *testing.T) {
 		"too few to lose one":   {[]string{"scale", "--nodes", "2"}, "--nodes"},
 		"no older binary there": {[]string{"scale", "--old-binary", "testdata/nothing"}, "--old-binary"},
 		"clients of the past":   {[]string{"scale", "--think", "-1s"}, "--think"},
-		"nobody to load":        {[]string{"wipe"}, "--file"},
+		"no patients to load":   {[]string{"wipe"}, "--file"},
 		"no data centres":       {[]string{"wan", "--nodes", "1"}, "--nodes"},
 		"a cut of the past":     {[]string{"wan", "--cut", "-1s"}, "--cut"},
 		"no binary there":       {[]string{"idle", "--binary", "testdata/nothing"}, "--binary"},

@@ -31,31 +31,30 @@ type prescriptionSettings struct {
 func (p *program) benchPrescriptionsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prescriptions",
-		Short: "Measure prescriptions: order, release by id, nominated release, tracker",
-		Long: `Measure prescriptions on a node of 'vertebra serve --access gateway': order, release by
-id, nominated release, tracker.
+		Short: "Benchmark prescription orders, releases by ID, nominated releases and the tracker",
+		Long: `Benchmark prescription orders, releases by ID, nominated releases and the tracker.
 
-With --load the node is first given --held prescriptions of the seed, each ordered over
-HTTP; without, it holds them already. Each operation is run by --clients that ask again
-as soon as they are answered. A nominated release gives up to 25 prescriptions, each of
-them decided where its patient is.
+The node must run 'vertebra serve --access gateway'. With --load, the command first orders
+--held synthetic prescriptions over HTTP; otherwise they must already exist. Each client sends
+its next request as soon as it receives a response. A nominated release returns up to 25
+prescriptions, each updated on its patient's shard.
 
-Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrongly.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	flags.String("http", "127.0.0.1:8080", "FHIR address of the node")
-	flags.Uint64("seed", 1, "seed of the prescriptions")
+	flags.Uint64("seed", 1, "random seed for the prescriptions")
 	flags.Int("held", 10_000, "how many prescriptions the node holds")
-	flags.Bool("load", false, "order them first")
-	flags.Int("load-from", 0, "how many of them are there when the load begins")
-	flags.Int("released", 0, "how many of the first have been released by an earlier run")
-	flags.Int("people", 100_000, "how many patients they are for, 500000 at most")
-	flags.Int("pharmacies", 1000, "how many pharmacies they are nominated to, 4096 at most")
-	flags.Int("clients", 4, "clients that ask at the same time, 1024 at most")
-	flags.Int("seconds", 10, "how long each operation is measured; 0 measures nothing")
+	flags.Bool("load", false, "order the prescriptions before measuring")
+	flags.Int("load-from", 0, "number of prescriptions already loaded, which --load skips")
+	flags.Int("released", 0, "number of prescriptions that earlier runs have released")
+	flags.Int("people", 100_000, "number of patients, up to 500000")
+	flags.Int("pharmacies", 1000, "number of nominated pharmacies, up to 4096")
+	flags.Int("clients", 4, "number of concurrent clients, up to 1024")
+	flags.Int("seconds", 10, "seconds to measure each operation; 0 skips measuring")
 	flags.Int("warm-up", 2, "seconds that each operation runs before it is measured")
-	flags.String("json", "", "file for the figures")
+	flags.String("json", "", "write the results to this file")
 	cmd.RunE = configured(p, (*prescriptionSettings).measuring, p.runPrescriptions)
 	return cmd
 }
@@ -94,7 +93,7 @@ func (p *program) runPrescriptions(ctx context.Context, s prescriptionSettings, 
 	}
 	rows, err := bench.MeasurePrescriptions(ctx, how)
 	if errors.Is(err, bench.ErrNotHeld) {
-		return fmt.Errorf("%s: %w: --load orders them; --seed, --people and --pharmacies have to be those that it was loaded with", s.HTTP, err)
+		return fmt.Errorf("%s: %w: --load orders them; --seed, --people and --pharmacies must match the loaded data", s.HTTP, err)
 	}
 	if err = errors.Join(err, bench.WritePrescribed(p.stdout, rows)); err != nil {
 		return err
@@ -106,10 +105,10 @@ func (p *program) runPrescriptions(ctx context.Context, s prescriptionSettings, 
 	}
 	for _, row := range rows {
 		if row.Count+row.Wrong == 0 {
-			return &statusError{exitUsage, &settingError{"released", fmt.Sprintf("%s: nothing was left that an earlier run has not released", row.Name)}}
+			return &statusError{exitUsage, &settingError{"released", fmt.Sprintf("%s: earlier runs have released every prescription", row.Name)}}
 		}
 		if row.Wrong > 0 {
-			return &statusError{exitFindings, fmt.Errorf("%s: %d of %d calls were answered wrongly or not at all", row.Name, row.Wrong, row.Count+row.Wrong)}
+			return &statusError{exitFindings, fmt.Errorf("%s: %d of %d requests failed or returned an incorrect response", row.Name, row.Wrong, row.Count+row.Wrong)}
 		}
 	}
 	return nil

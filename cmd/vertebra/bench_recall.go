@@ -27,26 +27,26 @@ type recallSettings struct {
 func (p *program) benchRecallCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recall",
-		Short: "Measure recalls of lots on a running node: complete, fresh, and how fast",
-		Long: `Measure recalls of lots on a running node: complete, fresh, and how fast.
+		Short: "Measure the completeness, freshness and speed of vaccine lot recalls on a running node",
+		Long: `Measure the completeness, freshness and speed of vaccine lot recalls on a running node.
 
-The node is one of 'vertebra serve --access gateway', and holds what 'vertebra generate' makes
-of --patients, --vaccinations and --seed. A lot has a 500th of the people, and one of the tenth
-dose a 50th. Lots are recalled and compared with a scan of these people. Then vaccinations are
-recorded at the rate of --writes, and each has to be in every recall that begins after its
-acknowledgement. They stay on the node, in lots of their own.
+The node must run 'vertebra serve --access gateway' and hold the output of 'vertebra generate'
+for --patients, --vaccinations and --seed. A lot covers 1 in 500 patients, or 1 in 50 for the
+tenth dose. Each recall is compared with a scan of the patients. The command then records
+--writes vaccinations per second, each of which must appear in every recall that starts after it
+is acknowledged. These vaccinations remain on the node, in separate lots.
 
-Exit status: 0 measured, 1 stopped, 2 wrong use, 3 a recall was answered wrongly.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 an incorrect recall.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	flags.String("http", "127.0.0.1:8080", "FHIR address of the node")
-	flags.Int("patients", 1000, "how many people of the seed the node holds")
-	flags.Int("vaccinations", care.VaccinationsEach, "how many vaccinations each has")
-	flags.Uint64("seed", 1, "seed of the people")
-	flags.Int("recalls", 100, "lots of each size that are recalled while nothing is written")
-	flags.Int("writes", 1000, "vaccinations a second that are recorded afterwards; 0 records none")
-	flags.Int("seconds", 20, "for how long")
+	flags.Int("patients", 1000, "number of synthetic patients that the node holds")
+	flags.Int("vaccinations", care.VaccinationsEach, "vaccinations per patient")
+	flags.Uint64("seed", 1, "random seed for the patients")
+	flags.Int("recalls", 100, "number of lots of each size to recall before writing starts")
+	flags.Int("writes", 1000, "vaccinations to record per second; 0 skips the write phase")
+	flags.Int("seconds", 20, "length of the write phase in seconds")
 	cmd.RunE = configured(p, (*recallSettings).validate, p.runRecall)
 	return cmd
 }

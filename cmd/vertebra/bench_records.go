@@ -23,15 +23,15 @@ type recordSettings struct {
 func (p *program) benchRecordsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "records",
-		Short: "Measure pointers and summaries on a sandbox: search, get, everything in one read, upload",
-		Long: `Measure pointers and summaries on a sandbox: search, get, everything in one read, upload.
+		Short: "Benchmark searching, reading and uploading pointers and summaries on a sandbox",
+		Long: `Benchmark searching, reading and uploading pointers and summaries on a sandbox.
 
-The node is one of 'vertebra dev' and holds the people of --patients and --seed. With
---load it is first given three pointers for each of them and a summary of 50 kB for one
-in ten, through the locator's stream as 'vertebra load' does it. Then each workload is run
-by --clients that ask again as soon as they are answered; every answer is checked.
+The node must run 'vertebra dev' and hold the patients given by --patients and --seed. With
+--load, the command first loads three pointers per patient and a 50 kB summary for one patient
+in ten. Each client sends its next request as soon as it receives a response. Every response is
+checked.
 
-Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was answered wrongly.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
@@ -74,7 +74,7 @@ func prepareSandbox(ctx context.Context, address string) (token string, err erro
 	for _, ask := range [][2]string{{"seed", recordPermission}, {"token", `{"persona":"healthcare-worker"}`}} {
 		answer, err = c.Send(ctx, address, call.Request{Method: http.MethodPost, Path: "/sandbox/v1/" + ask[0], Body: []byte(ask[1])})
 		if err == nil && answer.Status >= 300 {
-			err = fmt.Errorf("%s is not a sandbox's: /sandbox/v1/%s answers %d %s", address, ask[0], answer.Status, http.StatusText(answer.Status))
+			err = fmt.Errorf("%s is not a sandbox: /sandbox/v1/%s returned %d %s", address, ask[0], answer.Status, http.StatusText(answer.Status))
 		}
 		if err != nil {
 			return "", err
@@ -113,7 +113,7 @@ func (p *program) loadRecords(ctx context.Context, s recordSettings) error {
 		<-done
 		fmt.Fprintf(p.stdout, "%s: %s\n", kind.name, summaryLine(summary))
 		if err != nil {
-			return fmt.Errorf("%s: stopped behind line %d: %w", kind.name, summary.Line, err)
+			return fmt.Errorf("%s: stopped after line %d: %w", kind.name, summary.Line, err)
 		}
 	}
 	return nil

@@ -66,67 +66,67 @@ func (p *program) benchRunCommand() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run a workload against a cluster of real processes, and keep what was seen",
-		Long: `Run a workload against a cluster of real processes, and keep what was seen.
+		Short: "Run a workload against a cluster and report the results",
+		Long: `Run a workload against a cluster and report the results.
 
-A cluster of --nodes 'vertebra serve' processes is started on loopback and given --people,
-and the pointers and summaries that the workload needs; or --http, --grpc and --admin name
-nodes that run already and hold the people of --people and --seed.
+The command starts a local cluster of 'vertebra serve' processes and loads --people patients,
+with any pointers and summaries that the workload needs. Alternatively, --http, --grpc and
+--admin name running nodes that hold the patients given by --people and --seed.
 
-Without --rate it is a closed loop: each of --clients asks again as soon as it is answered.
-With --rate operations arrive at that rate whoever is busy, and latencies count from when
-they arrived. --steps plays several rates, --search looks for the highest at which the p99
-of reads and of writes stay within --p99-reads and --p99-writes.
+Without --rate, the load is a closed loop: each client sends its next request when it receives a
+response. With --rate, operations arrive on schedule even if all clients are busy, and latency
+includes the wait. --steps runs several rates. --search finds the highest rate that meets
+--p99-reads and --p99-writes.
 
 Workloads:
 ` + mixes.String() + `
-Operations and traces can be run alone by their own names, as trace-exact.
+A single operation or trace can also be run by name, such as trace-exact.
 
-A fault is what:whom:at:for, as kill:leader:10s:5s or cut:dc3:30s:15s.
+A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s.
 
-Exit status: 0 measured, 1 stopped, 2 wrong use, 3 something was answered wrongly or no rate
-held what was asked for.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses or a rate that could not
+be sustained.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	addRunFlags(flags)
-	flags.StringSlice("steps", nil, "rates to play one after the other")
-	flags.Bool("search", false, "look for the highest rate that holds the p99s, from --rate on")
-	flags.Duration("p99-reads", 10*time.Millisecond, "the longest p99 of reads and searches")
-	flags.Duration("p99-writes", 50*time.Millisecond, "the longest p99 of writes")
-	flags.Bool("apart", false, "put the data centres 10, 20 and 35 ms apart")
-	flags.StringSlice("link", nil, "what is between two data centres: from:to:delay:jitter:loss, as dc1:dc2:10ms:1ms:0.001")
-	flags.StringSlice("break", nil, "faults beside the load; what they did is told: errors, silence, time to normal")
-	flags.StringSlice("http", nil, "FHIR addresses of nodes that run already")
-	flags.StringSlice("grpc", nil, "their gRPC addresses, in the same order")
-	flags.StringSlice("admin", nil, "their metrics' addresses, in the same order")
-	flags.String("token", "", "bearer token; better given as VERTEBRA_TOKEN; without, nodes are asked as by a gateway in front")
-	flags.String("binary", "", "the vertebra that is run; empty is this one")
-	flags.String("json", "", "file for what was seen")
-	flags.String("html", "", "file for the page of it")
+	flags.StringSlice("steps", nil, "rates to run in sequence")
+	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
+	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
+	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
+	flags.Bool("apart", false, "simulate delays of 10, 20 and 35 ms between three data centres")
+	flags.StringSlice("link", nil, "simulated link, as from:to:delay:jitter:loss, such as dc1:dc2:10ms:1ms:0.001")
+	flags.StringSlice("break", nil, "faults to inject; the report shows errors, downtime and recovery time")
+	flags.StringSlice("http", nil, "FHIR addresses of running nodes to use instead of a new cluster")
+	flags.StringSlice("grpc", nil, "gRPC addresses of the --http nodes, in the same order")
+	flags.StringSlice("admin", nil, "admin addresses of the --http nodes, in the same order")
+	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN; if empty, requests carry gateway headers")
+	flags.String("binary", "", "vertebra binary to run (default this one)")
+	flags.String("json", "", "write the results to this file")
+	flags.String("html", "", "write an HTML report to this file")
 	cmd.RunE = configured(p, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
 	return cmd
 }
 
 // addRunFlags adds the flags shared by bench run and bench compare.
 func addRunFlags(flags *pflag.FlagSet) {
-	flags.String("workload", "reads", "what is asked")
-	flags.String("client", "http", "http, grpc, unary or stream; what a protocol does not have goes over HTTP")
-	flags.Int("clients", 16, "clients that ask at the same time, 1024 at most")
-	flags.Float64("rate", 0, "operations a second that arrive; 0 is a closed loop")
-	flags.Bool("flat", false, "keep the rate, though the workload follows a day's curve")
-	flags.Int("batch", 1, "operations that a call over the stream carries")
-	flags.Bool("uniform", false, "ask for everybody as often as for anybody; else as Zipf has it")
-	flags.Duration("max-age", 0, "how old reads may be; 0 is linearizable")
-	flags.Int("people", 2000, "people that are held")
-	flags.Uint64("seed", 1, "what people, operations and arrivals are drawn from")
-	flags.Duration("warm-up", 2*time.Second, "what passes before anything is counted")
-	flags.Duration("measure", 10*time.Second, "how long is measured: each step, or all turns")
-	flags.Int("turns", 10, "how many turns a measure is divided into, for bench compare; not at a day's curve")
-	flags.Int("nodes", 3, "nodes of the cluster")
-	flags.Int("data-centres", 0, "data centres that they are dealt to; 0 is one for each")
-	flags.Int("shards", 4, "data shards of the cluster")
-	flags.Int("replicas", 3, "voters of each shard, as many as nodes at most")
+	flags.String("workload", "reads", "workload to run")
+	flags.String("client", "http", "protocol: http, grpc, unary or stream; unsupported operations use HTTP")
+	flags.Int("clients", 16, "number of concurrent clients, up to 1024")
+	flags.Float64("rate", 0, "operations per second; 0 runs a closed loop")
+	flags.Bool("flat", false, "keep the rate constant, even if the workload has a daily pattern")
+	flags.Int("batch", 1, "operations per stream request")
+	flags.Bool("uniform", false, "choose patients uniformly instead of from a Zipf distribution")
+	flags.Duration("max-age", 0, "maximum staleness of reads; 0 means linearizable")
+	flags.Int("people", 2000, "number of patients")
+	flags.Uint64("seed", 1, "random seed for patients, operations and arrival times")
+	flags.Duration("warm-up", 2*time.Second, "how long to run before measuring")
+	flags.Duration("measure", 10*time.Second, "how long to measure each step, or all turns together")
+	flags.Int("turns", 10, "number of samples to divide the run into, for bench compare; ignored with a daily pattern")
+	flags.Int("nodes", 3, "number of nodes")
+	flags.Int("data-centres", 0, "number of data centres; 0 means one per node")
+	flags.Int("shards", 4, "number of data shards")
+	flags.Int("replicas", 3, "voters per shard, limited to the number of nodes")
 }
 
 // plan validates the settings and converts them to a benchmark plan.
@@ -140,15 +140,15 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 	}
 	f.check(s.People >= 16 && s.People <= maxPatients, "people", "%d is not between 16 and %d", s.People, maxPatients)
 	f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
-	f.check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is no number of seconds", s.MaxAge)
-	f.check(s.WarmUp >= 0, "warm-up", "%v is below 0", s.WarmUp)
-	f.check(s.Measure > 0, "measure", "%v is not above 0", s.Measure)
+	f.check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
+	f.check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
+	f.check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.check(s.Turns >= 1 && s.Turns <= 60, "turns", "%d is not between 1 and 60", s.Turns)
 	f.check(s.Nodes >= 1 && s.Nodes <= maxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, maxNodes)
 	f.check(s.Centres >= 0 && s.Centres <= s.Nodes, "data-centres", "%d is not between 0 and the number of nodes", s.Centres)
 	f.check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
 	f.check(s.Voters >= 1 && s.Voters <= maxNodes, "replicas", "%d is not between 1 and %d", s.Voters, maxNodes)
-	f.check(!s.Search || s.Rate > 0, "search", "it needs a --rate to begin at")
+	f.check(!s.Search || s.Rate > 0, "search", "requires a starting --rate")
 	mix, err := bench.MixOf(s.Workload)
 	f.check(err == nil, "workload", "%v", err)
 	protocol, err := bench.ProtocolOf(s.Client)
@@ -162,17 +162,17 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform},
 		Said: func(line string) { fmt.Fprintf(p.stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
 	}
-	f.check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "there have to be as many addresses as of --http")
+	f.check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "must list as many addresses as --http")
 	for i := range min(len(s.HTTP), len(s.GRPC)) {
 		n := harness.Node{HTTP: s.HTTP[i], GRPC: s.GRPC[i]}
 		if i < len(s.Admin) {
 			n.Admin = s.Admin[i]
 		}
-		f.check(isLoopback(n.HTTP) && isLoopback(n.GRPC), "http", "%q is not loopback: this command has no TLS, and people do not travel without", n.HTTP)
+		f.check(isLoopback(n.HTTP) && isLoopback(n.GRPC), "http", "%q is not loopback: this command does not support TLS, so it runs only against local nodes", n.HTTP)
 		plan.Running = append(plan.Running, n)
 	}
 	if s.Apart {
-		f.check(s.Running() || s.centres() == 3, "apart", "it needs three data centres")
+		f.check(s.Running() || s.centres() == 3, "apart", "requires three data centres")
 		plan.Links = faultlab.ThreeCentres()
 	}
 	for _, text := range s.Links {
@@ -185,7 +185,7 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 		f.check(err == nil, "break", "%v", err)
 		plan.Breakages = append(plan.Breakages, b)
 	}
-	f.check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Breakages) == 0, "break", "nodes that run already are not broken or put apart")
+	f.check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Breakages) == 0, "break", "faults and simulated links cannot be used with --http")
 	return plan, errors.Join(f...)
 }
 
@@ -276,7 +276,7 @@ const maxRate = 1_000_000
 
 func parseRate(text string) (rate float64, err error) {
 	if rate, err = strconv.ParseFloat(text, 64); err != nil || !(rate > 0 && rate <= maxRate) {
-		return 0, fmt.Errorf("%q is no rate up to %d", text, maxRate)
+		return 0, fmt.Errorf("%q is not a rate between 0 and %d", text, maxRate)
 	}
 	return rate, nil
 }
@@ -309,9 +309,9 @@ func failedIn(r outcome.Run, rates bool) error {
 	}
 	switch {
 	case wrong > 0:
-		return &statusError{exitFindings, fmt.Errorf("%d operations were answered wrongly or not at all", wrong)}
+		return &statusError{exitFindings, fmt.Errorf("%d operations failed or returned an incorrect response", wrong)}
 	case unsent > 0 && !rates:
-		return &statusError{exitFindings, fmt.Errorf("%d operations arrived and could not be begun: the rate was not held", unsent)}
+		return &statusError{exitFindings, fmt.Errorf("%d operations could not be sent: the rate was not sustained", unsent)}
 	}
 	return nil
 }

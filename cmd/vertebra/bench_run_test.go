@@ -35,7 +35,7 @@ func TestBenchRunRefusesWrongUse(t *testing.T) {
 		{"run --http 192.0.2.1:1 --grpc 127.0.0.1:2", "--http"},
 		{"run --binary no-such-file", "--binary"},
 		{"compare --old a", "--old and --new"},
-		{"compare --old a --new b --stages 1 --pairs 7", "8 and 60 pairs"},
+		{"compare --old a --new b --stages 1 --pairs 7", "between 8 and 60"},
 		{"gate --limits no-such-file a.json", "--limits"},
 	} {
 		p := newTestProgram()
@@ -113,9 +113,9 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 		says  string
 	}{
 		{run(0, 0, ""), false, ""},
-		{run(3, 0, ""), false, "3 operations were answered wrongly or not at all"},
-		{run(3, 0, "kill:leader:1s:1s"), false, "3 operations were answered wrongly or not at all"},
-		{run(0, 7, ""), false, "7 operations arrived and could not be begun"},
+		{run(3, 0, ""), false, "3 operations failed or returned an incorrect response"},
+		{run(3, 0, "kill:leader:1s:1s"), false, "3 operations failed or returned an incorrect response"},
+		{run(0, 7, ""), false, "7 operations could not be sent"},
 		{run(0, 7, ""), true, ""},
 	} {
 		err := failedIn(test.run, test.rates)
@@ -128,7 +128,7 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 	p := newTestProgram()
 	status := p.run(t.Context(), []string{"bench", "run", "--http", address, "--grpc", address, "--people", "40", "--clients", "1", "--warm-up", "0s",
 		"--turns", "1", "--measure", "100ms", "--rate", "1000000"})
-	if status != exitFindings || !strings.Contains(p.err.String(), "the rate was not held") {
+	if status != exitFindings || !strings.Contains(p.err.String(), "the rate was not sustained") {
 		t.Errorf("a rate that nobody holds: status %d, %s%s", status, p.out.String(), p.err.String())
 	}
 }

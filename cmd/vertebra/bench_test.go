@@ -86,7 +86,7 @@ func TestBenchSaysWhatIsWrong(t *testing.T) {
 	args := []string{"bench", "--http", address, "--admin", "", "--seconds", "1", "--warm-up", "0"}
 	p := newTestProgram()
 	status := p.run(t.Context(), append(args, "--patients", "40", "--workload", "trace-exact"))
-	if status != exitFindings || !strings.Contains(p.out.String(), "HTTP 404") || !strings.Contains(p.err.String(), "answered wrongly") {
+	if status != exitFindings || !strings.Contains(p.out.String(), "HTTP 404") || !strings.Contains(p.err.String(), "incorrect response") {
 		t.Errorf("no search: status %d, %s%s", status, p.out.String(), p.err.String())
 	}
 	p = newTestProgram()

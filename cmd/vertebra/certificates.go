@@ -41,7 +41,7 @@ func (c certificates) terms() ([]certs.Term, []error) {
 }
 
 var termMetric = prometheus.NewDesc("vertebra_certs_end_timestamp_seconds",
-	"When a certificate in use ends, or a newer list of revoked ones is due, since 1970.", []string{"file", "number"}, nil)
+	"Unix time at which a certificate in use expires, or a CRL is due for renewal.", []string{"file", "number"}, nil)
 
 // Describe implements prometheus.Collector.
 func (c certificates) Describe(into chan<- *prometheus.Desc) { into <- termMetric }
@@ -62,7 +62,7 @@ func (c certificates) notices() (found []placement.Problem) {
 	terms, refused := c.terms()
 	for _, err := range refused {
 		found = append(found, placement.Problem{Severity: placement.Risk,
-			Text: fmt.Sprintf("a changed file is not taken, and the node would not start again: %v", err)})
+			Text: fmt.Sprintf("cannot reload a changed file; fix it, or the node will fail to restart: %v", err)})
 	}
 	now := c.now()
 	near := slices.DeleteFunc(terms, func(t certs.Term) bool { return !t.Near(now) })
@@ -74,7 +74,7 @@ func (c certificates) notices() (found []placement.Problem) {
 		first.Severity = placement.Risk
 	}
 	if more := len(near) - 1; more > 0 {
-		first.Text += fmt.Sprintf("; %d more end soon", more)
+		first.Text += fmt.Sprintf("; %d more expire soon", more)
 	}
 	return append(found, first)
 }
@@ -86,9 +86,9 @@ func ending(t certs.Term, now time.Time) string {
 		name = fmt.Sprintf("%s (a list of revoked certificates)", filepath.Base(t.File))
 	}
 	if left := t.Ends.Sub(now); left > 0 {
-		return fmt.Sprintf("%s ends on %s, in %d days", name, t.Ends.UTC().Format(time.DateOnly), int(left/(24*time.Hour)))
+		return fmt.Sprintf("%s expires on %s, in %d days", name, t.Ends.UTC().Format(time.DateOnly), int(left/(24*time.Hour)))
 	}
-	return fmt.Sprintf("%s ended on %s", name, t.Ends.UTC().Format(time.DateOnly))
+	return fmt.Sprintf("%s expired on %s", name, t.Ends.UTC().Format(time.DateOnly))
 }
 
 // watch reloads changed files every second and logs a daily warning for each upcoming expiry, until ctx is done.
@@ -100,7 +100,7 @@ func (c certificates) watch(ctx context.Context, log *slog.Logger) {
 		now := c.now()
 		for _, t := range terms {
 			if t.Near(now) && now.Sub(warned[t]) >= 24*time.Hour {
-				log.Warn("renew it: "+ending(t, now), "file", t.File)
+				log.Warn("renewal needed: "+ending(t, now), "file", t.File)
 				warned[t] = now
 			}
 		}
@@ -128,7 +128,7 @@ func watchCerts(ctx context.Context, folder *certs.Folder, seen string, reload f
 			return
 		}
 		if cut := folder.Recheck(); cut > 0 {
-			log.Warn("clients cut off: their certificates count no longer", "connections", cut)
+			log.Warn("disconnected clients whose certificates are no longer trusted", "connections", cut)
 		}
 		if now := folder.GossipStamp(); now != seen && reload != nil {
 			seen = now
@@ -137,10 +137,10 @@ func watchCerts(ctx context.Context, folder *certs.Folder, seen string, reload f
 				err = reload()
 			}
 			if err != nil {
-				log.Error("the keys of gossip have changed and stay as they were", "error", err)
+				log.Error("cannot reload the gossip keys; keeping the current keys", "error", err)
 				continue
 			}
-			log.Info("the keys of gossip are as in the folder", "keys", certs.Fingerprints(keys))
+			log.Info("reloaded the gossip keys", "keys", certs.Fingerprints(keys))
 		}
 	}
 }

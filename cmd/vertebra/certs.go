@@ -20,24 +20,24 @@ import (
 const maxCertified = 100
 
 func certsCommand(p *program) *cobra.Command {
-	return group("certs", "Certificates for TLS between nodes and to clients", certsDevCommand(p), certsRevokeCommand(p), certsKeyCommand(p))
+	return group("certs", "Manage TLS certificates and gossip keys", certsDevCommand(p), certsRevokeCommand(p), certsKeyCommand(p))
 }
 
 func certsDevCommand(p *program) *cobra.Command {
 	var dir string
 	var o certs.Options
 	var days int
-	cmd := command("dev --out DIR --nodes n1,n2,n3", "Make a folder for --certs, with authorities of its own", cobra.NoArgs, func(context.Context, []string) error {
+	cmd := command("dev --out DIR --nodes n1,n2,n3", "Generate a --certs directory with self-signed CAs, for trials", cobra.NoArgs, func(context.Context, []string) error {
 		var f faults
 		f.check(dir != "", "out", "is required")
 		f.check(len(o.Nodes) > 0 && len(o.Nodes) <= maxCertified, "nodes", "%d nodes are not between 1 and %d", len(o.Nodes), maxCertified)
 		for i, node := range o.Nodes {
 			f.check(validName(node), "nodes", "%q is not a name: lower-case letters, digits and dashes, 63 at most", node)
-			f.check(!slices.Contains(o.Nodes[:i], node), "nodes", "%q is there twice", node)
+			f.check(!slices.Contains(o.Nodes[:i], node), "nodes", "%q is listed twice", node)
 			// These names would collide with other generated files.
-			f.check(!strings.HasSuffix(node, "-server") && !strings.HasSuffix(node, "-ca") && node != certs.Gateway && node != certs.Operator, "nodes", "%q is the name of other files", node)
+			f.check(!strings.HasSuffix(node, "-server") && !strings.HasSuffix(node, "-ca") && node != certs.Gateway && node != certs.Operator, "nodes", "%q is reserved for other files", node)
 		}
-		f.check(len(o.Hosts) <= maxCertified, "host", "%d hosts are over %d", len(o.Hosts), maxCertified)
+		f.check(len(o.Hosts) <= maxCertified, "host", "%d hosts exceed the limit of %d", len(o.Hosts), maxCertified)
 		for _, host := range o.Hosts {
 			f.check(host != "" && (net.ParseIP(host) != nil || !strings.ContainsAny(host, ":/ ")), "host", "%q is neither a name nor an address", host)
 		}
@@ -52,18 +52,21 @@ func certsDevCommand(p *program) *cobra.Command {
 		fmt.Fprintf(p.stdout, "vertebra: certificates of %s in %s, valid for %d days\n", strings.Join(o.Nodes, ", "), dir, days)
 		return nil
 	})
-	cmd.Long = `Make a folder for --certs, with authorities of its own.
+	cmd.Long = `Generate a --certs directory with self-signed CAs, for trials.
 
-Each node needs of it nodes-ca.pem, gossip.keys, its own NODE.pem and NODE.key, and for
-TLS to clients NODE-server.pem, NODE-server.key and clients-ca.pem. gateway.pem and
-gateway.key are a client's. With operators-ca.pem, which --operators makes, its admin port
-speaks TLS too; operator.pem and operator.key are for --certs of the operator's commands. Keep the authorities' keys away from nodes, or use an
-authority of your own: this one is for trials.`
+Each node needs nodes-ca.pem, gossip.keys, NODE.pem and NODE.key. To serve clients over TLS, it
+also needs NODE-server.pem, NODE-server.key and clients-ca.pem. Clients use gateway.pem and
+gateway.key.
+
+--operators adds operators-ca.pem, which enables TLS on a node's admin port, and operator.pem
+and operator.key for the admin commands.
+
+Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 	flags := cmd.Flags()
-	flags.StringVar(&dir, "out", "", "folder to make")
-	flags.StringSliceVar(&o.Nodes, "nodes", nil, "names of the nodes, as --node-id says them")
-	flags.StringSliceVar(&o.Hosts, "host", nil, "name or address by which clients reach the nodes, beside this machine's; repeatable")
-	flags.BoolVar(&o.Operators, "operators", false, "with an authority of operators, and one operator")
+	flags.StringVar(&dir, "out", "", "directory to create")
+	flags.StringSliceVar(&o.Nodes, "nodes", nil, "node names, as in --node-id")
+	flags.StringSliceVar(&o.Hosts, "host", nil, "host name or IP address for the server certificates, besides localhost; repeatable")
+	flags.BoolVar(&o.Operators, "operators", false, "also generate an operator CA and one operator certificate")
 	flags.IntVar(&days, "days", 365, "days for which the certificates are valid")
 	return cmd
 }
@@ -71,7 +74,7 @@ authority of your own: this one is for trials.`
 func certsRevokeCommand(p *program) *cobra.Command {
 	var dir string
 	clients, operators := false, false
-	cmd := command("revoke NAME...", "Have certificates of the folder count no longer: NAME.pem of a node, or of a client", cobra.MinimumNArgs(1), func(_ context.Context, args []string) error {
+	cmd := command("revoke NAME...", "Revoke the certificate NAME.pem of a node, client or operator", cobra.MinimumNArgs(1), func(_ context.Context, args []string) error {
 		authority := "nodes"
 		switch {
 		case clients:
@@ -90,14 +93,15 @@ func certsRevokeCommand(p *program) *cobra.Command {
 		fmt.Fprintf(p.stdout, "vertebra: %s revoked: give every node %s-crl.pem\n", strings.Join(args, ", "), authority)
 		return nil
 	})
-	cmd.Long = `Have certificates of the folder count no longer: NAME.pem of a node, or of a client.
+	cmd.Long = `Revoke the certificate NAME.pem of a node, client or operator.
 
-Writes nodes-crl.pem, or clients-crl.pem with --clients, operators-crl.pem with --operators, which has to be put into the
-folder of every node, by renaming. A node takes it within a second, refuses who shows
-such a certificate, and cuts the connections that were opened with one.`
-	cmd.Flags().StringVar(&dir, "certs", "", "folder with the authority's key")
-	cmd.Flags().BoolVar(&clients, "clients", false, "of clients, not of nodes")
-	cmd.Flags().BoolVar(&operators, "operators", false, "of operators, not of nodes")
+The command writes nodes-crl.pem, or clients-crl.pem with --clients, or operators-crl.pem with
+--operators. Install that file in every node's certificate directory with an atomic rename.
+Within a second, the node rejects the revoked certificates and closes the connections that use
+them.`
+	cmd.Flags().StringVar(&dir, "certs", "", "certificate directory that holds the CA's private key")
+	cmd.Flags().BoolVar(&clients, "clients", false, "revoke client certificates instead of node certificates")
+	cmd.Flags().BoolVar(&operators, "operators", false, "revoke operator certificates instead of node certificates")
 	cmd.MarkFlagsMutuallyExclusive("clients", "operators")
 	return cmd
 }
@@ -121,24 +125,24 @@ func certsKeyCommand(p *program) *cobra.Command {
 			return nil
 		})
 	}
-	add := change("add", "Add a key: a new one, or with --from the one of a file", cobra.NoArgs, func([]string) ([][]byte, error) {
+	add := change("add", "Add a new random key, or the key in the --from file", cobra.NoArgs, func([]string) ([][]byte, error) {
 		key, err := newKey(from)
 		if err != nil {
 			return nil, err
 		}
 		return certs.AddKey(dir, key)
 	})
-	add.Flags().StringVar(&from, "from", "", "file with one key in base64, its owner's alone")
-	cmd := group("gossip-key", "Change the key of gossip without a pause: add a key on every node, use it, remove the old one", add,
-		change("list", "Show which keys there are", cobra.NoArgs, func([]string) ([][]byte, error) { return certs.Keys(dir) }),
-		change("use KEY", "Have a key written with", cobra.ExactArgs(1), func(args []string) ([][]byte, error) { return certs.UseKey(dir, args[0]) }),
-		change("remove KEY", "Remove a key that nothing is written with", cobra.ExactArgs(1), func(args []string) ([][]byte, error) { return certs.RemoveKey(dir, args[0]) }))
-	cmd.Long = `Change the key of gossip without a pause: add a key on every node, use it, remove the old one.
+	add.Flags().StringVar(&from, "from", "", "private file with one base64-encoded key")
+	cmd := group("gossip-key", "Rotate the gossip encryption key without downtime", add,
+		change("list", "List the fingerprints of the keys", cobra.NoArgs, func([]string) ([][]byte, error) { return certs.Keys(dir) }),
+		change("use KEY", "Make a key the primary key, which encrypts gossip", cobra.ExactArgs(1), func(args []string) ([][]byte, error) { return certs.UseKey(dir, args[0]) }),
+		change("remove KEY", "Remove a key other than the primary key", cobra.ExactArgs(1), func(args []string) ([][]byte, error) { return certs.RemoveKey(dir, args[0]) }))
+	cmd.Long = `Rotate the gossip encryption key without downtime: add a new key, use it, then remove the old
+one.
 
-Each step has to be done in the folders of all nodes before the next one begins. A node
-takes the file within a second and logs the keys that it has. Keys are never shown: they
-are named by the start of their hash.`
-	cmd.PersistentFlags().StringVar(&dir, "certs", "", "folder with gossip.keys")
+Complete each step on every node before starting the next. A node reloads the file within a
+second and logs the fingerprints of its keys. The keys themselves are never printed.`
+	cmd.PersistentFlags().StringVar(&dir, "certs", "", "directory that holds gossip.keys")
 	return cmd
 }
 
@@ -149,7 +153,7 @@ func newKey(from string) ([]byte, error) {
 	}
 	key := make([]byte, 32)
 	if _, err := io.ReadFull(rand.Reader, key); err != nil {
-		return nil, errors.New("no randomness for a key")
+		return nil, errors.New("cannot generate a random key")
 	}
 	return key, nil
 }

@@ -31,7 +31,7 @@ func checkCommand(p *program) *cobra.Command {
 	var data string
 	var restrictions bool
 	var source keySource
-	cmd := command("check --data DIR", "Check offline that records, postings and the search index of a stopped node agree", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("check --data DIR", "Check a stopped node's records and indexes for consistency", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		keys, err := source.open(ctx)
 		if err != nil {
 			return misuse(err)
@@ -57,7 +57,7 @@ func checkCommand(p *program) *cobra.Command {
 		return nil
 	})
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")
-	cmd.Flags().BoolVar(&restrictions, "ended-restrictions", false, "instead list by NHS number who was restricted once and is not now")
+	cmd.Flags().BoolVar(&restrictions, "ended-restrictions", false, "instead of checking, list the NHS numbers of patients whose restriction has ended")
 	source.flags(cmd.Flags())
 	// This fails only for an undefined flag.
 	_ = cmd.MarkFlagRequired("data")

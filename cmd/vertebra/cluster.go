@@ -28,14 +28,14 @@ type clusterCommand struct {
 
 func newClusterCommand(p *program) *cobra.Command {
 	c := &clusterCommand{operator: operator{program: p}}
-	cmd := group("cluster", "See how a cluster stands, and change which nodes hold what",
+	cmd := group("cluster", "Inspect a cluster and manage its nodes and shards",
 		c.statusCommand(), c.nodesCommand(), c.shardsCommand(), c.addCommand(), c.drainCommand(), c.removeCommand(),
 		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
 	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand())
-	cmd.Long = `See how a cluster stands, and change which nodes hold what.
+	cmd.Long = `Inspect a cluster and manage its nodes and shards.
 
-Any node that is up can be asked. --admin, or VERTEBRA_OPERATOR_ADMIN, may list the
-admin addresses of several: the first that answers is taken.`
+The commands work through any running node. If --admin or VERTEBRA_OPERATOR_ADMIN lists several
+admin addresses, the first healthy node is used.`
 	c.flags(cmd.PersistentFlags())
 	cmd.PersistentFlags().BoolVar(&c.json, "json", false, "print JSON")
 	return cmd
@@ -75,14 +75,20 @@ func (c *clusterCommand) statusCommand() *cobra.Command {
 	watch := false
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "What is wrong, worst first; nodes, shards and moves",
-		Long: `What is wrong, worst first; then nodes, shards and moves.
+		Short: "Show problems in order of severity, then nodes, shards and moves",
+		Long: `Show problems in order of severity, then nodes, shards and moves.
 
-An outage takes no writes now. A risk works, and one failure more might change that,
-or something that was asked for cannot be done. A note can wait until morning.
-A node's name with ! does not answer; with ' it is a replica that the node left behind
-when it came back with another disk; a leader with * is not where it is preferred.
---watch shows it again and again until the cluster is healthy and no move is under way.`,
+  outage   writes are failing now
+  risk     one more failure could cause an outage, or a requested change is blocked
+  note     not urgent
+
+Marks after a node's name:
+
+  !   the node is unreachable
+  '   the replica was on the node's previous disk
+  *   the leader is not in its preferred location
+
+--watch refreshes the status until the cluster is healthy and no move is in progress.`,
 		Args: cobra.NoArgs,
 		RunE: c.calling(func(ctx context.Context, _ []string) error {
 			if watch {
@@ -95,15 +101,15 @@ when it came back with another disk; a leader with * is not where it is preferre
 			return c.print(s, s.Text())
 		}),
 	}
-	cmd.Flags().BoolVar(&watch, "watch", false, "show it again and again until all is well")
-	cmd.Flags().DurationVar(&c.every, "every", time.Second, "how often to look, with --watch")
+	cmd.Flags().BoolVar(&watch, "watch", false, "refresh until the cluster is healthy and no move is in progress")
+	cmd.Flags().DurationVar(&c.every, "every", time.Second, "polling interval for --watch")
 	return cmd
 }
 
 func (c *clusterCommand) nodesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "nodes",
-		Short: "All that is known of each node: state, addresses, disk, build",
+		Short: "List the nodes with their state, addresses, disk space and version",
 		Args:  cobra.NoArgs,
 		RunE: c.calling(func(ctx context.Context, _ []string) error {
 			s, err := c.client.status(ctx)
@@ -119,7 +125,7 @@ func (c *clusterCommand) shardsCommand() *cobra.Command {
 	node := ""
 	cmd := &cobra.Command{
 		Use:   "shards",
-		Short: "Every shard: slots, leader, voters, learners",
+		Short: "List the shards with their slots, leader, voters and learners",
 		Args:  cobra.NoArgs,
 		RunE: c.calling(func(ctx context.Context, _ []string) error {
 			s, err := c.client.status(ctx)
@@ -132,14 +138,14 @@ func (c *clusterCommand) shardsCommand() *cobra.Command {
 			return c.print(s.ShardsOf(node), s.ShardsText(node))
 		}),
 	}
-	cmd.Flags().StringVar(&node, "node", "", "only those that this node holds")
+	cmd.Flags().StringVar(&node, "node", "", "list only the shards on this node")
 	return cmd
 }
 
 func (c *clusterCommand) addCommand() *cobra.Command {
 	return c.waiting(&cobra.Command{
 		Use:   "add NODE",
-		Short: "Let a joining node have shards; of a draining one, cancel the drain",
+		Short: "Allow a joining node to receive replicas, or cancel a drain",
 		Args:  cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		return added(args[0]), c.postNode(ctx, args[0], "add", struct{}{})
@@ -149,7 +155,7 @@ func (c *clusterCommand) addCommand() *cobra.Command {
 func (c *clusterCommand) drainCommand() *cobra.Command {
 	return c.waiting(&cobra.Command{
 		Use:   "drain NODE",
-		Short: "Have others take what a node holds; it serves until they have it",
+		Short: "Move all replicas off a node while it keeps serving",
 		Args:  cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		return drained(args[0]), c.postNode(ctx, args[0], "drain", struct{}{})
@@ -163,12 +169,12 @@ func (c *clusterCommand) removeCommand() *cobra.Command {
 	}{}
 	cmd := c.waiting(&cobra.Command{
 		Use:   "remove NODE",
-		Short: "Remove a node that is drained, or with --lost one that never comes back",
-		Long: `Remove a node that is drained, or with --lost one that never comes back.
+		Short: "Remove a drained node, or a permanently failed one with --lost",
+		Long: `Remove a drained node, or a permanently failed one with --lost.
 
---lost prints what the shards that the node votes for have left. If one of them would
-be without a majority it goes no further without --force: such a shard takes no writes
-until others of its voters come back, and what only the lost ones had is gone.`,
+--lost prints the remaining voters of each affected shard, and requires --force if any shard
+would lose its majority. Such a shard rejects writes until enough voters return, and data that
+only the lost nodes had is gone.`,
 		Args: cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		if body.Lost {
@@ -181,13 +187,13 @@ until others of its voters come back, and what only the lost ones had is gone.`,
 				fmt.Fprintln(c.stderr, loss)
 			}
 			if stops(s, args[0]) != "" && !body.Force {
-				return nil, errors.New("a shard would be without a majority; nothing was done. If the others never come back either: --force")
+				return nil, errors.New("a shard would lose its majority; nothing was changed. If the other voters are also lost, use --force")
 			}
 		}
 		return removed(args[0]), c.postNode(ctx, args[0], "remove", body)
 	})
-	cmd.Flags().BoolVar(&body.Lost, "lost", false, "the node does not answer and never will again")
-	cmd.Flags().BoolVar(&body.Force, "force", false, "also when that stops a shard")
+	cmd.Flags().BoolVar(&body.Lost, "lost", false, "the node is unreachable and will never return")
+	cmd.Flags().BoolVar(&body.Force, "force", false, "proceed even if a shard loses its majority")
 	return cmd
 }
 
@@ -198,7 +204,7 @@ func (c *clusterCommand) moveCommand() *cobra.Command {
 	}{}
 	cmd := c.waiting(&cobra.Command{
 		Use:   "move SHARD",
-		Short: "Move a replica from a node to another; with one of them only take or add it",
+		Short: "Move a replica between nodes; --from alone removes one, and --to alone adds one",
 		Args:  cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		if body.From == "" && body.To == "" {
@@ -214,8 +220,8 @@ func (c *clusterCommand) moveCommand() *cobra.Command {
 		}
 		return moved(m), c.print(m, fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, m.Reason))
 	})
-	cmd.Flags().StringVar(&body.From, "from", "", "node that gives its replica up")
-	cmd.Flags().StringVar(&body.To, "to", "", "node that gets one")
+	cmd.Flags().StringVar(&body.From, "from", "", "node to remove the replica from")
+	cmd.Flags().StringVar(&body.To, "to", "", "node to add the replica to")
 	return cmd
 }
 
@@ -225,7 +231,7 @@ func (c *clusterCommand) transferCommand() *cobra.Command {
 	}{}
 	cmd := &cobra.Command{
 		Use:   "transfer SHARD --to NODE",
-		Short: "Have another voter lead a shard",
+		Short: "Transfer a shard's leadership to another voter",
 		Args:  cobra.ExactArgs(1),
 		RunE: c.calling(func(ctx context.Context, args []string) error {
 			shard, err := shardArg(args[0])
@@ -235,7 +241,7 @@ func (c *clusterCommand) transferCommand() *cobra.Command {
 			return c.post(ctx, fmt.Sprintf("shards/%d/transfer", shard), body)
 		}),
 	}
-	cmd.Flags().StringVar(&body.To, "to", "", "node that shall lead")
+	cmd.Flags().StringVar(&body.To, "to", "", "node that should become the leader")
 	// This fails only for an undefined flag.
 	_ = cmd.MarkFlagRequired("to")
 	return cmd
@@ -269,14 +275,14 @@ func (c *clusterCommand) post(ctx context.Context, path string, body any) error 
 func (c *clusterCommand) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain",
-		Short: "Where a person's records are, and the way of a read; the NHS number comes on standard input",
-		Long: `Where a person's records are, and the way that reads and writes take to them.
+		Short: "Show a patient's shard and how requests reach it; reads the NHS number from standard input",
+		Long: `Show which shard holds a patient's records, and how reads and writes are routed to it.
 
-The NHS number is read from standard input, where no process list or shell history
-shows it. The answer does not repeat it.`,
+The NHS number is read from standard input, to keep it out of process lists and shell history.
+It does not appear in the output.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return errors.New("the NHS number comes on standard input") // do not echo the argument
+				return errors.New("pass the NHS number on standard input") // do not echo the argument
 			}
 			return nil
 		},
@@ -297,11 +303,11 @@ shows it. The answer does not repeat it.`,
 func (c *clusterCommand) compareCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check",
-		Short: "Compare the replicas of every shard with each other while they serve",
-		Long: `Compare the replicas of every shard with each other, at one log index, while they serve.
+		Short: "Check that the replicas of every shard are identical, without downtime",
+		Long: `Compare the replicas of every shard at a common log index, while they keep serving.
 
-Findings go to standard output, a line each, and end the command with status 3. A
-shard that could not be compared, because a replica is away say, ends it with status 1.`,
+Each difference is printed to standard output, and makes the exit status 3. The status is 1 if a
+shard could not be compared, for example because a replica is unreachable.`,
 		Args: cobra.NoArgs,
 		RunE: c.calling(func(ctx context.Context, _ []string) error {
 			report := &comparisonReport{command: c, shards: map[placement.ShardID]comparisonLine{}, seen: map[string]bool{}, printed: time.Now()}

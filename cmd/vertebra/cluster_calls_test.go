@@ -298,7 +298,7 @@ func TestClusterWait(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err = wait(ctx, func(placement.Status) outlook { cancel(); return outlook{text: "half"} })
-	if err == nil || !strings.Contains(err.Error(), "interrupted; it goes on without this command. Last seen: half") {
+	if err == nil || !strings.Contains(err.Error(), "interrupted; the operation continues in the background. Last seen: half") {
 		t.Errorf("interrupted: %v", err)
 	}
 	stage.cluster.happen(t, "fails restarting")
@@ -306,7 +306,7 @@ func TestClusterWait(t *testing.T) {
 	defer cancel()
 	onPrint = cancel
 	text, err = wait(ctx, func(placement.Status) outlook { return outlook{done: true} })
-	if err == nil || text != "no answer: restarting\n" {
+	if err == nil || text != "no response: restarting\n" {
 		t.Errorf("without an answer: %v, %q", err, text)
 	}
 }

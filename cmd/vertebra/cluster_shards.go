@@ -34,10 +34,12 @@ func (c *clusterCommand) replicasCommand() *cobra.Command {
 	var body replicasRequest
 	cmd := c.waiting(&cobra.Command{
 		Use:   "replicas N",
-		Short: "Have every shard kept on N nodes",
-		Long: `Have every shard kept on N nodes, while the cluster serves.
-Replicas are added or removed one at a time, and a new one votes when it has caught up.
-3 survive the loss of one node, 5 of two; an even number survives no more than the odd one below it.`,
+		Short: "Set the number of replicas per shard",
+		Long: `Set the number of replicas per shard, without downtime.
+
+Replicas are added or removed one at a time, and a new one votes once it has caught up. Three
+replicas tolerate one node failure, and five tolerate two. An even number tolerates no more
+failures than the odd number below it.`,
 		Args: cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		count, err := strconv.ParseUint(args[0], 10, 8)
@@ -59,7 +61,7 @@ Replicas are added or removed one at a time, and a new one votes when it has cau
 			return now
 		}, c.post(ctx, "replicas", body)
 	})
-	cmd.Flags().BoolVar(&body.Force, "yes", false, "also down to one replica, which survives no failure")
+	cmd.Flags().BoolVar(&body.Force, "yes", false, "allow a single replica, which tolerates no failures")
 	return cmd
 }
 
@@ -67,15 +69,16 @@ func (c *clusterCommand) splitCommand() *cobra.Command {
 	var auto autoSplitRequest
 	cmd := &cobra.Command{
 		Use:   "split [SHARD...]",
-		Short: "Give the upper half of a shard's slots to a new shard",
-		Long: `Give the upper half of a shard's slots to a new shard, while the cluster serves.
-The new shard begins on the same nodes, and is then moved and led like any other.
-A split is not cancelled, but merge undoes it. It goes on through restarts and changes of leader.
+		Short: "Split a shard in two",
+		Long: `Move the upper half of a shard's slots to a new shard, without downtime.
 
-With --auto-split and no shard, the cluster splits by itself, one shard at a time,
-whenever the status says that a split is due; --auto-split=false ends that.`,
+The new shard starts on the same nodes and is then rebalanced like any other. A split continues
+across restarts and leader changes. It cannot be cancelled, but a merge reverses it.
+
+With --auto-split instead of a shard, the cluster splits shards automatically, one at a time,
+whenever the status shows that a split is due. --auto-split=false turns this off.`,
 	}
-	cmd.Flags().BoolVar(&auto.On, "auto-split", false, "split from now on whenever it is due")
+	cmd.Flags().BoolVar(&auto.On, "auto-split", false, "enable or disable automatic splits")
 	return c.waiting(cmd, func(ctx context.Context, args []string) (goal, error) {
 		switch setsAuto := cmd.Flags().Changed("auto-split"); {
 		case setsAuto == (len(args) > 0):
@@ -117,10 +120,12 @@ whenever the status says that a split is due; --auto-split=false ends that.`,
 func (c *clusterCommand) mergeCommand() *cobra.Command {
 	return c.waiting(&cobra.Command{
 		Use:   "merge SHARD SHARD [SHARD SHARD]...",
-		Short: "Make one shard of two neighbours",
-		Long: `Make one shard of two whose slots adjoin, while the cluster serves. Several pairs are merged side by side.
-The two first get the same nodes. The one with the longer log goes on, and the other's number is not used again.
-A merge is not cancelled, but split undoes it. It goes on through restarts and changes of leader.`,
+		Short: "Merge two adjacent shards",
+		Long: `Merge two shards with adjacent slots, without downtime. Several pairs are merged in parallel.
+
+Both shards first move to the same nodes. The one with the longer log survives, and the other's
+ID is never reused. A merge continues across restarts and leader changes. It cannot be
+cancelled, but a split reverses it.`,
 	}, func(ctx context.Context, args []string) (goal, error) {
 		if len(args) == 0 || len(args)%2 != 0 {
 			return nil, misuse(errors.New("shards are needed in pairs"))

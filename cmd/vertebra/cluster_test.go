@@ -207,7 +207,7 @@ func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
 		{nobody + "," + stage.admin.address(), 0, "healthy"},
 		{starting.address() + "," + stage.admin.address(), 0, "healthy"},
 		{nobody + "," + starting.address(), exitFailed, "the node is starting"},
-		{nobody, exitFailed, "refused): is the node up, and is this its admin port?"},
+		{nobody, exitFailed, "refused): check that the node is up"},
 		{clients.Listener.Addr().String(), exitFailed, "is a node's port for clients"},
 		{deaf.Listener.Addr().String(), exitFailed, "did not answer as a node's admin port does (EOF)"},
 		{"nowhere", exitUsage, "is not host:port"},

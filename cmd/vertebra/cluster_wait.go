@@ -35,9 +35,9 @@ type goal func(placement.Status) outlook
 // waiting adds --wait to a command. begin starts the operation and returns the goal to wait for.
 func (c *clusterCommand) waiting(cmd *cobra.Command, begin func(ctx context.Context, args []string) (goal, error)) *cobra.Command {
 	wait := false
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it is done; fail when it cannot be")
-	cmd.Flags().DurationVar(&c.timeout, "timeout", time.Hour, "how long to wait at most, with --wait")
-	cmd.Flags().DurationVar(&c.every, "every", time.Second, "how often to look, with --wait")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the operation to finish, and fail if it is blocked")
+	cmd.Flags().DurationVar(&c.timeout, "timeout", time.Hour, "time limit for --wait")
+	cmd.Flags().DurationVar(&c.every, "every", time.Second, "polling interval for --wait")
 	cmd.RunE = c.calling(func(ctx context.Context, args []string) error {
 		goal, err := begin(ctx, args)
 		if err != nil || !wait {
@@ -60,9 +60,9 @@ func (c *clusterCommand) waitFor(ctx context.Context, reached goal) error {
 		case ctx.Err() != nil:
 			return c.gaveUp(ctx, now)
 		case err != nil:
-			now = outlook{text: "no answer: " + err.Error()} // the node may be restarting
+			now = outlook{text: "no response: " + err.Error()} // the node may be restarting
 		case len(s.Shards) == 0:
-			now = outlook{text: s.From + " has restarted, and knows nothing yet"} // an empty status must not count as success
+			now = outlook{text: s.From + " has restarted and has no cluster state yet"} // an empty status must not count as success
 		default:
 			now = reached(s)
 		}
@@ -93,7 +93,7 @@ func (c *clusterCommand) gaveUp(ctx context.Context, last outlook) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		reason = fmt.Sprintf("not done after %v", c.timeout)
 	}
-	return fmt.Errorf("%s; it goes on without this command. Last seen: %s", reason, cmp.Or(last.text, last.stuck))
+	return fmt.Errorf("%s; the operation continues in the background. Last seen: %s", reason, cmp.Or(last.text, last.stuck))
 }
 
 // sleep waits for d. It returns false if ctx is done first.
@@ -171,7 +171,7 @@ func moved(m placement.Move) goal {
 			}
 			text := fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, under.Step)
 			if under.Abandoned {
-				return outlook{text: text + ", given up", stuck: "the move was given up: " + under.Reason}
+				return outlook{text: text + ", abandoned", stuck: "the move was abandoned: " + under.Reason}
 			}
 			return outlook{text: text}
 		}
@@ -183,7 +183,7 @@ func moved(m placement.Move) goal {
 		if m.Add == (placement.Server{}) && shard.Configured > first.Configured {
 			return outlook{text: fmt.Sprintf("move %d of shard %d is over, and %s has a replica again", m.ID, m.Shard, m.Remove.Node), done: true}
 		}
-		return outlook{text: fmt.Sprintf("move %d of shard %d is not under way", m.ID, m.Shard), stuck: "the move is over, and the shard's replicas are not as it was to make them"}
+		return outlook{text: fmt.Sprintf("move %d of shard %d is not under way", m.ID, m.Shard), stuck: "the move ended without the requested change to the shard's replicas"}
 	}
 }
 
@@ -268,7 +268,7 @@ func (c *clusterCommand) watchStatus(ctx context.Context) error {
 		}
 		text := s.Text()
 		if err != nil {
-			text = "no answer: " + err.Error() + "\n"
+			text = "no response: " + err.Error() + "\n"
 		}
 		switch {
 		case c.json && err == nil:

@@ -83,13 +83,13 @@ func (g given) set(flag *pflag.Flag) error {
 			return refuse("%q has a comma: write a list, [a, b]", text)
 		case isList:
 		case g.list:
-			return refuse("is a list, and has one value")
+			return refuse("is a list, but must be a single value")
 		case text == "" && kindOf(flag) != "string":
 			return nil
 		default:
 			if err := flag.Value.Set(decimal(kindOf(flag), text)); err != nil {
 				hints := map[string]string{"duration": " such as 90s or 24h", "bool": ": true or false", "mode": ": true, false or auto"}
-				return refuse("%q is no %s%s", text, kindOf(flag), hints[kindOf(flag)])
+				return refuse("%q is not a valid %s%s", text, kindOf(flag), hints[kindOf(flag)])
 			}
 		}
 	}

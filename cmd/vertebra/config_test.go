@@ -246,8 +246,8 @@ func TestIsLoopback(t *testing.T) {
 // What is wrong is named as its user wrote it, not as Go's libraries see it.
 func TestWrongUseNamesTheFlag(t *testing.T) {
 	for want, args := range map[string][]string{
-		`required flag(s) "ods" not set`: {"mailbox", "add", "X26ABC1"},
-		"--since: is no time such as ":   {"events", "replay", "--mailbox", "X26ABC1", "--since", "2026-11-20"},
+		`required flag(s) "ods" not set`:  {"mailbox", "add", "X26ABC1"},
+		"--since: is not a time such as ": {"events", "replay", "--mailbox", "X26ABC1", "--since", "2026-11-20"},
 	} {
 		p := newTestProgram()
 		if status := p.run(t.Context(), args); status != exitUsage || !strings.Contains(p.err.String(), want) {

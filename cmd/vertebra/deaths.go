@@ -19,13 +19,12 @@ func deathsCommand(p *program) *cobra.Command {
 	review := command("review", "List recorded deaths that the current matching rules would doubt", cobra.NoArgs, r.run)
 	review.Long = `List recorded deaths that the current matching rules would doubt.
 
-Earlier releases could record a death for a living twin, spouse or namesake. This command
-checks each automatically matched registration against the records as they are now, oldest
-first. It prints the registration, the NHS number, the time of recording and the doubts.
+Earlier releases could record a death for a living twin, spouse or namesake. This command checks
+each automatically matched registration against the current records, oldest first. It prints the
+registration, the NHS number, the time of recording and the doubts. It changes no record. The
+audit log names every person whose record it reads.
 
-It changes no record. The audit log names every person whose record it reads.
-
-Exit status: 0 nothing to review, 1 failed, 2 wrong use, 3 deaths were listed.`
+Exit status: 0 nothing to review, 1 error, 2 invalid usage, 3 deaths were listed.`
 	flags := review.Flags()
 	r.flags(flags)
 	flags.IntVar(&r.limit, "limit", 0, "stop after examining this many registrations; 0 examines all")

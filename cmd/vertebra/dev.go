@@ -30,18 +30,18 @@ const devVoters = 3
 func devCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a sandbox: a whole system in one process, with made-up people to try",
+		Short: "Run a sandbox: a complete system in one process, with synthetic patients",
 		Args:  cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	flags.Int("nodes", 1, "nodes to run in this process")
-	flags.String("data", "", "directory of everything on disk; empty is a temporary one, removed at exit")
-	flags.Int("patients", 1000, "made-up people to begin with; 0 is none")
-	flags.Uint64("seed", 1, "seed of the made-up people")
-	flags.String("load", "", "file of people to load before it is ready; those without an NHS number get a test number")
-	flags.String("wan", "", "conditions between data centres: uk, wide, or a file of them")
-	flags.StringSlice("public-url", nil, "URL under which clients reach a node, behind a proxy; repeatable")
-	flags.Int("shards", devShards, "data shards, fixed at the first start")
+	flags.String("data", "", "data directory (default a temporary directory, removed at exit)")
+	flags.Int("patients", 1000, "number of synthetic patients to load")
+	flags.Uint64("seed", 1, "random seed for the synthetic patients")
+	flags.String("load", "", "patient file to load at startup; patients without an NHS number get a test number")
+	flags.String("wan", "", "simulated network between data centres: uk, wide, or a file name")
+	flags.StringSlice("public-url", nil, "base URL that clients use when the node is behind a proxy; repeatable")
+	flags.Int("shards", devShards, "number of data shards at the first start")
 	addNodeFlags(flags, accessSandbox)
 	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) (err error) {
 		s, err := p.nodeSettings(flags, true)
@@ -107,11 +107,11 @@ func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 	if s.Patients > 0 {
 		if _, err := os.Stat(filepath.Join(s.Data, madeUpFile)); err != nil && s.Access == accessSandbox {
 			if err := seedFixtures(ctx, node.httpAddress); err != nil {
-				return fmt.Errorf("mailboxes and permissions to try: %w", err)
+				return fmt.Errorf("example mailboxes and permissions: %w", err)
 			}
 		}
 		if err := f.program.fillWithMadeUp(ctx, s, into); err != nil {
-			return fmt.Errorf("made-up people: %w", err)
+			return fmt.Errorf("synthetic patients: %w", err)
 		}
 	}
 	if s.Load == "" {
@@ -170,7 +170,7 @@ func (p *program) fillWithMadeUp(ctx context.Context, s settings, into loadSetti
 		others := func(i int, line []byte) []byte { return all(had+i, line) }
 		_ = out.CloseWithError(writePeople(ctx, out, others, s.Patients-had))
 	}()
-	err := p.fill(ctx, source{Reader: people, name: "made-up people", size: -1}, into)
+	err := p.fill(ctx, source{Reader: people, name: "synthetic patients", size: -1}, into)
 	_ = people.Close()
 	<-done
 	if err != nil || s.temporaryData {
@@ -182,7 +182,7 @@ func (p *program) fillWithMadeUp(ctx context.Context, s settings, into loadSetti
 func (p *program) fill(ctx context.Context, from source, into loadSettings) error {
 	summary, err := p.loadPeople(ctx, from, into)
 	if err != nil {
-		return fmt.Errorf("%s: stopped behind line %d: %w", from.name, summary.Line, err)
+		return fmt.Errorf("%s: stopped after line %d: %w", from.name, summary.Line, err)
 	}
 	fmt.Fprintf(p.stderr, "%s: %s\n", from.name, summaryLine(summary))
 	return nil

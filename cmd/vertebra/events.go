@@ -15,9 +15,9 @@ import (
 
 func eventsCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	resend := o.eventsCall("resend ID", "Send a dead letter again", cobra.ExactArgs(1), "resend",
+	resend := o.eventsCall("resend ID", "Retry the delivery of a dead letter", cobra.ExactArgs(1), "resend",
 		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
-	stage := o.eventsCall("stage EVENT STAGE", "Say where an event type is in its life: active, deprecated, no-longer-supported or withdrawn",
+	stage := o.eventsCall("stage EVENT STAGE", "Set an event type's lifecycle stage: active, deprecated, no-longer-supported or withdrawn",
 		cobra.ExactArgs(2), "stage", func(args []string) (api.EventsRequest, error) {
 			stage := api.EventStage(args[1])
 			if stage == "active" {
@@ -28,7 +28,7 @@ func eventsCommand(p *program) *cobra.Command {
 			}
 			return api.EventsRequest{Event: args[0], Stage: stage}, nil
 		}, nil)
-	cmd := group("events", "See what could not be delivered, send it again, and set what events go by",
+	cmd := group("events", "Manage event routing, webhooks and failed deliveries",
 		o.deadLettersCommand(), resend, o.replayCommand(), stage, o.areaCommand(), o.systemCommand(), o.webhookCommand())
 	o.flags(cmd.PersistentFlags())
 	return cmd
@@ -51,7 +51,7 @@ func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path
 }
 
 func (o *operator) deadLettersCommand() *cobra.Command {
-	return command("dead-letters", "List deliveries that were given up, with why; resend sends one again", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	return command("dead-letters", "List abandoned deliveries and why they failed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var answer api.EventsAnswer
 		if err := o.call(ctx, http.MethodGet, "events/dead-letters", nil, &answer); err != nil {
 			return err
@@ -69,7 +69,7 @@ func (o *operator) deadLettersCommand() *cobra.Command {
 func (o *operator) replayCommand() *cobra.Command {
 	var r api.EventsRequest
 	var since string
-	cmd := command("replay", "Send a mailbox or a webhook everything again that happened since a time and is kept", cobra.NoArgs, func(ctx context.Context, _ []string) (err error) {
+	cmd := command("replay", "Redeliver all retained events since a given time to a mailbox or webhook", cobra.NoArgs, func(ctx context.Context, _ []string) (err error) {
 		if r.Since, err = time.Parse(time.RFC3339, since); err != nil {
 			return misuse(notATime("since"))
 		}
@@ -77,7 +77,7 @@ func (o *operator) replayCommand() *cobra.Command {
 		for r.Behind = (&cluster.EventID{}); r.Behind != nil; {
 			var part api.EventsAnswer
 			if err := o.call(ctx, http.MethodPost, "events/replay", r, &part); err != nil {
-				return fmt.Errorf("%d deliveries are made again, and not all: %w", replayed, err)
+				return fmt.Errorf("the replay stopped after %d deliveries: %w", replayed, err)
 			}
 			replayed, r.Behind = replayed+part.Replayed, part.Behind
 		}
@@ -85,27 +85,27 @@ func (o *operator) replayCommand() *cobra.Command {
 		return err
 	})
 	flags := cmd.Flags()
-	flags.StringVar(&since, "since", "", "time such as 2026-11-20T12:00:00Z")
-	flags.StringVar(&r.Mailbox, "mailbox", "", "whom to send again")
-	flags.StringVar(&r.Webhook, "webhook", "", "whom to send again, by the webhook's id")
+	flags.StringVar(&since, "since", "", "start time, such as 2026-11-20T12:00:00Z")
+	flags.StringVar(&r.Mailbox, "mailbox", "", "ID of the mailbox to redeliver to")
+	flags.StringVar(&r.Webhook, "webhook", "", "ID of the webhook to redeliver to")
 	return cmd
 }
 
 func (o *operator) systemCommand() *cobra.Command {
 	var r api.EventsRequest
-	cmd := o.eventsCall("system", "Say whose system an ASID is, or to which mailbox the notices for a local authority go", cobra.NoArgs, "system",
+	cmd := o.eventsCall("system", "Assign a system (ASID) to an organisation, or a mailbox to a local authority", cobra.NoArgs, "system",
 		func([]string) (api.EventsRequest, error) { return r, nil }, nil)
 	flags := cmd.Flags()
-	flags.StringVar(&r.ASID, "asid", "", "system, 12 digits")
-	flags.StringVar(&r.ODS, "ods", "", "organisation that it belongs to")
+	flags.StringVar(&r.ASID, "asid", "", "12-digit system ID")
+	flags.StringVar(&r.ODS, "ods", "", "ODS code of the organisation that owns the system")
 	flags.StringVar(&r.Council, "council", "", "code of a local authority")
-	flags.StringVar(&r.Mailbox, "mailbox", "", "where its notices go")
+	flags.StringVar(&r.Mailbox, "mailbox", "", "mailbox for the local authority's notifications")
 	return cmd
 }
 
 func (o *operator) webhookCommand() *cobra.Command {
 	var r api.EventsRequest
-	add := o.eventsCall("add", "Make a webhook; prints its id and its secret, which is shown only now", cobra.NoArgs, "webhook",
+	add := o.eventsCall("add", "Create a webhook and print its ID and secret; the secret is shown only once", cobra.NoArgs, "webhook",
 		func([]string) (api.EventsRequest, error) { return r, nil },
 		func(a api.EventsAnswer) error {
 			_, err := fmt.Fprintf(o.stdout, "%s\t%s\n", a.ID, a.Secret)
@@ -114,9 +114,9 @@ func (o *operator) webhookCommand() *cobra.Command {
 			}
 			return err
 		})
-	add.Flags().StringVar(&r.Criteria, "criteria", "", "such as eventType='pds-change-of-gp-2'")
-	add.Flags().StringVar(&r.URL, "url", "", "where to send")
-	end := o.eventsCall("end ID", "End a webhook", cobra.ExactArgs(1), "webhook",
+	add.Flags().StringVar(&r.Criteria, "criteria", "", "event filter, such as eventType='pds-change-of-gp-2'")
+	add.Flags().StringVar(&r.URL, "url", "", "URL to deliver events to")
+	end := o.eventsCall("end ID", "Delete a webhook", cobra.ExactArgs(1), "webhook",
 		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
 	list := command("list", "List the webhooks, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		for behind := ""; ; {
@@ -142,7 +142,7 @@ func (o *operator) webhookCommand() *cobra.Command {
 			}
 		}
 	})
-	resume := o.eventsCall("resume", "Have a restored cluster call webhooks, beginning with the signals that wait", cobra.NoArgs, "resume",
+	resume := o.eventsCall("resume", "Resume webhook deliveries after a restore, starting with queued events", cobra.NoArgs, "resume",
 		func([]string) (api.EventsRequest, error) { return api.EventsRequest{}, nil },
 		func(a api.EventsAnswer) error {
 			text := "webhooks were not paused"
@@ -152,5 +152,5 @@ func (o *operator) webhookCommand() *cobra.Command {
 			_, err := fmt.Fprintln(o.stdout, text)
 			return err
 		})
-	return group("webhook", "Have signals sent to a URL, signed as standardwebhooks.com has it", add, end, list, resume)
+	return group("webhook", "Manage webhooks, which deliver events signed as specified at standardwebhooks.com", add, end, list, resume)
 }

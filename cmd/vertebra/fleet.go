@@ -125,7 +125,7 @@ func (f *fleet) follow(ctx context.Context, s settings) error {
 	followFile(ctx, s.WAN, nil, func() {
 		file, err := fleetFile(s)
 		if err != nil {
-			f.log.Error("a changed file of conditions is not followed; what it said before stands", "file", s.WAN, "error", err)
+			f.log.Error("cannot reload the --wan file; keeping the current conditions", "file", s.WAN, "error", err)
 			return
 		}
 		f.mu.Lock()

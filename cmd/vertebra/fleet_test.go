@@ -184,7 +184,7 @@ func TestFleetFollowsItsFile(t *testing.T) {
 		t.Errorf("n2 is no more isolated: %+v", c)
 	}
 	replaceFile(t, path, `{"links":1}`)
-	awaitLong(t, "the complaint", func() bool { return strings.Contains(p.err.String(), "not followed") })
+	awaitLong(t, "the complaint", func() bool { return strings.Contains(p.err.String(), "cannot reload") })
 	if c := f.network.Link("n1", "n3").Conditions(); c.Delay != 5*time.Millisecond {
 		t.Errorf("a bad file changed something: %+v", c)
 	}

@@ -33,7 +33,7 @@ func generateCommand(p *program) *cobra.Command {
 	var patients, vaccinations int
 	var seed uint64
 	var out string
-	cmd := command("generate", "Make up people, as NDJSON that load takes; the same seed makes the same people", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("generate", "Generate synthetic patients as NDJSON for 'vertebra load'", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if patients < 1 || patients > maxPatients {
 			return misuse(&settingError{"patients", fmt.Sprintf("%d is not between 1 and %d", patients, maxPatients)})
 		}
@@ -50,10 +50,10 @@ func generateCommand(p *program) *cobra.Command {
 			})
 		})
 	})
-	cmd.Flags().IntVar(&patients, "patients", 1000, "how many people")
-	cmd.Flags().IntVar(&vaccinations, "vaccinations", 0, "how many vaccinations each has; their lines follow the people")
-	cmd.Flags().Uint64Var(&seed, "seed", 1, "seed; the same one makes the same people")
-	cmd.Flags().StringVar(&out, "out", "", "file to write; empty is standard output")
+	cmd.Flags().IntVar(&patients, "patients", 1000, "number of patients")
+	cmd.Flags().IntVar(&vaccinations, "vaccinations", 0, "vaccinations per patient, written after the patients")
+	cmd.Flags().Uint64Var(&seed, "seed", 1, "random seed; the same seed generates the same patients")
+	cmd.Flags().StringVar(&out, "out", "", "output file (default standard output)")
 	return cmd
 }
 

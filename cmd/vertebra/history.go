@@ -18,7 +18,7 @@ import (
 
 func historyCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	cmd := command("history", "Print every kept version of a person's record, newest first; the NHS number comes on standard input", cobra.NoArgs,
+	cmd := command("history", "Print every retained version of a patient's record; reads the NHS number from standard input", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			number, err := o.readLine(100)
 			if err != nil {
@@ -36,10 +36,10 @@ func historyCommand(p *program) *cobra.Command {
 			}
 			return nil
 		})
-	cmd.Long = `Print every kept version of a person's record, newest first, as a FHIR Bundle.
+	cmd.Long = `Print every retained version of a patient's record, newest first, as a FHIR Bundle.
 
-The NHS number is read from standard input, where no process list or shell history
-shows it. The answer is unfiltered: it is for operators, over the admin port.`
+The NHS number is read from standard input, to keep it out of process lists and shell history.
+The output is not redacted, and is available only through the admin port.`
 	o.flags(cmd.Flags())
 	return cmd
 }
@@ -104,5 +104,5 @@ func expect(d *json.Decoder, want json.Token) error {
 }
 
 func notBundle(err error) error {
-	return fmt.Errorf("the answer is cut off, or is no Bundle: %w", cmp.Or(err, io.ErrUnexpectedEOF))
+	return fmt.Errorf("the response is cut off or is not a Bundle: %w", cmp.Or(err, io.ErrUnexpectedEOF))
 }

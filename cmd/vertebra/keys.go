@@ -13,9 +13,9 @@ import (
 // read a command line.
 const (
 	keyFileFlag     = "encryption-key-file"
-	keyFileUsage    = "file of the keys that encrypt what is on disk (default not encrypted)"
+	keyFileUsage    = "file with the keys for encryption at rest (default no encryption)"
 	keyCommandFlag  = "encryption-key-command"
-	keyCommandUsage = "command that prints those keys, such as a client of a key management service"
+	keyCommandUsage = "command that prints the encryption keys, such as a key management client"
 )
 
 // keySource is a file or command that provides encryption keys. The zero value means no encryption.
@@ -35,7 +35,7 @@ func (k *keySource) flags(flags *pflag.FlagSet) {
 func (k keySource) open(ctx context.Context) (*sealed.Keyring, error) {
 	switch {
 	case k.file != "" && k.command != "":
-		return nil, &settingError{keyCommandFlag, fmt.Sprintf("there is --%s too: say one", keyFileFlag)}
+		return nil, &settingError{keyCommandFlag, fmt.Sprintf("cannot be used together with --%s", keyFileFlag)}
 	case k.file != "":
 		keys, err := sealed.OpenKeyring(ctx, sealed.FileSource{Path: k.file})
 		if err != nil {

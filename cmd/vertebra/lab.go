@@ -37,13 +37,13 @@ func newLabNetwork(f wan.File) *wan.Network { return wan.NewNetwork(f.Conditions
 // startup; later it is logged and ignored.
 func startLab(ctx context.Context, s settings, log *slog.Logger) (l lab, err error) {
 	if s.WAN != "" {
-		log.Warn("LAB ONLY: connections and gossip are delayed and cut as a file says", "file", s.WAN)
+		log.Warn("LAB ONLY: network fault injection is enabled", "file", s.WAN)
 		if l.network, err = startLabNetwork(ctx, s, log); err != nil {
 			return l, &settingError{"wan", err.Error()}
 		}
 	}
 	if s.LabDisk != "" {
-		log.Warn("LAB ONLY: the disk is slow or full as a file says", "file", s.LabDisk)
+		log.Warn("LAB ONLY: disk fault injection is enabled", "file", s.LabDisk)
 		if l.disk, err = startLabDisk(ctx, s.LabDisk, log); err != nil {
 			return l, &settingError{"lab-disk", err.Error()}
 		}
@@ -66,7 +66,7 @@ func startLabNetwork(ctx context.Context, s settings, log *slog.Logger) (*wan.Ne
 			network.Locate(place.Gossip, id)
 		}
 		network.Change(f.Conditions)
-		log.Warn("LAB ONLY: conditions between nodes are set", "links", len(f.Links), "cuts", len(f.Cuts))
+		log.Warn("LAB ONLY: applied network conditions", "links", len(f.Links), "cuts", len(f.Cuts))
 		return nil
 	}
 	return network, follow(ctx, s.WAN, read, log)
@@ -99,7 +99,7 @@ func startLabDisk(ctx context.Context, path string, log *slog.Logger) (*labdisk.
 		if err := disk.Set(f); err != nil {
 			return err
 		}
-		log.Warn("LAB ONLY: faults of the disk are set", "fsync_delay", time.Duration(f.FsyncDelay), "write_error", f.WriteError)
+		log.Warn("LAB ONLY: applied disk faults", "fsync_delay", time.Duration(f.FsyncDelay), "write_error", f.WriteError)
 		return nil
 	}
 	return disk, follow(ctx, path, read, log)
@@ -116,7 +116,7 @@ func follow(ctx context.Context, path string, read func() error, log *slog.Logge
 	}
 	go followFile(ctx, path, before, func() {
 		if err := read(); err != nil {
-			log.Error("LAB ONLY: a changed file is not followed; what it said before stands", "file", path, "error", err)
+			log.Error("LAB ONLY: cannot reload the fault file; keeping the current faults", "file", path, "error", err)
 		}
 	})
 	return nil

@@ -38,7 +38,7 @@ func (m *leaseMode) Set(text string) error {
 	}
 	on, err := strconv.ParseBool(text)
 	if err != nil {
-		return errors.New("it is true, false or auto")
+		return errors.New("must be true, false or auto")
 	}
 	*m = leaseMode(strconv.FormatBool(on))
 	return nil

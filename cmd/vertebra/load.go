@@ -56,35 +56,35 @@ type loadSettings struct {
 func loadCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load FILE|-",
-		Short: "Load people from a file, FHIR or CSV, into a running cluster",
-		Long: `Load people from a file into a running cluster: FHIR Patients as NDJSON, in Bundles, in
-lists or pretty-printed, or a table (CSV, TSV) with a header; also compressed with gzip.
+		Short: "Load patients from a FHIR or CSV file into a running cluster",
+		Long: `Load patients into a running cluster. The file may hold FHIR Patients as NDJSON, Bundles, arrays
+or pretty-printed JSON, or a CSV or TSV table with a header. It may be gzip-compressed.
 
-Each creates or replaces the person whose NHS number it has. Those that cannot be
-taken are left out and reported by line. See first what would be taken as what:
+Each record creates or replaces the patient with its NHS number. Invalid records are skipped and
+reported by line. To preview how a file will be interpreted:
 
   vertebra load people.csv --dry-run
 
-An interrupted load goes on where it stopped when the same command is run again: how
-far it came is kept in FILE.resume, or in the file of --resume, until all are loaded.
+To resume an interrupted load, run the same command again. Progress is saved in FILE.resume, or
+in the --resume file, until the load completes.
 
-Exit status: 0 all loaded, 1 stopped, 2 wrong use, 3 loaded but for lines left out.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := cmd.Flags()
 	flags.String("grpc", "127.0.0.1:9090", "gRPC address of a node")
-	flags.String("resume", "", "file that keeps how far the load came; empty is FILE.resume, and none for standard input")
-	flags.String("token", "", "bearer token; better given as VERTEBRA_TOKEN, which no process list shows")
-	flags.Bool("dry-run", false, "say what would be taken as what, check everybody, and load nobody")
-	flags.String("dates", "", "order of dates such as 3/4/1975 in a table: dmy, mdy or ymd; empty is what the table shows")
-	flags.StringArray("column", nil, "what a column of a table holds, as 'ITS NAME=surname', or 'ITS NAME=' to leave it out; may be repeated")
-	flags.String("encoding", "", "how the text is encoded, such as windows-1252; empty is UTF-8 or UTF-16")
-	flags.Bool("test-numbers", false, "give people without an NHS number, such as Synthea's, one that is issued to nobody")
-	flags.Int("batch", 256, "lines sent at once, 1000 at most")
-	flags.Int("in-flight", 8, "batches without an answer, 64 at most")
-	flags.String("certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for a node that speaks TLS")
-	flags.String("application", "", "application that loads: it signs in with --key, or is named to a node of --access gateway")
-	flags.String("key", "", "file of the private key of --application, which signs in anew for as long as the load takes")
+	flags.String("resume", "", "checkpoint file (default FILE.resume, or none for standard input)")
+	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
+	flags.Bool("dry-run", false, "validate the file and show how it would be interpreted, without loading it")
+	flags.String("dates", "", "order of dates such as 3/4/1975 in a table: dmy, mdy or ymd (default inferred)")
+	flags.StringArray("column", nil, "map a table column to a field, as 'COLUMN=surname', or ignore it with 'COLUMN='; repeatable")
+	flags.String("encoding", "", "text encoding, such as windows-1252 (default UTF-8 or UTF-16)")
+	flags.Bool("test-numbers", false, "assign test NHS numbers to patients without one, such as those from Synthea")
+	flags.Int("batch", 256, "records per batch, up to 1000")
+	flags.Int("in-flight", 8, "maximum unacknowledged batches, up to 64")
+	flags.String("certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for connecting over TLS")
+	flags.String("application", "", "application to load as; needs --key unless the node runs with --access gateway")
+	flags.String("key", "", "private key file of --application, used to obtain and renew tokens")
 	flags.String("kid", "", kidUsage)
 	flags.String("url", defaultURL, urlUsage)
 	offer(cmd, "dates", dateOrders...)
@@ -97,9 +97,9 @@ Exit status: 0 all loaded, 1 stopped, 2 wrong use, 3 loaded but for lines left o
 		var f faults
 		err := checkAddress(s.GRPC)
 		f.check(err == nil, "grpc", "%v", err)
-		f.check(err != nil || isLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: people do not travel without TLS, so say --certs", s.GRPC)
-		f.check(s.Application == "" || s.Token == "", "application", "is for a node that knows no tokens: leave out --token")
-		f.check(s.Key == "" || s.Application != "", "key", "needs --application, whose key it is")
+		f.check(err != nil || isLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: use --certs to protect patient data with TLS", s.GRPC)
+		f.check(s.Application == "" || s.Token == "", "application", "cannot be used together with --token")
+		f.check(s.Key == "" || s.Application != "", "key", "needs --application")
 		f.check(s.Dates == "" || slices.Contains(dateOrders, s.Dates), "dates", "%q is not %s", s.Dates, strings.Join(dateOrders, ", "))
 		f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 		f.check(s.InFlight >= 1 && s.InFlight <= 64, "in-flight", "%d is not between 1 and 64", s.InFlight)
@@ -138,7 +138,7 @@ func (p *program) runLoad(ctx context.Context, path string, s loadSettings) erro
 	fmt.Fprintln(p.stdout, summaryLine(summary))
 	file.note(p.stderr)
 	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unauthenticated && s.Key == "" {
-		err = fmt.Errorf("%w (who loads? a node of --access gateway wants --application, others --application and --key, or a token, with the scope %s)", err, access.LoadScope)
+		err = fmt.Errorf("%w (use --application for a node with --access gateway; otherwise use --application and --key, or a token, with the scope %s)", err, access.LoadScope)
 	}
 	switch {
 	case errors.As(err, new(*peoplefile.KindError)):
@@ -146,9 +146,9 @@ func (p *program) runLoad(ctx context.Context, path string, s loadSettings) erro
 	case errors.Is(err, load.ErrOtherInput):
 		return fmt.Errorf("%s was made for another file: remove it to load %s from the beginning", s.Resume, file.name)
 	case err != nil && s.Resume != "":
-		return fmt.Errorf("stopped behind line %d: %w; the same command goes on from there", summary.Line, err)
+		return fmt.Errorf("stopped after line %d: %w; run the same command to resume", summary.Line, err)
 	case err != nil:
-		return fmt.Errorf("stopped behind line %d: %w", summary.Line, err)
+		return fmt.Errorf("stopped after line %d: %w", summary.Line, err)
 	case summary.Bad > 0:
 		return &statusError{exitFindings, fmt.Errorf("%d lines were left out", summary.Bad)}
 	}
@@ -302,7 +302,7 @@ func (p *program) dryRun(ctx context.Context, file *openFile, s loadSettings) er
 		return file.refused(err)
 	}
 	if err != nil {
-		return fmt.Errorf("behind line %d: %w", summary.Line, err)
+		return fmt.Errorf("after line %d: %w", summary.Line, err)
 	}
 	fmt.Fprintf(p.stdout, "would load %d people and leave out %d; nothing was loaded\n", summary.Loaded, summary.Bad)
 	if summary.Bad > 0 {

@@ -66,7 +66,7 @@ func (g *greeter) give(err error) {
 func (g *greeter) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := g.TransportCredentials.ClientHandshake(ctx, authority, &firstWords{Conn: raw, greeter: g})
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
-		g.give(fmt.Errorf("the node's certificate is not believed: %w", err))
+		g.give(fmt.Errorf("the node's certificate is not trusted: %w", err))
 	}
 	if err != nil {
 		return nil, nil, err
@@ -97,11 +97,11 @@ func (f *firstWords) Read(p []byte) (int, error) {
 			speaksTLS := f.heard[0] >= 20 && f.heard[0] <= 23 && f.heard[1] == 3 // a TLS record; see RFC 8446, section 5.1
 			switch {
 			case bytes.HasPrefix(f.heard, []byte("HTTP/")):
-				f.greeter.give(errors.New("that is a port for HTTP: --grpc names the node's gRPC port"))
+				f.greeter.give(errors.New("this is an HTTP port: set --grpc to the node's gRPC port"))
 			case f.greeter.secure && !speaksTLS:
-				f.greeter.give(errors.New("the node does not speak TLS there: leave out --certs"))
+				f.greeter.give(errors.New("the node does not use TLS on this port: omit --certs"))
 			case !f.greeter.secure && speaksTLS:
-				f.greeter.give(errors.New("the node speaks TLS there: say --certs"))
+				f.greeter.give(errors.New("the node requires TLS on this port: use --certs"))
 			}
 		}
 	}
@@ -134,7 +134,7 @@ type refusals struct {
 func (r *refusals) Read(p []byte) (int, error) {
 	n, err := r.Conn.Read(p)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // an alert from the peer
-		r.greeter.give(fmt.Errorf("the node refuses the certificate of --certs: %w", op.Err))
+		r.greeter.give(fmt.Errorf("the node rejected the certificate in --certs: %w", op.Err))
 	}
 	return n, err
 }

@@ -60,11 +60,11 @@ func TestLoadGivesUpWhatCannotGetBetter(t *testing.T) {
 		args []string
 		says string
 	}{
-		"TLS to a node without":     {[]string{"--grpc", plain, "--certs", dir}, "leave out --certs"},
-		"none to a node with":       {[]string{"--grpc", secure}, "say --certs"},
-		"the port for HTTP":         {[]string{"--grpc", web.Listener.Addr().String()}, "names the node's gRPC port"},
-		"another authority's node":  {[]string{"--grpc", secure, "--certs", others}, "the node's certificate is not believed"},
-		"a certificate of somebody": {[]string{"--grpc", secure, "--certs", strange}, "refuses the certificate of --certs"},
+		"TLS to a node without":     {[]string{"--grpc", plain, "--certs", dir}, "omit --certs"},
+		"none to a node with":       {[]string{"--grpc", secure}, "use --certs"},
+		"the port for HTTP":         {[]string{"--grpc", web.Listener.Addr().String()}, "to the node's gRPC port"},
+		"another authority's node":  {[]string{"--grpc", secure, "--certs", others}, "the node's certificate is not trusted"},
+		"a certificate of somebody": {[]string{"--grpc", secure, "--certs", strange}, "rejected the certificate in --certs"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestProgram()

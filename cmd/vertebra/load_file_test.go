@@ -19,7 +19,7 @@ func TestLoadTable(t *testing.T) {
 	}
 	defer func() { _ = server.stop(context.Background()) }()
 	file := writeFile(t, twoPeople)
-	const left, ward = ":6: left out: NHS no is empty", `columns not taken: "Ward"`
+	const left, ward = ":6: left out: NHS no is empty", `ignored columns: "Ward"`
 
 	dry := newTestProgram()
 	status := dry.run(t.Context(), []string{"load", file, "--dry-run", "--grpc", server.grpcAddress})

@@ -16,7 +16,7 @@ import (
 
 func mailboxCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	cmd := group("mailbox", "Register mailboxes of message exchange, and list them", o.mailboxAddCommand(),
+	cmd := group("mailbox", "Register and list message exchange mailboxes", o.mailboxAddCommand(),
 		command("list", "List the registered mailboxes by organisation, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 			return o.listMailboxes(ctx)
 		}))
@@ -27,7 +27,7 @@ func mailboxCommand(p *program) *cobra.Command {
 func (o *operator) mailboxAddCommand() *cobra.Command {
 	var m api.Mailbox
 	var secrets string
-	cmd := command("add ID --ods CODE", "Register a mailbox or replace it; its password and shared key come from a file or standard input",
+	cmd := command("add ID --ods CODE", "Register or replace a mailbox; reads its password and shared key from a file or standard input",
 		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
 			m.ID = args[0]
 			if m.Password, m.SharedKey, err = o.mailboxSecrets(secrets); err == nil {
@@ -38,21 +38,22 @@ func (o *operator) mailboxAddCommand() *cobra.Command {
 			}
 			return o.call(ctx, http.MethodPost, "mailboxes", m, &struct{}{})
 		})
-	cmd.Long = `Register a mailbox, or replace one of the same id.
+	cmd.Long = `Register a mailbox, or replace the one with the same ID.
 
-The password and the shared key are the first two lines of --secrets, or of standard
-input: no process list, shell history or log shows them. Blanks around them do not count.`
+The password and the shared key are read from the first two lines of --secrets or standard
+input, to keep them out of process lists, shell history and logs. Surrounding white space is
+ignored.`
 	flags := cmd.Flags()
-	flags.StringVar(&m.ODS, "ods", "", "code of the organisation that it belongs to")
-	flags.BoolVar(&m.Renamed, "renamed", false, "the organisation has another code now; a mailbox is never given to another one")
-	flags.StringVar(&m.Name, "name", "", "name, as look-ups show it")
-	flags.StringVar(&m.Organisation, "organisation", "", "code of the organisation above that")
-	flags.StringVar(&m.BillingEntity, "billing-entity", "", "who pays for it")
-	flags.StringSliceVar(&m.Receives, "receives", nil, "workflows under which it is looked up; * is any")
-	flags.StringSliceVar(&m.Sends, "sends", nil, "workflows that it may send, with --strict")
+	flags.StringVar(&m.ODS, "ods", "", "ODS code of the organisation that owns the mailbox")
+	flags.BoolVar(&m.Renamed, "renamed", false, "confirm that the owner's ODS code has changed; a mailbox must never change owner")
+	flags.StringVar(&m.Name, "name", "", "display name in directory lookups")
+	flags.StringVar(&m.Organisation, "organisation", "", "code of the parent organisation")
+	flags.StringVar(&m.BillingEntity, "billing-entity", "", "entity that is billed for the mailbox")
+	flags.StringSliceVar(&m.Receives, "receives", nil, "workflows that the mailbox is listed as receiving; * means all")
+	flags.StringSliceVar(&m.Sends, "sends", nil, "workflows that the mailbox may send, with --strict")
 	flags.BoolVar(&m.Strict, "strict", false, "send and receive only the workflows listed")
-	flags.BoolVar(&m.Service, "service", false, "a service of the cluster reads it")
-	flags.StringVar(&secrets, "secrets", "", "file of the password and the shared key, a line each; empty is standard input")
+	flags.BoolVar(&m.Service, "service", false, "the mailbox is read by a built-in service")
+	flags.StringVar(&secrets, "secrets", "", "file with the password and the shared key on separate lines (default standard input)")
 	_ = cmd.MarkFlagRequired("ods") // fails only for an undefined flag
 	return cmd
 }
@@ -70,7 +71,7 @@ func (p *program) mailboxSecrets(file string) (password, sharedKey string, err e
 	}
 	lines := textfile.Lines(text)
 	if len(lines) < 2 || lines[0] == "" || lines[1] == "" {
-		return "", "", errors.New("the first line is to be the password, the second the shared key")
+		return "", "", errors.New("the first line must be the password and the second the shared key")
 	}
 	return lines[0], lines[1], nil
 }

@@ -14,7 +14,7 @@ import (
 
 func manualCommand() *cobra.Command {
 	var cmd *cobra.Command
-	cmd = command("manual DIR", "Write a man page for each command into a folder", cobra.ExactArgs(1), func(_ context.Context, args []string) error {
+	cmd = command("manual DIR", "Write a man page for each command to a directory", cobra.ExactArgs(1), func(_ context.Context, args []string) error {
 		if err := os.MkdirAll(args[0], 0o755); err != nil {
 			return err
 		}

@@ -215,8 +215,8 @@ func TestWhoSignsPrescriptions(t *testing.T) {
 		known  bool
 		says   string
 	}{
-		"":                                    {0, false, "anybody's certificate signs prescriptions"},
-		filepath.Join(made, "clients-ca.pem"): {0, true, "revoked certificates still sign prescriptions"},
+		"":                                    {0, false, "not checked against a CA"},
+		filepath.Join(made, "clients-ca.pem"): {0, true, "not checked for revocation"},
 		filepath.Join(made, "clients-ca.key"): {exitFailed, false, "--prescribers-ca: "},
 		filepath.Join(made, "another-ca.pem"): {exitFailed, false, "--prescribers-ca: "},
 	} {

@@ -98,7 +98,7 @@ func (c *operatorClient) call(ctx context.Context, method, path string, body, in
 	}
 	defer answer.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(answer.Body, maxAnswerBytes)).Decode(into); err != nil {
-		return fmt.Errorf("%s: the answer is not understood: %w", answer.Request.URL.Host, err)
+		return fmt.Errorf("%s: invalid response: %w", answer.Request.URL.Host, err)
 	}
 	return nil
 }
@@ -143,11 +143,11 @@ func (c *operatorClient) send(ctx context.Context, method, path string, body any
 	}
 	switch {
 	case failed.Text == edge.NoSuchPath:
-		failed.Text = fmt.Sprintf("%s is a node's port for clients: --admin or VERTEBRA_OPERATOR_ADMIN names its admin port", answer.Request.URL.Host)
+		failed.Text = fmt.Sprintf("%s is a node's port for clients: set --admin or VERTEBRA_OPERATOR_ADMIN to its admin port", answer.Request.URL.Host)
 	case bytes.Contains(text, []byte("HTTP request to an HTTPS server")):
-		failed.Text = fmt.Sprintf("%s speaks TLS: if it is the admin port of a node, --certs names the folder of an operator's certificate", answer.Request.URL.Host)
+		failed.Text = fmt.Sprintf("%s requires TLS: if it is a node's admin port, set --certs to a directory with an operator's certificate", answer.Request.URL.Host)
 	case failed.Text == "":
-		failed.Text = fmt.Sprintf("%s answers %s: is it the admin port of a node?", answer.Request.URL.Host, answer.Status)
+		failed.Text = fmt.Sprintf("%s returned %s: is it the admin port of a node?", answer.Request.URL.Host, answer.Status)
 	}
 	return nil, failed
 }
@@ -222,7 +222,7 @@ func (c *operatorClient) ask(ctx context.Context, at int, address string) health
 }
 
 // errSilent means that a health probe timed out.
-var errSilent = errors.New("it is silent")
+var errSilent = errors.New("the node did not respond in time")
 
 // noAnswer adds advice to a transport error. The most common cause is a wrong address.
 func noAnswer(address string, err error) error {
@@ -233,9 +233,9 @@ func noAnswer(address string, err error) error {
 	var op *net.OpError
 	switch {
 	case errors.As(err, &op) && op.Op == "dial": // the request was never sent
-		return fmt.Errorf("%s cannot be reached (%w): is the node up, and is this its admin port? --admin or VERTEBRA_OPERATOR_ADMIN names it", address, err)
+		return fmt.Errorf("%s cannot be reached (%w): check that the node is up and that --admin or VERTEBRA_OPERATOR_ADMIN is its admin port", address, err)
 	case errors.Is(err, context.DeadlineExceeded): // the node has just passed its probe
-		return fmt.Errorf("%s has the call and gave no answer: look at the status before you try again (%w)", address, err)
+		return fmt.Errorf("the request to %s timed out and may have taken effect: look at the status before you try again (%w)", address, err)
 	case errors.Is(err, errSilent), errors.Is(err, context.Canceled), errors.As(err, new(*tls.CertificateVerificationError)):
 		return fmt.Errorf("%s: %w", address, err)
 	case strings.Contains(err.Error(), "malformed HTTP"): // this error is untyped and quotes the response
@@ -262,7 +262,7 @@ func (c *operatorClient) compare(ctx context.Context, each func(comparisonLine))
 	for lines.Scan() {
 		var line comparisonLine
 		if err := json.Unmarshal(lines.Bytes(), &line); err != nil {
-			return fmt.Errorf("the answer is not understood: %w", err)
+			return fmt.Errorf("invalid response: %w", err)
 		}
 		switch {
 		case !line.End:
@@ -273,7 +273,7 @@ func (c *operatorClient) compare(ctx context.Context, each func(comparisonLine))
 			return nil
 		}
 	}
-	return cmp.Or(lines.Err(), errors.New("the node broke off"))
+	return cmp.Or(lines.Err(), errors.New("the response ended early"))
 }
 
 // Environment variables, without their prefix, that only admin commands read.
@@ -293,8 +293,8 @@ type operator struct {
 // flags adds --admin and --certs to a command's flags.
 func (o *operator) flags(flags *pflag.FlagSet) {
 	o.flagSet = flags
-	flags.StringSliceVar(&o.admin, "admin", []string{"127.0.0.1:7070"}, "admin address of a node, or of several; also VERTEBRA_OPERATOR_ADMIN, or VERTEBRA_ADMIN")
-	flags.StringVar(&o.certs, "certs", "", "directory with clients-ca.pem, operator.pem and operator.key, for an admin port that speaks TLS; also VERTEBRA_OPERATOR_CERTS")
+	flags.StringSliceVar(&o.admin, "admin", []string{"127.0.0.1:7070"}, "admin addresses of one or more nodes; also VERTEBRA_OPERATOR_ADMIN or VERTEBRA_ADMIN")
+	flags.StringVar(&o.certs, "certs", "", "directory with clients-ca.pem, operator.pem and operator.key, for connecting over TLS; also VERTEBRA_OPERATOR_CERTS")
 }
 
 // dial returns a client for the nodes given by the flags, the environment or the default, in that order. The client
@@ -323,7 +323,7 @@ func (o *operator) dial(base string) (*operatorClient, error) {
 	}
 	client := newOperatorClient(addresses, base, over)
 	client.awaits = func(address string) {
-		fmt.Fprintf(o.stderr, "vertebra: %s has the call, and has not answered yet\n", address)
+		fmt.Fprintf(o.stderr, "vertebra: still waiting for a response from %s\n", address)
 	}
 	return client, nil
 }

@@ -132,7 +132,7 @@ func summaryLine(s load.Summary) string {
 	text := fmt.Sprintf("loaded %d people in %v (%.0f records/s), %d lines left out",
 		s.LoadedNow, s.Elapsed.Round(time.Millisecond), s.PerSecond(), s.Bad)
 	if s.ResumedAt > 0 {
-		text += fmt.Sprintf("; %d in all, resumed behind line %d", s.Loaded, s.ResumedAt)
+		text += fmt.Sprintf("; %d in all, resumed after line %d", s.Loaded, s.ResumedAt)
 	}
 	if s.Retries > 0 || s.Reconnects > 0 {
 		text += fmt.Sprintf("; %d retries, %d reconnects", s.Retries, s.Reconnects)

@@ -36,7 +36,7 @@ func TestSummaryLine(t *testing.T) {
 	}
 	s.ResumedAt, s.Retries, s.Reconnects = 600_000, 2, 1
 	if got, want := summaryLine(s), "loaded 400000 people in 1m40s (4000 records/s), 3 lines left out; "+
-		"1000000 in all, resumed behind line 600000; 2 retries, 1 reconnects"; got != want {
+		"1000000 in all, resumed after line 600000; 2 retries, 1 reconnects"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -58,7 +58,7 @@ func (r *reloader) reload(by string) reloaded {
 	}
 	if err != nil {
 		done.Errors, next = append(done.Errors, "settings stay as they were: "+err.Error()), r.now
-		r.log.Error(by+": settings stay as they were", "error", err)
+		r.log.Error(by+": cannot reload the settings; keeping the current ones", "error", err)
 	}
 	now, wanted := reflect.ValueOf(&r.now).Elem(), reflect.ValueOf(next)
 	for field := range now.Type().Fields() {
@@ -78,22 +78,22 @@ func (r *reloader) reload(by string) reloaded {
 	}
 	if len(done.Changed) > 0 {
 		r.now.setLogLevel()
-		r.log.Warn(by+": settings are changed", "settings", done.Changed)
+		r.log.Warn(by+": applied changed settings", "settings", done.Changed)
 		if r.node.adopt != nil {
 			r.node.adopt(r.now)
 		}
 	}
 	if len(done.Restart) > 0 {
-		r.log.Warn(by+": settings wait for a restart", "settings", done.Restart)
+		r.log.Warn(by+": some changed settings require a restart", "settings", done.Restart)
 	}
 	if r.node.reload == nil {
 		return done
 	}
 	if err := r.node.reload(); err != nil {
 		done.Errors = append(done.Errors, "keys stay as they were: "+err.Error())
-		r.log.Error(by+": keys stay as they were", "error", err)
+		r.log.Error(by+": cannot reload the keys; keeping the current ones", "error", err)
 	} else {
-		r.log.Info(by + ": the keys of gossip are as in the folder, those of what is on disk as in their source")
+		r.log.Info(by + ": reloaded the gossip keys and encryption keys")
 	}
 	return done
 }
@@ -142,13 +142,12 @@ func (p *program) settingsAgain(flags *pflag.FlagSet) func() (settings, error) {
 func (c *clusterCommand) reloadCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "reload",
-		Short: "Have each node of --admin read its settings and keys again, as SIGHUP does",
-		Long: `Have each node of --admin read its settings and keys again, as SIGHUP does.
+		Short: "Reload the settings and keys of each node in --admin, like SIGHUP",
+		Long: `Reload the settings and keys of each node in --admin, like SIGHUP.
 
-log-level, audit-retention, audit-local, copy-rate and bulk-share change at once.
-Other settings
-that differ are named: they wait for a restart. A node with a wrong setting in its
-file keeps all that it has.`,
+Changes to log-level, audit-retention, audit-local, copy-rate and bulk-share apply immediately.
+Other changed settings are listed and require a restart. If any setting is invalid, the node
+keeps all of its current settings.`,
 		Args: cobra.NoArgs,
 		RunE: c.calling(func(ctx context.Context, _ []string) error {
 			var all []reloaded

@@ -77,7 +77,7 @@ func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, pre
 	ready.wait(starting)
 	registry := newRegistry()
 	registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "vertebra_log_dropped_lines_total", Help: "Lines of the log that are missing because it was not read in time.",
+		Name: "vertebra_log_dropped_lines_total", Help: "Log lines dropped because the log output was blocked.",
 	}, func() float64 { return float64(p.log.Missing()) }))
 	admin, err := startAdmin(s.Admin, s.certs, registry, ready.ready, log)
 	if err != nil {
@@ -162,7 +162,7 @@ func awaitShards(ctx context.Context, shards func(context.Context) error, log *s
 	if err == nil || ctx.Err() != nil || patient.Err() == nil {
 		return err
 	}
-	log.Warn("ready, but not for every shard", "error", err)
+	log.Warn("the node is ready, but some shards are unavailable", "error", err)
 	return nil
 }
 

@@ -59,7 +59,7 @@ func TestReadyWhileNothingCanBeAnswered(t *testing.T) {
 		node, err := p.node.start(ctx, s, with)
 		node.able = func() error {
 			if full.Load() {
-				return errors.New("accesses cannot be written down")
+				return errors.New("cannot write the audit log")
 			}
 			return nil
 		}

@@ -99,7 +99,7 @@ func stopServers(ctx context.Context, servers []stopper) bool {
 const closeTimeout = 10 * time.Second
 
 // errNotClosed means that the node could not flush its memory to disk. The raft log or other nodes have the data.
-var errNotClosed = errors.New("the data folder cannot be written to: is it still there, and its disk sound?")
+var errNotClosed = errors.New("cannot write to the data directory: check that it exists and that its disk is healthy")
 
 // closeInTime calls closeNode and waits at most closeTimeout for it. The store retries a failed disk for ever, and a
 // sync on a hung disk never returns.

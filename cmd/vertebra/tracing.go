@@ -45,7 +45,7 @@ func tracing(ctx context.Context, s settings, log *slog.Logger) (trace.Tracer, f
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		now, last := time.Now().UnixNano(), warned.Load()
 		if now-last >= int64(warnOfSpansEvery) && warned.CompareAndSwap(last, now) {
-			log.Warn("spans are dropped", "error", fmt.Sprintf("%T", err))
+			log.Warn("cannot export trace spans; check the --otlp collector", "error", fmt.Sprintf("%T", err))
 		}
 	}))
 	provider := sdktrace.NewTracerProvider(

@@ -18,7 +18,7 @@ import (
 const demographicsPath = "/personal-demographics/FHIR/R4"
 
 // errNobodyToTry means that none of the first synthetic patients suits the example requests.
-var errNobodyToTry = errors.New("none of the first people can be shown")
+var errNobodyToTry = errors.New("found no patient that suits the examples")
 
 // maxTryCandidates limits the search for an example patient. Few are restricted, dead or merged, so the first usually
 // qualifies.
@@ -49,7 +49,7 @@ func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *
 	case s.Patients > 0:
 		person, err := f.findExample(ctx, base, s)
 		if err != nil {
-			return fmt.Errorf("what to try: %w", err)
+			return fmt.Errorf("example requests: %w", err)
 		}
 		lines = person.lines(base)
 	}

@@ -90,7 +90,7 @@ func readLog(t *testing.T, n *secureNode, log *os.File) (lines, missing int) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		says := regexp.MustCompile(`msg="lines of the log are missing here.* lines=(\d+)`)
+		says := regexp.MustCompile(`msg="dropped log lines.* lines=(\d+)`)
 		for scanner := bufio.NewScanner(log); scanner.Scan(); {
 			if scanner.Text() == "" { // of fill
 				continue

@@ -52,7 +52,7 @@ func revision() string {
 }
 
 func versionCommand(p *program) *cobra.Command {
-	return command("version", "Print what this binary was built from", cobra.NoArgs, func(context.Context, []string) error {
+	return command("version", "Print the version and build information", cobra.NoArgs, func(context.Context, []string) error {
 		info, _ := debug.ReadBuildInfo()
 		_, err := fmt.Fprintf(p.stdout, "%s\n%s %s/%s\n", buildVersion(info), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 		return err

@@ -54,4 +54,4 @@ func inHostsFile(ctx context.Context, name string) bool {
 	return err == nil && len(found) > 0
 }
 
-var errNoDNS = errors.New("only the hosts file is asked")
+var errNoDNS = errors.New("DNS lookups are disabled")

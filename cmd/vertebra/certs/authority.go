@@ -20,9 +20,9 @@ func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *auth
 		files: []string{file, revokedFile}, log: log,
 		read: func() (trusted, error) { return readTrusted(file, revokedFile, listed) },
 		taken: func(t trusted) {
-			log.Info("changed authorities are taken", "file", file, "revoked", len(t.revoked))
+			log.Info("reloaded the CAs and CRLs", "file", file, "revoked", len(t.revoked))
 		},
-		refused: "changed authorities are not taken; the old ones are believed",
+		refused: "cannot reload the CAs and CRLs; keeping the current ones",
 	}}
 }
 
@@ -90,7 +90,7 @@ func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) 
 			return fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
 		}
 		if !slices.ContainsFunc(by, func(c *x509.Certificate) bool { return list.CheckSignatureFrom(c) == nil }) {
-			return fmt.Errorf("%w: %s: a list that none of the authorities has signed", ErrFolder, path)
+			return fmt.Errorf("%w: %s: a CRL is not signed by any of the CAs", ErrFolder, path)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
 			t.revoked[revokedName(list.RawIssuer, entry.SerialNumber.Bytes())] = entry.RevocationTime
@@ -98,7 +98,7 @@ func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) 
 		t.lists = append(t.lists, &x509.RevocationList{ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	}
 	if len(t.lists) == 0 {
-		return fmt.Errorf("%w: %s holds no list", ErrFolder, path)
+		return fmt.Errorf("%w: %s holds no CRL", ErrFolder, path)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func Open(dir, node string, now func() time.Time, log *slog.Logger) (f *Folder, 
 		}
 	}
 	if f.operators != nil && f.server == nil {
-		return nil, fmt.Errorf("%w: %s has an authority of operators and no certificate to show them", ErrFolder, dir)
+		return nil, fmt.Errorf("%w: %s has an operator CA but no server certificate", ErrFolder, dir)
 	}
 	return f, nil
 }
@@ -100,9 +100,9 @@ func (f *Folder) pair(name string, log *slog.Logger, check func(*x509.Certificat
 			return &certificate, nil
 		},
 		taken: func(c *tls.Certificate) {
-			log.Info("a changed certificate is taken", "file", certificateFile, "until", c.Leaf.NotAfter)
+			log.Info("reloaded a certificate", "file", certificateFile, "until", c.Leaf.NotAfter)
 		},
-		refused: "a changed certificate is not taken; the old one is shown",
+		refused: "cannot reload a certificate; keeping the current one",
 	}}
 }
 

@@ -179,12 +179,12 @@ func TestChangedFiles(t *testing.T) {
 	first := serial()
 	renewed := renew(t, dir, "n1")
 	replace(t, dir, "n1.pem", renewed[0].data)
-	if serial() != first || !strings.Contains(log.String(), "not taken") {
+	if serial() != first || !strings.Contains(log.String(), "cannot reload") {
 		t.Errorf("half of it was taken: %s", log.String())
 	}
 	replace(t, dir, "n1.key", renewed[1].data)
 	second := serial()
-	if second == first || !strings.Contains(log.String(), "is taken") {
+	if second == first || !strings.Contains(log.String(), "reloaded a certificate") {
 		t.Errorf("the new certificate was not taken: %s", log.String())
 	}
 	strange := renew(t, dir, "n2")
@@ -245,7 +245,7 @@ func TestCertificateBeforeItsAuthority(t *testing.T) {
 	if shows() != string(contents(next+"/n1.pem")) {
 		t.Error("the certificate is never shown")
 	}
-	if refused := strings.Count(log.String(), "not taken"); refused != 1 {
+	if refused := strings.Count(log.String(), "cannot reload"); refused != 1 {
 		t.Errorf("reported %d times", refused)
 	}
 }

@@ -58,7 +58,7 @@ func RemoveKey(dir, fingerprint string) ([][]byte, error) {
 	return changeKeys(dir, func(keys [][]byte) ([][]byte, error) {
 		i, err := find(keys, fingerprint)
 		if err == nil && i == 0 {
-			err = fmt.Errorf("%w: %s is the key that is written with: use another first", ErrFolder, fingerprint)
+			err = fmt.Errorf("%w: %s is the primary key: use another first", ErrFolder, fingerprint)
 		}
 		if err != nil {
 			return nil, err
@@ -86,7 +86,7 @@ func changeKeys(dir string, change func([][]byte) ([][]byte, error)) ([][]byte, 
 	if keys, err = change(keys); err != nil {
 		return nil, err
 	}
-	text := []byte("# The first key is written with, all are read with.\n")
+	text := []byte("# The first key encrypts; all keys decrypt.\n")
 	for _, key := range keys {
 		text = append(base64.StdEncoding.AppendEncode(text, key), '\n')
 	}

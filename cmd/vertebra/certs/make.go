@@ -122,7 +122,7 @@ func (o Options) files() (files []file, err error) {
 	if _, err := io.ReadFull(o.Random, key); err != nil {
 		return nil, err
 	}
-	text := "# The first key is written with, all are read with.\n" + base64.StdEncoding.EncodeToString(key) + "\n"
+	text := "# The first key encrypts; all keys decrypt.\n" + base64.StdEncoding.EncodeToString(key) + "\n"
 	return append(files, file{keysFile, []byte(text)}), nil
 }
 

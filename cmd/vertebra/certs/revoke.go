@@ -65,7 +65,7 @@ func revokedBefore(path string, by *x509.Certificate) ([]x509.RevocationListEntr
 	}
 	block, _ := pem.Decode(data)
 	if block == nil {
-		return nil, fmt.Errorf("%w: %s holds no list", ErrFolder, path)
+		return nil, fmt.Errorf("%w: %s holds no CRL", ErrFolder, path)
 	}
 	list, err := x509.ParseRevocationList(block.Bytes)
 	if err == nil {

@@ -80,5 +80,5 @@ func ParseLevel(name string) (slog.Level, error) {
 	case "error":
 		return slog.LevelError, nil
 	}
-	return 0, fmt.Errorf("%q is none of debug, info, warn, error", name)
+	return 0, fmt.Errorf("%q is not debug, info, warn or error", name)
 }

@@ -33,7 +33,7 @@ const (
 )
 
 // errMachine means that the host cannot run a node.
-var errMachine = errors.New("this machine does not do")
+var errMachine = errors.New("this machine does not meet the minimum requirements")
 
 // quickClocks returns the clock sources that can be read without a system call. Each request reads the clock several
 // times, which costs a microsecond each with acpi_pm or hpet.
@@ -52,15 +52,15 @@ func check(m machine, log *slog.Logger) error {
 	scarce := func(what string, have, wanted, least uint64) {
 		switch {
 		case have > 0 && have < least:
-			errs = append(errs, fmt.Errorf("%w: %s: %d, at least %d needed, %d wanted", errMachine, what, have, least, wanted))
+			errs = append(errs, fmt.Errorf("%w: %s: %d, at least %d needed, %d recommended", errMachine, what, have, least, wanted))
 		case have > 0 && have < wanted:
-			log.Warn("the machine gives less than wanted", "limit", what, "have", have, "wanted", wanted)
+			log.Warn("a system resource is below the recommended level", "limit", what, "have", have, "wanted", wanted)
 		}
 	}
 	scarce("open files (ulimit -n)", m.OpenFiles, OpenFilesWanted, openFilesLeast)
-	scarce("free bytes on the disk of the data", m.FreeBytes, freeBytesWanted, freeBytesLeast)
+	scarce("free bytes on the data disk", m.FreeBytes, freeBytesWanted, freeBytesLeast)
 	if m.ClockSource != "" && !slices.Contains(quickClocks(), m.ClockSource) {
-		log.Warn("the clock is slow to read", "clock_source", m.ClockSource, "wanted", strings.Join(quickClocks(), ", "))
+		log.Warn("the kernel's clock source is slow and adds latency to requests", "clock_source", m.ClockSource, "wanted", strings.Join(quickClocks(), ", "))
 	}
 	// A date before the first release means that the clock is unset. Stored times would be wrong, and certificates
 	// would be rejected.

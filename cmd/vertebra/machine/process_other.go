@@ -17,4 +17,4 @@ func HugeHeap() {}
 func Unblocked(file *os.File) *os.File { return file }
 
 // ForbidDumps always returns an error on this platform.
-func ForbidDumps() error { return errors.New("core dumps cannot be forbidden here") }
+func ForbidDumps() error { return errors.New("core dumps cannot be disabled on this platform") }

@@ -14,14 +14,14 @@ import (
 // Errors for invalid cells. None includes the cell's content.
 var (
 	errEmpty    = errors.New("is empty")
-	errNumber   = errors.New("is no NHS number")
+	errNumber   = errors.New("is not a valid NHS number")
 	errRounded  = errors.New("was rounded by a spreadsheet, as in 9.99E+09: format the column as text and export it again")
 	errSheet    = errors.New("has a spreadsheet's error, such as #N/A")
-	errControl  = errors.New("has a character that no text has")
+	errControl  = errors.New("contains a control character")
 	errSex      = errors.New("is not male, female, other, unknown, or 1, 2, 9, 0 of the NHS data dictionary")
 	errYes      = errors.New("is neither yes nor no")
 	errSecurity = errors.New("is not U, R or V")
-	errPractice = errors.New("is no practice's code, such as A81001")
+	errPractice = errors.New("is not a practice code such as A81001")
 )
 
 var (

@@ -20,11 +20,11 @@ const (
 
 // Errors for invalid or ambiguous dates.
 var (
-	errNoDate    = errors.New("is no date such as 1975-04-23")
-	errOrder     = errors.New("may be day or month first: say --dates dmy or --dates mdy")
-	errTwoDigits = errors.New("has a year of two digits, which leaves the century open: write it with four")
+	errNoDate    = errors.New("is not a date such as 1975-04-23")
+	errOrder     = errors.New("may be day or month first: use --dates dmy or --dates mdy")
+	errTwoDigits = errors.New("has a year of two digits, so the century is ambiguous: write all four")
 	errAlone     = errors.New("is a year alone, or a spreadsheet's number for a day: write it as 1975-04-23")
-	errTime      = errors.New("has a time in another time zone, which may be of the day before: write the date alone")
+	errTime      = errors.New("has a time and a time zone, so the day is ambiguous: write the date alone")
 )
 
 var (

@@ -77,5 +77,5 @@ func (c *letters) fault() error {
 	if c.narrow <= c.wide {
 		return nil
 	}
-	return &KindError{"a table that is not in UTF-8", fmt.Sprintf("say --encoding windows-1252 if Excel or another program on Windows wrote it, or save it as CSV UTF-8 (line %d has the first accent)", c.first)}
+	return &KindError{"a table that is not in UTF-8", fmt.Sprintf("use --encoding windows-1252 if Excel or another program on Windows wrote it, or save it as CSV UTF-8 (line %d has the first accent)", c.first)}
 }

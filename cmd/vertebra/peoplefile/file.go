@@ -74,7 +74,7 @@ func Open(r io.Reader, o Options) (*File, error) {
 	var text io.Reader
 	e, err := htmlindex.Get(cmp.Or(o.Encoding, "utf-8"))
 	if err != nil {
-		return nil, fmt.Errorf("--encoding: %q is no encoding such as windows-1252", o.Encoding)
+		return nil, fmt.Errorf("--encoding: %q is not a known encoding such as windows-1252", o.Encoding)
 	}
 	if e != unicode.UTF8 { // the UTF-8 decoder would hide invalid bytes
 		text, f.Packed = transform.NewReader(raw, e.NewDecoder()), true

@@ -172,7 +172,7 @@ func TestKinds(t *testing.T) {
 		"PK\x03\x04 [Content_Types].xml xl/workbook.xml": "an Excel workbook: save it as CSV", "PK\x03\x04 people.csv": "zip archive", "\xd0\xcf\x11\xe0": "old Excel",
 		"%PDF-1.7": "a PDF", "<?xml version=\"1.0\"?>": "XML", "<!DOCTYPE html>": "a web page", "MSH|^~\\&|A": "HL7 v2", "{\\rtf1": "rich text",
 		`{"resourceType":"Observation"}` + "\n": "a file of Observation", `[{"resourceType":"Encounter"}]`: "a file of Encounter",
-		`{"transactionTime":"2026","output":[]}`: "bulk export", `{"people":[{"name":"x"}]}`: "no FHIR",
+		`{"transactionTime":"2026","output":[]}`: "bulk export", `{"people":[{"name":"x"}]}`: "not FHIR",
 		`{"resourceType":"Patient","id":"6f1b2c34","identifier":[{"system":"http://hospital.smarthealthit.org","value":"H1"}]}`: "without NHS numbers",
 		"# people of the ward\n[]": "a comment",
 		`{"resourceType":"Bundle","type":"history","entry":[` + person(1) + `]}`: "former versions",

@@ -71,7 +71,7 @@ func (f *File) recognise(o Options) error {
 	lower := bytes.ToLower(text[:min(len(text), 200)])
 	switch {
 	case len(text) == 0:
-		return &KindError{"an empty file", "there is nobody to load"}
+		return &KindError{"an empty file", "there are no patients to load"}
 	case bytes.HasPrefix(text, []byte("MSH|")), bytes.HasPrefix(text, []byte("FHS|")), bytes.HasPrefix(text, []byte("BHS|")):
 		return &KindError{"HL7 v2", "ask for the people as FHIR or CSV"}
 	case bytes.HasPrefix(lower, []byte("<!doctype html")), bytes.HasPrefix(lower, []byte("<html")):
@@ -79,14 +79,14 @@ func (f *File) recognise(o Options) error {
 	case text[0] == '<':
 		return &KindError{"XML", "ask for the people as FHIR JSON or CSV"}
 	case bytes.IndexByte(text, 0) == 0:
-		return &KindError{"no text", "ask for the people as FHIR JSON or CSV"}
+		return &KindError{"not a text file", "ask for the people as FHIR JSON or CSV"}
 	case bytes.HasPrefix(text, []byte("```")):
 		return &KindError{"text between code fences", "remove the lines of ``` above and below"}
 	case hasComment(text) && hasLine(text): // the comment is reported as an invalid line
 		f.Form = "NDJSON"
 		return nil
 	case hasComment(text):
-		return &KindError{"text behind a comment", "remove the lines above the people that begin with # or //"}
+		return &KindError{"text that starts with a comment", "remove the lines above the people that begin with # or //"}
 	case text[0] == '[' || text[0] == '{' || text[0] == '"' && isNumberLine(text) || text[0] == recordSeparator:
 		return f.recogniseJSON(text, o)
 	}
@@ -119,7 +119,7 @@ func (f *File) recogniseJSON(text []byte, o Options) error {
 		return err
 	}
 	if !o.TestNumbers && isNumberless(text) {
-		return &KindError{"a file of people without NHS numbers", "to try it, say --test-numbers, which gives them some; or write theirs as the id, or as an identifier with the system " + nhsNumberSystem}
+		return &KindError{"a file of people without NHS numbers", "for a trial, use --test-numbers; otherwise give each NHS number as the id, or as an identifier with the system " + nhsNumberSystem}
 	}
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	alone := len(bytes.TrimSpace(line)) <= len(first) && !bytes.ContainsRune(first, '\n')
@@ -162,7 +162,7 @@ func jsonKind(first []byte) error {
 	case gjson.GetBytes(first, "resourceType").Exists(), gjson.GetBytes(first, "resource").Exists(), gjson.GetBytes(first, "entry").Exists():
 		return nil
 	case gjson.ValidBytes(first):
-		return &KindError{"JSON, but no FHIR", "a Patient has a resourceType; or write the people as CSV"}
+		return &KindError{"JSON, but not FHIR", "a Patient has a resourceType; or write the people as CSV"}
 	}
 	return nil // resourceType may come later
 }

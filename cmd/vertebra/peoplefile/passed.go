@@ -29,7 +29,7 @@ func (f *File) nobody() error {
 		return io.EOF
 	}
 	if len(f.passed.kinds) == 0 {
-		return &KindError{"a file without people", "there is nobody to load"}
+		return &KindError{"a file without people", "there are no patients to load"}
 	}
 	return &KindError{"a file of " + strings.Join(slices.Sorted(maps.Keys(f.passed.kinds)), ", "), "load the one with the people"}
 }
@@ -43,7 +43,7 @@ func (f *File) Notes() (notes []string) {
 		}
 	}
 	if len(unknown) > 0 {
-		notes = append(notes, "columns not taken: "+strings.Join(unknown, ", "))
+		notes = append(notes, "ignored columns: "+strings.Join(unknown, ", "))
 	}
 	if f.passed.more {
 		notes = append(notes, "this is one page of a search: the server that it is from has more people")
@@ -53,10 +53,10 @@ func (f *File) Notes() (notes []string) {
 		for _, kind := range slices.Sorted(maps.Keys(f.passed.kinds)) {
 			counts = append(counts, fmt.Sprintf("%d %s", f.passed.kinds[kind], kind))
 		}
-		notes = append(notes, "passed over, for they are no people: "+strings.Join(counts, ", "))
+		notes = append(notes, "skipped resources that are not patients: "+strings.Join(counts, ", "))
 	}
 	if f.passed.rows > 0 {
-		notes = append(notes, fmt.Sprintf("rows passed over, for they are about nobody: %d, the first in line %d", f.passed.rows, f.passed.firstRow))
+		notes = append(notes, fmt.Sprintf("skipped rows that describe no patient: %d, the first in line %d", f.passed.rows, f.passed.firstRow))
 	}
 	if f.passed.numbered > 0 {
 		notes = append(notes, fmt.Sprintf("people without an NHS number, who were given test numbers: %d", f.passed.numbered))

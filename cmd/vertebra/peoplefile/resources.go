@@ -108,7 +108,7 @@ func (r *resources) next() (load.Record, error) {
 }
 
 func (r *resources) broken() error {
-	return fmt.Errorf("line %d is no JSON: a bracket or comma is wrong there or before", r.line)
+	return fmt.Errorf("line %d is not valid JSON: check the brackets and commas up to that line", r.line)
 }
 
 // element reads a resource, or a Bundle up to its entries.

@@ -156,5 +156,5 @@ func cutOff(err error, line int64) error {
 	if !errors.Is(err, io.EOF) {
 		return err
 	}
-	return fmt.Errorf("the file ends before what begins in line %d is closed: it was cut off, or a quotation mark or bracket is missing there", line)
+	return fmt.Errorf("the value that begins in line %d is not closed: the file was cut off, or a quotation mark or bracket is missing", line)
 }

@@ -56,7 +56,7 @@ func (f *File) openTable(o Options) error {
 	for _, column := range o.Columns {
 		at := strings.LastIndexByte(column, '=')
 		if at < 1 || column[at+1:] != "" && fieldOf(column[at+1:]) == "" {
-			return fmt.Errorf("--column: %q is not NAME=WHAT, such as 'Pat ID=NHS number'", column)
+			return fmt.Errorf("--column: %q is not COLUMN=FIELD, such as 'Pat ID=NHS number'", column)
 		}
 		renamed[plain(column[:at])] = column[at+1:]
 	}
@@ -110,7 +110,7 @@ func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) 
 			for _, needed := range []field{fieldNumber, fieldFamily, fieldBirth} {
 				if !slices.Contains(h.fields, needed) {
 					return &KindError{fmt.Sprintf("a table without a column for the %s", needed),
-						fmt.Sprintf("name it so, or say --column 'ITS NAME=%s'; the header is line %d", needed, h.line)}
+						fmt.Sprintf("rename the column, or use --column 'COLUMN=%s'; the header is line %d", needed, h.line)}
 				}
 			}
 			for i, f := range h.fields {
@@ -123,7 +123,7 @@ func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) 
 			return nil
 		}
 	}
-	return &KindError{"a table without a header that load knows", "name the columns in a line above: NHS number, Surname, First name, Date of birth, ..."}
+	return &KindError{"a table without a recognised header", "name the columns in a line above: NHS number, Surname, First name, Date of birth, ..."}
 }
 
 // orderOf infers the date order from the unambiguous dates in the first rows. It assumes that the whole table uses one
@@ -157,7 +157,7 @@ func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 		}
 	}
 	if order == "" && open > 0 {
-		return "", &KindError{"a table whose dates may be day or month first", fmt.Sprintf("line %d is the first of them; say --dates dmy or --dates mdy", open)}
+		return "", &KindError{"a table whose dates may be day or month first", fmt.Sprintf("line %d is the first of them; use --dates dmy or --dates mdy", open)}
 	}
 	return order, nil
 }
@@ -244,7 +244,7 @@ func (h header) isNobody(r textfile.Row) bool {
 func (h header) lengthFault(r textfile.Row) string {
 	for i := len(h.cells); i < len(r.Cells); i++ {
 		if strings.TrimSpace(r.Cells[i]) != "" {
-			return "it has more cells than the header: a text with the separator in it has to stand in quotation marks"
+			return "it has more cells than the header: put quotation marks around values that contain the separator"
 		}
 	}
 	if r.Marked && len(r.Cells) != len(h.cells) {

@@ -82,14 +82,14 @@ func TestDamagedRows(t *testing.T) {
 	const head, good = "NHS Number,Surname,First name,DOB,Sex,Address,Phone\n", "9990000018,Fernsby,Jo,1980-05-06,F,x,\n"
 	for row, says := range map[string]string{
 		"9.99E+09,Secret,Jo,1980-05-06,F,x,":               "NHS Number was rounded by a spreadsheet",
-		"9990000019,Secret,Jo,1980-05-06,F,x,":             "NHS Number is no NHS number",
+		"9990000019,Secret,Jo,1980-05-06,F,x,":             "NHS Number is not a valid NHS number",
 		",Secret,Jo,1980-05-06,F,x,":                       "NHS Number is empty",
 		"9990000026,,Jo,1980-05-06,F,x,":                   "Surname is empty",
 		"9990000026,Secret,Jo,06/05/80,F,x,":               "DOB has a year of two digits",
 		"9990000026,Secret,Jo,06-May-80,F,x,":              "DOB has a year of two digits",
-		"9990000026,Secret,Jo,31/02/1980,F,x,":             "DOB is no date",
+		"9990000026,Secret,Jo,31/02/1980,F,x,":             "DOB is not a date",
 		"9990000026,Secret,Jo,1980,F,x,":                   "DOB is a year alone",
-		"9990000026,Secret,Jo,1980-05-05T23:00:00Z,F,x,":   "DOB has a time in another time zone",
+		"9990000026,Secret,Jo,1980-05-05T23:00:00Z,F,x,":   "DOB has a time and a time zone",
 		"9990000026,Secret,Jo,1980-05-06,3,x,":             "Sex is not male",
 		"9990000026,Secret,Jo,#N/A,F,x,":                   "DOB has a spreadsheet's error",
 		"9990000026,Secret,Jo,1980-05-06,F,x,4.47701E+11":  "Phone was rounded",
@@ -128,7 +128,7 @@ func TestTablesThatAreRefused(t *testing.T) {
 		"Surname,DOB\nA,1975-04-03\n":                                  "without a column for the NHS number",
 		"NHS no,DOB\n9990000018,1975-04-03\n":                          "without a column for the surname",
 		"NHS no,Surname,Last name,DOB\n9990000018,A,B,1975-04-03\n":    "two columns for the surname",
-		"9990000018,Secret,1975-04-03\n9990000026,Secret,1975-04-03\n": "without a header",
+		"9990000018,Secret,1975-04-03\n9990000026,Secret,1975-04-03\n": "without a recognised header",
 		"Dear Sir or Madam\nplease find attached\n":                    "neither JSON nor a table",
 		head: "without people",
 	} {

@@ -10,7 +10,7 @@ import (
 
 // unseen describes characters that are easily mistaken for ASCII ones.
 var unseen = []struct{ text, is string }{
-	{"\u00a0", "a no-break space, which a web page or word processor put in place of a blank"},
+	{"\u00a0", "a no-break space, which a web page or word processor put in place of a space"},
 	{"\u201c", "curly quotation marks, which a word processor put in place of straight ones"},
 	{"\u201d", "curly quotation marks, which a word processor put in place of straight ones"},
 }
@@ -25,7 +25,7 @@ func Explain(text []byte, err error) error {
 		return fmt.Errorf("%w (the file is empty)", err)
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("```")) {
-		return fmt.Errorf("%w (the text stands between code fences: remove the lines of ``` above and below)", err)
+		return fmt.Errorf("%w (the text is inside code fences: remove the lines of ``` above and below)", err)
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		err = fmt.Errorf("line %d: %w", lineAt(text, int(syntax.Offset)-1), err)

@@ -66,7 +66,7 @@ func (r *RowReader) Next() (Row, error) {
 	case first.over:
 		found.Fault = "the line is too long for a row"
 	case !utf8.Valid(first.text):
-		found.Fault = "not UTF-8: save the table as CSV UTF-8, or say --encoding windows-1252 if Windows wrote it"
+		found.Fault = "not UTF-8: save the table as CSV UTF-8, or use --encoding windows-1252 if Windows wrote it"
 	default:
 		found.Cells, lines, err = r.parse(first.text)
 		if errors.Is(err, csv.ErrQuote) || errors.Is(err, csv.ErrBareQuote) {

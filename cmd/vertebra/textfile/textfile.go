@@ -19,7 +19,7 @@ const MaxBytes = 1 << 20
 
 // Errors from [Read] and [ReadAll]. Neither includes the file's content.
 var (
-	ErrNotText  = errors.New("is no text in UTF-8 or UTF-16: save it as UTF-8")
+	ErrNotText  = errors.New("is not UTF-8 or UTF-16 text: save it as UTF-8")
 	ErrTooLarge = fmt.Errorf("is over %d bytes", MaxBytes)
 )
 
