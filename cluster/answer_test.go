@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// panicking is a directory that panics for any node that has a name.
+// panicking is a shard.Map whose Centre method panics for any named node.
 type panicking struct{ shard.Map }
 
 func (panicking) Centre(node string) string {
@@ -19,8 +19,7 @@ func (panicking) Centre(node string) string {
 	return ""
 }
 
-// A call that panics is answered, and whoever asked for something to be proposed is not told that
-// nothing was.
+// A panic in a peer request is recovered. For a proposal, the response must report an unknown outcome.
 func TestACallThatPanicsEndsNoNode(t *testing.T) {
 	n := &Node{holder: &holder{opened: make(chan struct{})}, Host: shard.Host{Log: slog.New(slog.DiscardHandler), Places: panicking{}}}
 	close(n.opened)

@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// A person with large records, with many, or with few is the same on every node, also
-// on those that hold none of them; what is usual comes along with the view.
+// Subjects with large, many or few records read the same on every node, including nodes without a replica. A typical
+// subject's records arrive with the view.
 func TestRecordsAreReadElsewhere(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 5, func(c *Config) { c.Shards, c.Voters = 1, 3 })
@@ -24,7 +24,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 			"mountain": {10: {400_000, 1, 400_000}},
 		}
 		for subject, tables := range sizes {
-			var id record.RequestID // so that a leader that is lost on a busy machine is no error
+			var id record.RequestID // allows a retry after a leader change
 			copy(id[:], subject)
 			m := record.Mutation{Subject: subject, Request: id, Outcome: record.Outcome{Status: 200, Subject: subject}}
 			for table, records := range tables {
@@ -62,7 +62,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 	})
 }
 
-// checkRecords reads a subject both ways.
+// checkRecords reads a subject's records with both Get and Scan.
 func checkRecords(t *testing.T, v record.Reader, subject record.Subject, tables map[record.Table][]int) {
 	t.Helper()
 	for _, table := range []record.Table{1, 2, 3, 10, 20} {
@@ -86,7 +86,7 @@ func checkRecords(t *testing.T, v record.Reader, subject record.Subject, tables 
 	}
 }
 
-// polledClock says when a timer of LeaderPoll is set.
+// polledClock calls a function when a LeaderPoll timer is set.
 type polledClock struct {
 	shard.SystemClock
 	polled atomic.Pointer[func()]
@@ -99,8 +99,7 @@ func (c *polledClock) After(d time.Duration) <-chan time.Time {
 	return c.SystemClock.After(d)
 }
 
-// A view that was asked for before this node served the shard is had here as soon as it does, and
-// not given up because nobody else holds it.
+// A view requested before the local replica is serving waits for it, even if no other node has the shard.
 func TestAViewWaitsForThisNodeToo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		clock := &polledClock{}

@@ -13,13 +13,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// told is where the backfill of this test notes with a town who is there.
+// told returns the key under which the test backfill lists a town's residents.
 func told(town string) record.Key {
 	return record.Key{Subject: record.Subject(town), Table: record.Settings}
 }
 
-// tellTowns has towns told of who is there, but for the first time, when it fails. asked counts the
-// records that it looked at.
+// tellTowns returns a backfill that adds each patient to a town's list. It fails once, and counts the records that it
+// examines in asked.
 func tellTowns(asked *atomic.Int64, failed *atomic.Bool) Backfill {
 	return Backfill{Name: "towns", Since: shard.VersionNewest, Table: record.Demographics, Owed: func(found record.Record) (Ask, bool) {
 		asked.Add(1)
@@ -41,7 +41,7 @@ func tellTowns(asked *atomic.Int64, failed *atomic.Bool) Backfill {
 	}}
 }
 
-// peopleIn counts who a town was told of.
+// peopleIn returns the number of residents in a town's list.
 func peopleIn(t *testing.T, n *Node, town string) int {
 	t.Helper()
 	v, err := n.View(t.Context(), record.Subject(town), Freshness{})
@@ -71,8 +71,8 @@ func untilBackfilled(t *testing.T, n *Node) {
 	})
 }
 
-// What earlier builds left out is made up for when the last of them is gone, and not before; for
-// the records of every shard, wherever it is to be written; and goes on after an error.
+// A backfill starts only when the last older node is gone. It covers every shard, may write to any shard, and resumes
+// after an error.
 func TestBackfill(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 300
@@ -107,8 +107,8 @@ func TestBackfill(t *testing.T) {
 	})
 }
 
-// A split can hand down the note of a backfill a moment before that says done. Both halves then note it for themselves, or they
-// could never be merged.
+// A split may copy a backfill's progress record just before it is marked complete. Each half must then complete its
+// own, or they could never be merged.
 func TestABackfillThatEndsDuringASplit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())

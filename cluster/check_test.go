@@ -43,7 +43,7 @@ func TestCheckAgreesWithASoundNode(t *testing.T) {
 	})
 }
 
-// Each way in which bleve can differ from state is planted and found.
+// Check detects each kind of injected difference between bleve and the store.
 func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 	t.Parallel()
 	for problem, plant := range map[string]func(n *Node, r *shard.Replica) error{

@@ -10,8 +10,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// A machine whose clock is a day ahead leads, and no shard's time goes with it: whether it starts so,
-// is set while it leads, or has not heard yet what time it is elsewhere.
+// A leader whose clock is a day ahead does not advance any shard's time, whether the clock is wrong at startup, jumps
+// later, or has not been compared with its peers yet.
 func TestAClockThatIsAheadMovesNoTime(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const day = 24 * time.Hour
@@ -47,7 +47,7 @@ func TestAClockThatIsAheadMovesNoTime(t *testing.T) {
 		told(nodes[0], true, false)
 		clocks["n1"].Shift(-day)
 		told(nodes[0], false, false)
-		until(t, "everybody has heard that all agree", func() bool { // two wrong clocks of three are most
+		until(t, "everybody has heard that all agree", func() bool { // two wrong clocks would be a majority
 			for _, n := range nodes {
 				others := n.Clock.Others.Load()
 				if others.Late.Sub(others.Early) > shard.ClockTolerance {

@@ -17,8 +17,7 @@ import (
 
 func olderBuild(c *Config) { c.knows = shard.VersionFirst }
 
-// untilWriting waits until every node knows that the cluster writes a version, and each node's
-// build is on record.
+// untilWriting waits until every node has registered its version and sees the given cluster version.
 func untilWriting(t testing.TB, nodes []*Node, version int) {
 	t.Helper()
 	until(t, "all know what may be written", func() bool {
@@ -29,7 +28,7 @@ func untilWriting(t testing.TB, nodes []*Node, version int) {
 	})
 }
 
-// logged makes a change of so many bytes, all the same, and returns how many the log has for it.
+// logged writes a compressible record of the given size and returns its size in the log.
 func logged(t testing.TB, n *Node, size int) (most int) {
 	t.Helper()
 	const subject = "large"
@@ -61,8 +60,8 @@ func logged(t testing.TB, n *Node, size int) (most int) {
 	return most
 }
 
-// What an older build cannot read is written once the last of them is gone, and then none is
-// let in: neither a new node nor one that ran a newer build before.
+// New formats are written only after the last older node is upgraded. From then on, an older release can neither join
+// nor replace a newer one.
 func TestMixedBuilds(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) {
@@ -95,7 +94,7 @@ func TestMixedBuilds(t *testing.T) {
 		closeNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], func(*Config) {}, nodes)
 		untilWriting(t, nodes, shard.VersionNewest)
-		if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 came back without any
+		if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 restarted without notices
 			t.Errorf("notices of %v, and not of all", found)
 		}
 		if is := logged(t, nodes[0], 10_000); is > 1_000 {
@@ -120,8 +119,7 @@ func TestMixedBuilds(t *testing.T) {
 	})
 }
 
-// A node that was away while the others were upgraded, and comes back with an older build than it had,
-// is held to what they write now.
+// A node that was down during an upgrade and returns downgraded is checked against the current cluster version.
 func TestAnOlderBuildComesBackLate(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) {
@@ -143,8 +141,7 @@ func TestAnOlderBuildComesBackLate(t *testing.T) {
 	})
 }
 
-// A change that leaves what somebody is found by does not write it again, and everybody is
-// found as before.
+// An update that changes no searchable field does not rewrite the search record, and searches still work.
 func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 	t.Parallel()
 	const times = 5
@@ -177,7 +174,7 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 	}
 }
 
-// Postings cover where every node can read that, and everybody is found either way.
+// Covering postings are written only if every node supports them. Search results are the same either way.
 func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

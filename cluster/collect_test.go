@@ -11,8 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A collection leaves the newest versions, and readers that come while it is
-// applied and not yet visible are not refused.
+// Garbage collection keeps the newest versions, and reads succeed while a collection is applied but not yet visible.
 func TestCollectionIsInvisible(t *testing.T) {
 	n := startNode(t, testConfig(t.TempDir()))
 	defer closeNode(t, n)
@@ -85,15 +84,15 @@ func TestACollectionGoesInSmallSteps(t *testing.T) {
 	})
 }
 
-// gone is a state that has left the node since it was opened.
+// gone is a view whose replica has since been removed.
 type gone struct{ shard.Reading }
 
 func (gone) Get(record.Key) (record.Record, bool, error) {
 	return record.Record{}, false, storage.ErrDropped
 }
 
-// TestAReadThatComesTooLate is answered so that it is asked again, and a decision on it is taken again, also
-// where the rule takes the error for an answer.
+// A read from a removed replica returns a retryable error. A transaction that hits one is retried, even if its function
+// swallows the error.
 func TestAReadThatComesTooLate(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))

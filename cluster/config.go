@@ -23,46 +23,42 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Config is what a node is made from. The zero value of a member that is not
-// said to be required is a sensible default.
+// Config configures a node. Fields are optional unless marked as required.
 type Config struct {
 	// NodeID names the node in the cluster; required.
 	NodeID string
-	// DataCentre is where the node stands.
+	// DataCentre is the node's data centre.
 	DataCentre string
-	// Dir is the data folder; required.
+	// Dir is the data directory; required.
 	Dir string
-	// FS is the file system under Dir; nil is the machine's.
+	// FS is the file system that holds Dir. If nil, the operating system's is used.
 	FS storage.FS
-	// Beside are folders of Dir that others keep files in, through Disk.
+	// Beside lists subdirectories of Dir in which other packages store files through [Node.Disk].
 	Beside []string
-	// Keys encrypt what is on disk; nil: it is in the clear.
+	// If set, Keys encrypts the data on disk.
 	Keys *sealed.Keyring
-	// EncryptExisting lets a folder be opened with Keys that is in the clear: it is
-	// encrypted beside everything else.
+	// EncryptExisting allows an unencrypted directory to be opened with Keys. It is then encrypted in the background.
 	EncryptExisting bool
-	// Shards is the number of data shards that the cluster is formed with; 0 means 2. The
-	// control group is not counted. A node that joins has as many as its cluster.
+	// Shards is the number of data shards at bootstrap, excluding the control group; 0 means 2. A joining node uses the
+	// cluster's value.
 	Shards int
-	// Voters is how many voters a shard has; 0 means 3. ReadingCentres are data centres that
-	// hold learners only. Grace is how long a lost node keeps its place; 0 means ten
-	// minutes. All three are the cluster's from when it is formed.
+	// Voters is the number of voters per shard; 0 means 3. ReadingCentres lists data centres that hold only learners.
+	// Grace is how long an unreachable node keeps its replicas; 0 means ten minutes. All three apply only at bootstrap.
 	Voters         int
 	ReadingCentres []string
 	Grace          time.Duration
-	// Version is the build that the node runs, for operators.
+	// Version identifies the binary in the cluster status.
 	Version string
-	// knows is the newest cluster version that the node knows; 0 is this build's. Tests have
-	// nodes with older builds.
+	// If set, knows overrides the newest supported cluster version, so that tests can simulate older releases.
 	knows int
-	// Queries makes the searches that other nodes send, by index.Query.Name.
+	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.
 	Queries map[string]index.QueryMaker
 	// CopyBytesPerSecond limits the bytes that the node processes for snapshot transfers, backups, splits, backfills and
 	// scrubbing together. 0 means 32 MiB, and a negative value means no limit.
 	CopyBytesPerSecond int64
-	// Profiles says which tables are searched, and by what.
+	// Profiles holds the search profile of each searchable table.
 	Profiles map[record.Table]*index.Profile
-	// Recalled says how what people were given is found.
+	// Recalled configures the recall index, which finds the patients that received a product.
 	Recalled shard.Recalled
 	// BulkShare is the part of the cores that background work gets while requests arrive; 0 means a quarter.
 	BulkShare float64
@@ -71,78 +67,73 @@ type Config struct {
 	// If set, CoreWait returns how long goroutines have waited for a core since its last call. The watchdog uses it to
 	// tell busy cores from a slow disk.
 	CoreWait func() time.Duration
-	// Documents makes the search record of a stored record again, for tables whose profile says that it
-	// is made otherwise than by earlier builds (index.Profile.Made). Without one it stays.
+	// Documents holds the functions that rebuild a table's search records when their format has changed since an
+	// earlier release (index.Profile.Made). A table without a function keeps its search records.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
-	// Backfills are what records still lack that earlier builds wrote.
+	// Backfills lists the migrations that complete records written by earlier releases.
 	Backfills []Backfill
-	// Timers says what is done with a record of a table when it comes due; see TimerRule.
+	// Timers holds the rule that runs when a record of each table comes due; see [TimerRule].
 	Timers map[record.Table]TimerRule
-	// Tasks are the timers of tables that do something outside of the cluster; see TimerTask.
+	// Tasks holds the timers that have effects outside the cluster; see [TimerTask].
 	Tasks map[record.Table]TimerTask
-	// TaskKind says of what kind the task of a record is. nil, or a kind without a name, goes by the table.
+	// TaskKind classifies a record's task. If it is nil or returns an unnamed kind, tasks are classified by table.
 	TaskKind func(record.Key) TaskKind
-	// Outbox delivers events; nil: they stay where they are.
+	// Outbox delivers events. If nil, events stay queued.
 	Outbox *Outbox
-	// Follow keeps others current with tables of the control group.
+	// Follow holds the observers of changes to control group tables.
 	Follow map[record.Table]Follower
-	// Telling is what nodes tell each other beside everything else; nil for nothing.
+	// If set, Telling is state that nodes exchange periodically, such as quota counts.
 	Telling *control.Telling
-	// Clock is the machine's clock; nil is SystemClock.
+	// Clock is the time source. If nil, the system clock is used.
 	Clock shard.Clock
-	// Logger takes the node's log; nil discards it.
+	// Logger receives the node's log. If nil, the log is discarded.
 	Logger *slog.Logger
-	// Tracer makes the spans of what requests do in the cluster, within sampled spans that
-	// their contexts carry; nil: none are made.
+	// If set, Tracer creates child spans for requests whose context has a sampled span.
 	Tracer trace.Tracer
-	// CacheBytes is what the store keeps in memory of its blocks and, in an eighth of it, of
-	// records that are read often; 0 means 1 GiB.
+	// CacheBytes is the size of the store's cache, of which an eighth holds hot records; 0 means 1 GiB.
 	CacheBytes int64
 	// MemTableBytes is the size of one memtable of the state; 0 means 64 MiB.
 	MemTableBytes int64
-	// DiskFloorBytes is the room on the disk below which the node takes no writes; 0 means a
-	// fiftieth of the disk, and a GiB at least.
+	// DiskFloorBytes is the free space below which the node rejects writes; 0 means 2% of the disk, but at least 1 GiB.
 	DiskFloorBytes uint64
 	// ElectionTimeout is how long a group waits for its leader before it elects another; 0
 	// means 600 ms.
 	ElectionTimeout time.Duration
-	// ReadLeases lets replicas answer linearizable reads without asking anybody, once all nodes
-	// of a shard have it: reads cost no round trip, and writes wait for every replica that is
-	// read. It relies on the rates of clocks; docs/operations.md says how.
+	// ReadLeases lets replicas serve linearizable reads locally, once it is enabled on all of a shard's nodes. Reads
+	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
+	// docs/operations.md.
 	ReadLeases bool
-	// AutoLeases has a node without ReadLeases decide by itself: in a cluster of several data centres a replica takes a lease
-	// while its reads outweigh the writes of its shard.
+	// AutoLeases applies if ReadLeases is false. In a cluster of several data centres, a replica then takes a lease
+	// while its reads outweigh the shard's writes.
 	AutoLeases bool
-	// Notices says what is wrong with what the node was given, such as its certificates: every node's status has it. It is
-	// asked often, from any goroutine; nil: nothing is.
+	// If set, Notices returns external problems, such as expiring certificates, to show in every node's status. It is
+	// called often, from any goroutine.
 	Notices func() []placement.Problem
-	// Network is how the node reaches the others; nil: it stands alone.
+	// Network connects the node to its peers. If nil, the node is standalone.
 	Network *control.Network
 	// If set, OnFaultPoint is called between the steps of splits, merges and backups. The simulator injects faults there.
 	OnFaultPoint faultpoint.Hook
 
-	shardsAsked int // 0: whatever the folder has
+	shardsAsked int // Shards before defaulting; 0 accepts the stored value
 
-	// limits are the groups'; a test has its logs compacted sooner.
+	// limits configures the raft groups. Tests use it to compact logs sooner.
 	limits consensus.Limits
-	// backupPace is how often cuts are made; 0 is each second. Tests have them sooner.
+	// backupPace is the interval between backup cuts; 0 means one second. Tests shorten it.
 	backupPace time.Duration
-	// pace is what the watchdog calls slow.
+	// pace holds the watchdog's thresholds for a slow node.
 	pace shard.PaceRules
-	// unsafeSkipLogSync is the bug that the power-loss test plants.
+	// unsafeSkipLogSync injects the bug that the power-loss test must detect.
 	unsafeSkipLogSync bool
 }
 
 const (
 	defaultShards = 2
 	maxShards     = 1024
-	// defaultCacheBytes holds the search records of a few million people. With 256 MiB and
-	// 250,000 people half the CPU of a trace went into loading blocks; measured on
-	// 2026-11-20.
+	// defaultCacheBytes fits the search records of a few million patients. With a much smaller cache, loading blocks
+	// takes half of the CPU time of a trace.
 	defaultCacheBytes = 1 << 30
-	// defaultCopyBytesPerSecond leaves most of a disk, a gigabit line and two cores to the
-	// clients. Without it a shard was copied as fast as it went, and the p99 of reads rose
-	// twentyfold meanwhile (2026-11-20, five nodes on two cores).
+	// defaultCopyBytesPerSecond leaves most of a disk, a gigabit link and two cores to clients. An unthrottled transfer
+	// can raise the p99 read latency twentyfold.
 	defaultCopyBytesPerSecond = 32 << 20
 )
 
@@ -182,25 +173,25 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// AsBuild returns the config of a node that acts as a build which knows no newer cluster version, and has other limits for
-// its groups. Zero values are this build's. It is for tests outside of this package.
+// AsBuild returns a copy of c that supports cluster versions only up to knows and uses the given raft limits. Zero
+// values select the defaults. It is for tests in other packages.
 func (c Config) AsBuild(knows int, limits consensus.Limits) Config {
 	c.knows, c.limits = knows, limits
 	return c
 }
 
-// jobs is what of the config the jobs of shards need.
+// jobs returns the configuration of the shards' background jobs.
 func (c Config) jobs() jobs.Config {
 	return jobs.Config{
 		Profiles: c.Profiles, Documents: c.Documents, Backfills: c.Backfills, Timers: c.Timers, Tasks: c.Tasks, TaskKind: c.TaskKind, Outbox: c.Outbox,
 	}
 }
 
-// clusterVersion is the newest that this node's build knows.
+// clusterVersion returns the newest cluster version that the node supports.
 func (c Config) clusterVersion() int { return cmp.Or(c.knows, shard.VersionNewest) }
 
-// checkProfiles refuses a profile that would find people by what is due of theirs, and one with a
-// composite that no cluster would ever take for complete.
+// checkProfiles rejects a profile that searches the field reserved for timers, or that has a composite index from an
+// unknown cluster version, which would never be considered complete.
 func (c Config) checkProfiles() error {
 	for _, profile := range c.Profiles {
 		for _, composite := range profile.Composites {

@@ -13,11 +13,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// cutLine is what connects a node with the others. While it is cut nothing is lost and nothing
-// arrives, in either direction, and no connection breaks.
+// cutLine is a node's link to its peers. While it is cut, traffic in both directions is held, but not lost, and
+// connections stay open.
 type cutLine struct {
 	mu     sync.Mutex
-	whole  chan struct{} // closed while it is whole
+	whole  chan struct{} // closed while the link is up
 	broken bool
 }
 
@@ -89,7 +89,7 @@ func (l lineListener) Accept() (net.Conn, error) {
 	return l.line.conn(c), nil
 }
 
-// lined gives each node a line of its own.
+// lined gives each node its own cutLine.
 func lined(lines map[string]*cutLine) func(*Config) {
 	var mu sync.Mutex
 	return func(c *Config) {
@@ -129,9 +129,8 @@ func readFor(ctx context.Context, t testing.TB, n *Node, subject record.Subject,
 	return longest, failed
 }
 
-// A node that is cut off from the others says so before its clients give up: no read waits
-// much longer than ProofPatience, whether the node led or not. The others, of whom one led
-// or not, elect another in that time, and no read fails there.
+// On a partitioned leader or follower, reads fail after about ProofPatience, before clients time out. The majority
+// elects a leader within that time, so its reads succeed.
 func TestReadsWhereANodeIsCutOff(t *testing.T) {
 	t.Parallel()
 	for name, ofLeader := range map[string]bool{"a follower": false, "the leader": true} {

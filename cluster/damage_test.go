@@ -22,7 +22,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// storeKeys is a source of keys: versions made of their numbers.
+// storeKeys is a key source that derives each key from its version number.
 type storeKeys struct{ versions []int }
 
 // Read implements sealed.Source.
@@ -43,20 +43,20 @@ func keyring(t testing.TB, source sealed.Source) *sealed.Keyring {
 	return k
 }
 
-// kinds of files in a data folder, as patterns below it.
+// kinds lists glob patterns for the files in a data directory.
 var kinds = []string{
 	"state/*.sst", "state/MANIFEST-*", "state/OPTIONS-*", "log/MANIFEST-*", "log/OPTIONS-*", "log/*.log", "log/*.sst",
 	"index/*.zap", "index/root.bolt", "sums",
 }
 
-// flip changes one byte of a file of a kind, at a place that the seed picks.
+// flip changes one random byte in a file that matches the pattern kind.
 func flip(t testing.TB, dir, kind string, r *rand.Rand) (file string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, kind))
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The newest log and list, and not what is there to be recycled.
+	// Use the newest WAL or manifest, not a file kept for recycling.
 	for i := len(files) - 1; i >= 0; i-- {
 		content, err := os.ReadFile(files[i])
 		if err != nil {
@@ -77,8 +77,7 @@ func flip(t testing.TB, dir, kind string, r *rand.Rand) (file string) {
 	return ""
 }
 
-// restart starts a node again on its folder, and once more when it ends for damage that
-// it noticed.
+// restart restarts a node in its data directory, and repeats that if the node fails on corruption.
 func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node {
 	t.Helper()
 	for range 3 {
@@ -88,13 +87,13 @@ func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node 
 		n, err := Start(t.Context(), config)
 		if errors.Is(err, folder.ErrDamaged) {
 			t.Log("did not start:", err)
-			continue // as whoever supervises it would
+			continue // as a supervisor would
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = n.Close() })
-		n.folder.Scrub(t.Context()) // what the loop does, so that the test need not wait for it
+		n.folder.Scrub(t.Context()) // do not wait for the periodic scrub
 		if n.folder.OrDamaged(nil) == nil {
 			return n
 		}
@@ -109,7 +108,7 @@ func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node 
 	return nil
 }
 
-// changedSeed is 1, or what VERTEBRA_SEED says: with any other, other bytes are changed.
+// changedSeed returns the seed that selects the corrupted bytes: VERTEBRA_SEED, or 1.
 func changedSeed(t testing.TB) uint64 {
 	t.Helper()
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("VERTEBRA_SEED"), "1"), 10, 64)
@@ -119,8 +118,7 @@ func changedSeed(t testing.TB) uint64 {
 	return seed
 }
 
-// A byte that is changed on disk, whichever file it is in: it is noticed, nothing wrong is
-// read or found, and the replicas come to be equal again.
+// A corrupt byte in any file is detected, never affects a result, and is repaired from other replicas.
 func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 	t.Parallel()
 	order := rand.New(rand.NewPCG(changedSeed(t), 1)).Perm(len(kinds))
@@ -158,8 +156,8 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 	}
 }
 
-// A node that comes back as another raft server has nothing left of what was kept under the name
-// of the one before: it is put aside with the log.
+// A node with a corrupt log returns as a new raft server, so its Config.Beside directories are moved aside with the
+// log.
 func TestWhatIsBesideADamagedLogIsPutAside(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		with := func(c *Config) { c.Beside = []string{"kept"} }
@@ -183,8 +181,8 @@ func TestWhatIsBesideADamagedLogIsPutAside(t *testing.T) {
 	})
 }
 
-// A node that has noticed damage takes its time to end. Who starts it again meanwhile leaves its files
-// where they are, and its word of the damage.
+// A second process that starts while a corrupt node is still shutting down must not touch its files or its corruption
+// marker.
 func TestDamageWaitsForTheNodeToEnd(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
@@ -212,7 +210,7 @@ func TestDamageWaitsForTheNodeToEnd(t *testing.T) {
 	})
 }
 
-// A log that lacks entries, as after a wrong byte in the last record of its list, is damaged like any other.
+// A log with missing entries, as after corruption of the last manifest record, is repaired like any other corruption.
 func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, lost := range [][2]uint64{{2, 2}, {1, 2}} { // in the middle, at the start
@@ -235,7 +233,7 @@ func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
 	})
 }
 
-// A node that stands alone has nobody to get anything from.
+// A standalone node cannot repair corruption, so it does not start.
 func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -254,7 +252,7 @@ func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
 	})
 }
 
-// treeOf lists what is in a folder.
+// treeOf returns a recursive listing of a directory.
 func treeOf(t testing.TB, dir string) string {
 	t.Helper()
 	var all strings.Builder
@@ -272,8 +270,7 @@ func treeOf(t testing.TB, dir string) string {
 	return all.String()
 }
 
-// TestUnreadSearchIndex: a disk that cannot give a page of the search index has others search, and the node begin
-// again with another index.
+// If a page of the search index is unreadable, searches go to other nodes and the node restarts with a new index.
 func TestUnreadSearchIndex(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -293,7 +290,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 			t.Fatalf("the files are %q, %v", files, err)
 		}
 		for _, file := range files {
-			if err := os.Truncate(file, 0); err != nil { // read through a mapping, it gives the signal that a bad sector does
+			if err := os.Truncate(file, 0); err != nil { // causes SIGBUS, like a bad sector
 				t.Fatal(err)
 			}
 		}
@@ -303,7 +300,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
 			t.Fatalf("the node goes on: %v", err)
 		}
-		last.failedGroup(nil, errors.New("applying")) // a group that meets the damage may be the first to end the node
+		last.failedGroup(nil, errors.New("applying")) // a raft group may report the corruption first
 		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
 			t.Errorf("the group's failure does not name the damage: %v", err)
 		}
@@ -316,8 +313,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 	})
 }
 
-// TestEncryptedFolderHoldsNobody: with keys no file has a name or a town of anybody, nor
-// who they are; the same search finds them where there are none.
+// With encryption, no file contains a name, town or NHS number. Without it, the same scan finds them.
 func TestEncryptedFolderHoldsNobody(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, encrypted := range []bool{false, true} {
@@ -334,7 +330,7 @@ func TestEncryptedFolderHoldsNobody(t *testing.T) {
 			if err := errors.Join(n.Store.RollLogs(), n.Indexer.Settle(t.Context())); err != nil {
 				t.Fatal(err)
 			}
-			for i := range 20 { // in the log that is written now, and not only in tables
+			for i := range 20 { // put some in the current WAL as well as in sstables
 				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
 				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 			}
@@ -370,8 +366,7 @@ func TestEncryptedFolderHoldsNobody(t *testing.T) {
 	})
 }
 
-// TestKeysOfAFolder: wrong, missing and older keys are told at the start, and nothing is
-// changed.
+// Wrong, missing and outdated keys are reported at startup, and no file is changed.
 func TestKeysOfAFolder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -418,8 +413,8 @@ func (wrongKeys) Read(context.Context) ([]byte, error) {
 	return fmt.Appendf(nil, "2 %s\n", base64.StdEncoding.EncodeToString(make([]byte, sealed.KeyBytes))), nil
 }
 
-// TestKeysAreRotated: a folder in the clear is encrypted beside the node's work, then brought
-// to another version of the key, and the first one can go; all without a restart.
+// An unencrypted directory is encrypted in the background and rotated to a new key, after which the old key can be
+// removed, all without a restart.
 func TestKeysAreRotated(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		dir := t.TempDir()

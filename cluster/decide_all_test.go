@@ -10,8 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Decisions taken together are answered as they would be alone, through every node: whoever
-// leads, and also where several are on one subject or a rule refuses.
+// DecideAll returns the same results as Decide on every node, including for repeated subjects and failing transactions.
 func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -57,8 +56,7 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 	})
 }
 
-// Batches of several nodes on the same people at once lose no update: what clashes is taken
-// again alone.
+// Concurrent batches from several nodes lose no update. Conflicting transactions are retried individually.
 func TestDecideAllLosesNoUpdate(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -89,7 +87,7 @@ func TestDecideAllLosesNoUpdate(t *testing.T) {
 	})
 }
 
-// What is too large is refused through every node, also where nothing else is decided with it.
+// Every node rejects an oversized mutation, even if it is alone in its batch.
 func TestDecideAllRefusesWhatIsTooLarge(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)

@@ -16,8 +16,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// A node whose disk hangs does not hear that another leads the shard by now, and goes on with its outbox. What it
-// has left to wait it does not see, and must give nothing that comes behind it: the target would take all before for given.
+// A deposed leader with a hung disk keeps running its outbox, but cannot see the deliveries that it has queued. It must
+// not deliver later events, or the target would treat the queued ones as delivered.
 func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const events = jobs.OutboxEvents + 10 // a round, and some for the next
@@ -28,7 +28,7 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 			c.Shards = 1
 			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
 				if v.(*View).Of.Host != deposed.Load() {
-					<-released // who leads has not come to it yet
+					<-released // hold back the new leader
 				}
 				return p.match(v, e)
 			}
@@ -54,7 +54,7 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 		r := n.Shards()[1].Held.Load()
 		r.Stall.Lock() // nothing becomes visible here
 		resume := sync.OnceFunc(r.Stall.Unlock)
-		defer resume() // or a test that fails never ends
+		defer resume() // or a failing test would hang
 		run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 		until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
 			_, _, err := run.Round(t.Context())
@@ -74,14 +74,14 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 	})
 }
 
-// Nor does it see that what it has collected is gone. It must not go on for that, for as long as its disk hangs, nor wait
-// for it: the other shards that it leads are collected after this one.
+// A deposed leader with a hung disk cannot see its own garbage collection. It must neither repeat it nor wait for it,
+// because its other shards are collected next.
 func TestADeposedLeaderCollectsOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
 		for version := range uint64(5) {
 			decide(t, nodes[0], "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
-				for i := range 1000 { // more than one collection takes away
+				for i := range 1000 { // more than one collection removes
 					key := record.Key{Subject: "s", Table: letters, Rest: fmt.Sprint(i)}
 					m.Writes = append(m.Writes, record.Write{Key: key, Version: version + 1})
 				}
@@ -103,15 +103,15 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 		before := leader.Shards()[1].Held.Load().Visible.Load()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) })  // or the next shard's turn comes late
+		whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) })  // must not block the next shard
 		if made := leader.Shards()[1].Held.Load().Visible.Load() - before; made > 20 { // an election has entries, too
 			t.Errorf("%d collections", made)
 		}
 	})
 }
 
-// What an earlier build wrote last stands in front of the note with which a shard begins to be reindexed or backfilled.
-// A leader whose disk hangs does not see it. It must not say that it has looked through all.
+// The last writes of an older release precede the marker that starts a reindex or backfill. A deposed leader with a
+// hung disk cannot see them, so it must not report the scan as complete.
 func TestADeposedLeaderWalksThroughNothing(t *testing.T) {
 	t.Parallel()
 	disks := &sickDisks{disks: map[string]*labdisk.Disk{}}

@@ -13,17 +13,17 @@ import (
 	"vertebra/storage"
 )
 
-// lookingClock has a node look at once whether its folder is there.
+// lookingClock speeds up a node's check that its data directory exists.
 type lookingClock struct{ shard.SystemClock }
 
 func (c lookingClock) After(d time.Duration) <-chan time.Time {
-	if d == time.Second { // it looks so often
+	if d == time.Second { // the check's interval
 		d = time.Millisecond
 	}
 	return c.SystemClock.After(d)
 }
 
-// A node whose folder is deleted under it ends, and does not go on acknowledging what nobody will find.
+// A node whose data directory is deleted fails instead of acknowledging writes that would be lost.
 func TestANodeWithoutItsFolderFails(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(filepath.Join(t.TempDir(), "data"))
@@ -46,7 +46,7 @@ func TestANodeWithoutItsFolderFails(t *testing.T) {
 	})
 }
 
-// A node that stands alone does not wait for others to give it the state that it lost.
+// A standalone node that has lost its state fails instead of waiting for a snapshot.
 func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(filepath.Join(t.TempDir(), "data"))
@@ -76,8 +76,7 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 	})
 }
 
-// A node whose log was deleted while it was stopped forms no cluster: were all of them in that state, they
-// would form one without any data.
+// A node whose log was deleted does not bootstrap. If every node were in that state, they would form an empty cluster.
 func TestANodeWithoutItsLogFormsNoCluster(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -14,7 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// comeBack starts a node that was closed on its folder, without waiting until it is ready.
+// comeBack restarts a closed node without waiting until it is ready.
 func comeBack(t testing.TB, was *Node, other *Node) *Node {
 	t.Helper()
 	config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, func(c *Config) { c.Shards = 1 }, at(t, was.config.Network.PeerAddress))
@@ -28,8 +28,8 @@ func comeBack(t testing.TB, was *Node, other *Node) *Node {
 	return n
 }
 
-// A disk comes back as it was, and with a node that was away it is a majority without what was acknowledged meanwhile. The
-// node that has that says so, keeps it, and has what the others have.
+// A node with a rolled-back disk and a node that was down form a majority that lacks acknowledged writes. The third
+// node reports the divergence, saves a copy, and adopts the majority's state.
 func TestADivergedReplicaIsReplaced(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
@@ -46,7 +46,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		for i := range 10 {
 			decide(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
 		}
-		if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // it may have had nothing to say meanwhile
+		if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // the control group may have had no writes
 			t.Fatal(err)
 		}
 		closeNode(t, n1)
@@ -117,7 +117,8 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 	})
 }
 
-// A node that ends while it replaces a diverged replica goes on with that when it starts: the shard counts on it.
+// A node that stops while replacing a diverged replica resumes at startup, because the shard still counts it as a
+// member.
 func TestReplacingADivergedReplicaOutlivesAnEnd(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })

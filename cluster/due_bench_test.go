@@ -22,7 +22,7 @@ var (
 	benchShards = 2
 )
 
-// firings takes down how late each timer fired.
+// firings records how late each timer fired.
 type firings struct {
 	mu   sync.Mutex
 	late []time.Duration
@@ -45,7 +45,7 @@ func (f *firings) rule(v record.Reader, key record.Key, now time.Time) (record.M
 	return record.Mutation{Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: old.Body}}}, nil
 }
 
-// take returns how late they were, in order, and forgets them.
+// take returns the sorted delays and clears them.
 func (f *firings) take() []time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,8 +56,7 @@ func (f *firings) take() []time.Duration {
 	return late
 }
 
-// fillTimers writes records that come due when due says, many to a mutation, as a load
-// would: what is measured is holding and firing them.
+// fillTimers creates timers in large batches, because creating them is not being measured.
 func fillTimers(b *testing.B, n *Node, name string, count int, due func(i int) time.Time) {
 	b.Helper()
 	const each = 500
@@ -110,9 +109,8 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkTimers holds many timers that are due in a year, and measures what that costs,
-// how late others fire when a thousand a second come due, and how fast a hundred thousand
-// are done that come due at once.
+// BenchmarkTimers measures the cost of holding many idle timers, the delay when 1,000 come due per second, and the
+// throughput when 100,000 come due at once.
 //
 //	go test ./cluster -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
 func BenchmarkTimers(b *testing.B) {
@@ -143,7 +141,7 @@ func BenchmarkTimers(b *testing.B) {
 	atOnce(b, n, &f)
 }
 
-// alarmBody is what is kept of an alarm; a folder that was filled before is not filled again.
+// alarmBody returns the body of a stored alarm. It is used to detect a directory that is already filled.
 func alarmBody(b *testing.B, n *Node, subject record.Subject) []byte {
 	b.Helper()
 	v, err := n.View(b.Context(), subject, Freshness{})
@@ -158,9 +156,9 @@ func alarmBody(b *testing.B, n *Node, subject record.Subject) []byte {
 	return found.Body
 }
 
-// held reports what the timers cost while none is due.
+// held reports the cost of idle timers.
 func held(b *testing.B, n *Node) {
-	<-time.After(30 * time.Second) // the store compacts what it was started with
+	<-time.After(30 * time.Second) // let the initial compactions finish
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -171,7 +169,7 @@ func held(b *testing.B, n *Node) {
 	b.ReportMetric(float64(cpuTime()-before)/float64(10*time.Second)*100, "idle-cpu-%")
 }
 
-// perSecond has a thousand a second come due for twenty seconds.
+// perSecond fires 1,000 timers per second for twenty seconds.
 func perSecond(b *testing.B, n *Node, f *firings) {
 	const count = 20_000
 	from := time.Now().Add(5 * time.Second)
@@ -189,7 +187,7 @@ func perSecond(b *testing.B, n *Node, f *firings) {
 	b.ReportMetric(float64(late[len(late)-1].Microseconds())/1000, "late-max-ms")
 }
 
-// atOnce has a hundred thousand come due at one moment.
+// atOnce fires 100,000 timers at the same instant.
 func atOnce(b *testing.B, n *Node, f *firings) {
 	const count = 100_000
 	at := time.Now().Add(10 * time.Second)

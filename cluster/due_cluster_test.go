@@ -15,8 +15,7 @@ import (
 // leaderChurnPause returns the mean time between two calls of handOver.
 func leaderChurnPause() time.Duration { return testenv.Size(20*time.Millisecond, 2*time.Millisecond) }
 
-// handOver moves the leadership of every shard to the next node, as far as it can be
-// moved now.
+// handOver tries to transfer the leadership of every shard to the next node.
 func handOver(ctx context.Context, nodes []*Node, round int) {
 	for _, s := range nodes[0].Shards() {
 		for _, n := range nodes {
@@ -28,8 +27,7 @@ func handOver(ctx context.Context, nodes []*Node, round int) {
 	}
 }
 
-// Leaders change all the time while timers come due, on every shard: each fires, and none
-// twice. The move of the clock waits for them on all nodes.
+// Every timer fires exactly once under constant leader changes. AdvanceClock waits for the timers on all nodes.
 func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, withAlarms, func(c *Config) { c.Shards = 4 })
@@ -71,7 +69,7 @@ func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
 	})
 }
 
-// A node that closes, and one that comes back, leave no timer behind.
+// No timer is lost when a node stops or restarts.
 func TestTimersOutliveALeader(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, withAlarms)

@@ -12,9 +12,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// BenchmarkTimersUnderKills has timers come due on three nodes of which one after the other
-// is cut off at once, without handing anything over, and started again; then it reads the
-// rule's log: none may be missed, and none have fired twice.
+// BenchmarkTimersUnderKills fires timers while three nodes are killed and restarted in turn, and checks that each fires
+// exactly once.
 //
 //	go test ./cluster -run '^$' -bench BenchmarkTimersUnderKills -benchtime 1x -timers 20000
 func BenchmarkTimersUnderKills(b *testing.B) {
@@ -60,13 +59,13 @@ func BenchmarkTimersUnderKills(b *testing.B) {
 	}
 }
 
-// kill takes a node from the others at once.
+// kill disconnects a node before closing it, so that it cannot transfer leadership.
 func kill(n *Node) {
 	_ = n.Connections.Transport.Close()
 	_ = n.Close()
 }
 
-// startAgain starts a node from its folder, at the address that it had.
+// startAgain restarts a node at its previous address.
 func startAgain(b *testing.B, config Config, at *Node) *Node {
 	b.Helper()
 	network := *config.Network
@@ -84,7 +83,7 @@ func startAgain(b *testing.B, config Config, at *Node) *Node {
 	return n
 }
 
-// fillAlarms sets alarms that ring once, some hundred to a mutation.
+// fillAlarms creates one-shot alarms in batches.
 func fillAlarms(b *testing.B, n *Node, count int, due func(i int) time.Time) {
 	b.Helper()
 	byShard := map[ShardID][]record.Write{}

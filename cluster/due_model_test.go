@@ -16,13 +16,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// stillClock stands still: the cluster's time moves only when it is moved.
+// stillClock is a frozen clock, so that only AdvanceClock changes the cluster time.
 type stillClock struct{ shard.SystemClock }
 
 func (stillClock) Now() time.Time { return time.Date(2026, 4, 1, 12, 0, 0, 0, time.UTC) }
 
-// chimes come due in steps: a body is the second that it is due at, and by how much later
-// it is due the next times.
+// chimes is a table of repeating timers. A body holds the due time in seconds, followed by the remaining intervals.
 const chimes record.Table = 204
 
 func chime(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
@@ -41,7 +40,7 @@ func chime(v record.Reader, key record.Key, now time.Time) (record.Mutation, err
 	return m, nil
 }
 
-// nextSteps is what is left of a chime when it has fired.
+// nextSteps returns a chime's body after it fires.
 func nextSteps(steps []string) []string {
 	at, _ := strconv.Atoi(steps[0])
 	step, _ := strconv.Atoi(steps[1])
@@ -56,7 +55,7 @@ func chimeWrite(key record.Key, version uint64, steps []string) record.Write {
 	}
 }
 
-// chimeModel is what must have happened, in the plainest way.
+// chimeModel is the reference model of the timers.
 type chimeModel struct {
 	now     int
 	version map[record.Key]uint64
@@ -64,7 +63,7 @@ type chimeModel struct {
 	log     map[record.Subject][]string
 }
 
-// run fires what is due until nothing is.
+// run fires timers until none is due.
 func (m *chimeModel) run() {
 	for key, steps := range m.steps {
 		for len(steps) > 0 {
@@ -83,8 +82,7 @@ func (m *chimeModel) run() {
 	}
 }
 
-// Records that are written, written again, deleted and left alone, a clock that is moved,
-// a node that is started anew: exactly what is due fires, each time once.
+// Under random writes, deletes, clock changes and restarts, exactly the due timers fire, once each.
 func TestTimersDoWhatTheModelSays(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -94,7 +92,7 @@ func TestTimersDoWhatTheModelSays(t *testing.T) {
 		}
 		defer os.RemoveAll(dir)
 		config := testConfig(dir)
-		config.FS = storage.NewMemFS() // no power is lost here, and syncs are most of a node's start
+		config.FS = storage.NewMemFS() // syncs would dominate the startup time
 		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]TimerRule{chimes: chime}
 		w := &chimeWorld{T: t, config: config, model: chimeModel{
 			version: map[record.Key]uint64{}, steps: map[record.Key][]string{}, log: map[record.Subject][]string{},

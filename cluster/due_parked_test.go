@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// calls are records whose timers are jobs.
+// calls is a table whose timers are tasks.
 const calls record.Table = 203
 
 func writeCall(t *testing.T, n *Node, key record.Key, version uint64, due time.Time) {
@@ -25,8 +25,8 @@ func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, erro
 	return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
 }
 
-// However often its record is written while a job is under way, none begins beside it;
-// when it is over, what has come due meanwhile is done.
+// Rewriting a record while its task runs does not start a second task. If it is due again, it runs after the first
+// finishes.
 func TestARecordsJobsRunOneAtATime(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var begun atomic.Int64
@@ -48,7 +48,7 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 		until(t, "begun", func() bool { return begun.Load() == 1 })
 		for i, again := range []time.Time{due, due, n.Now()} {
 			writeCall(t, n, key, uint64(i+2), again)
-			setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "0") // which is due after it
+			setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "0") // due after the task
 			until(t, "rung", func() bool { return len(rung(t, n, "s")) == i+1 })
 			if jobs := begun.Load(); jobs != 1 {
 				t.Errorf("write %d: %d jobs at once", i, jobs)
@@ -70,7 +70,7 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 	})
 }
 
-// A node closes though more jobs have ended than the loop, which is busy, has heard of.
+// A node can close while its busy timer loop has uncollected task results.
 func TestANodeClosesWhoseJobsNobodyHears(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const jobs = jobs.JobsAtOnce + jobs.JobsAtOnce/2
@@ -80,7 +80,7 @@ func TestANodeClosesWhoseJobsNobodyHears(t *testing.T) {
 		config.Shards = 1
 		config.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
 			nth := begun.Add(1)
-			for ended.Load() < nth-1 { // so that there is a place for the next
+			for ended.Load() < nth-1 { // wait for a free task slot
 				pause(t, time.Millisecond)
 			}
 			if nth == jobs {

@@ -17,9 +17,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// The tests keep things that come due in a table of their own. A body is what is still to
-// happen, a list of waits in seconds; each firing takes the first and appends a line to the
-// subject's log.
+// Tables for the timer tests. An alarm's body is a list of delays in seconds. Each firing consumes the first and
+// appends a line to the subject's log.
 const (
 	alarms   record.Table = 200
 	alarmLog record.Table = 201
@@ -51,7 +50,7 @@ func alarmWrite(key record.Key, version uint64, now time.Time, waits []string) r
 	return w
 }
 
-// ring is the rule of alarms.
+// ring is the TimerRule for alarms.
 func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 	old, found, err := v.Get(key)
 	if err != nil || !found {
@@ -75,7 +74,7 @@ func rung(t testing.TB, n *Node, subject record.Subject) (lines []string) {
 		if v, err = n.View(t.Context(), subject, Freshness{}); err != nil && !errors.Is(err, ErrUnavailable) {
 			t.Fatal(err)
 		}
-		return err == nil // else somebody is being elected, which takes longer under the race detector than a read waits
+		return err == nil // an election can outlast a read under the race detector
 	})
 	defer v.Close()
 	for r, err := range v.Scan(subject, alarmLog) {
@@ -105,8 +104,8 @@ func advance(t testing.TB, n *Node, by time.Duration) {
 	}
 }
 
-// What is due when the clock has been moved has run when the move answers: on every
-// shard, once, and what it set itself within that time too. What is not due has not.
+// When AdvanceClock returns, every due timer on every shard has run once, including those set by other timers. No other
+// timer has run.
 func TestTheClocksMoveRunsWhatIsDue(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
@@ -130,8 +129,7 @@ func TestTheClocksMoveRunsWhatIsDue(t *testing.T) {
 	})
 }
 
-// Without anybody moving the clock a timer fires when it is due, also one that is set to an
-// earlier time than the loop sleeps until.
+// A timer fires on time without AdvanceClock, even if it is set for earlier than the loop's next wake-up.
 func TestATimerFiresByItself(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
@@ -145,7 +143,7 @@ func TestATimerFiresByItself(t *testing.T) {
 	})
 }
 
-// A record that was written anew, or deleted, has no timer but what it says now.
+// Rewriting or deleting a record cancels its previous timer.
 func TestAChangedRecordsTimerIsOver(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
@@ -173,12 +171,12 @@ func TestAChangedRecordsTimerIsOver(t *testing.T) {
 	})
 }
 
-// Those of one subject run in the order of their times.
+// A subject's timers run in order of their due times.
 func TestTimersOfASubjectRunInOrder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
 		var want []string
-		for i := range 50 { // each due a minute before the last: to set one can take seconds
+		for i := range 50 { // a minute apart, because setting one can take seconds
 			setAlarm(t, n, alarmKey("s", fmt.Sprint("a", 49-i)), fmt.Sprint(60*(55-i)))
 			want = append(want, fmt.Sprintf("a%d 1", i))
 		}
@@ -189,8 +187,7 @@ func TestTimersOfASubjectRunInOrder(t *testing.T) {
 	})
 }
 
-// A rule that fails, in any of the ways there are, holds up nobody, is asked again, and not
-// without end; what it left undone is done when it works again.
+// A failing rule does not block other timers. It is retried at a bounded rate and catches up once it works again.
 func TestAFailingRuleHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	const sick record.Table = 202
@@ -246,11 +243,11 @@ func TestAFailingRuleHoldsUpNobody(t *testing.T) {
 	}
 }
 
-// A node that starts runs what has come due while it was away.
+// A node runs the timers that came due while it was stopped.
 func TestWhatCameDueMeanwhileIsDone(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
-		n := startNode(t, config) // without rules: nothing is done
+		n := startNode(t, config) // no rules, so no timer runs
 		for i := range 20 {
 			setAlarm(t, n, alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "0")
 		}
@@ -269,8 +266,7 @@ func TestWhatCameDueMeanwhileIsDone(t *testing.T) {
 	})
 }
 
-// A job does its work outside; what it returns is written once, and it is done again only
-// when it is due again.
+// A task's result is written once, and the task does not run again until it is next due.
 func TestAJobIsDoneAndWrittenDown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -292,7 +288,7 @@ func TestAJobIsDoneAndWrittenDown(t *testing.T) {
 				}, err
 			}}
 		})
-		for i := range 100 { // more than run at once
+		for i := range 100 { // more than the concurrency limit
 			subject := record.Subject(fmt.Sprint("s", i%7))
 			decide(t, n, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{
@@ -312,7 +308,7 @@ func TestAJobIsDoneAndWrittenDown(t *testing.T) {
 	})
 }
 
-// Jobs that wait for something slow take no places of another kind, be it of their table or of another.
+// Slow tasks do not use the slots of another kind of task, in the same table or another.
 func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const others record.Table = 204
@@ -373,7 +369,7 @@ func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
 	})
 }
 
-// The clock's move waits for jobs too, and for those that come due when they are done.
+// AdvanceClock also waits for tasks, and for the tasks that they make due.
 func TestTheClocksMoveWaitsForJobs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var done atomic.Int64

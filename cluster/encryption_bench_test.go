@@ -11,10 +11,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// BenchmarkEncryption is two nodes on the disk of the machine, one in the clear and one
-// encrypted: reads of people whose blocks are in no cache of the node's, searches of bleve,
-// writes, and what 5,000 people take on disk. They take turns, so that what else the machine
-// does falls on both, and what an operation costs in CPU is the median of the turns.
+// BenchmarkEncryption compares an encrypted and an unencrypted node on uncached reads, bleve searches, writes, and the
+// disk space for 5,000 patients. They are measured alternately, so that background load affects both alike, and the
+// result is the median CPU time per operation.
 func BenchmarkEncryption(b *testing.B) {
 	const people = 5000
 	subject := func(i int) record.Subject { return record.Subject(fmt.Sprint("s", i%people)) }

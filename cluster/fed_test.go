@@ -6,7 +6,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Between the store's batch and what follows from it nothing may raise V: a new leadership, or a leader's word, can come just then.
+// The visible index must not advance between committing a batch and notifying its consumers, even if an election or a
+// leader's announcement arrives just then.
 func TestNothingIsVisibleThatWasNotFed(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))

@@ -19,7 +19,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// gatedDisk holds the first part of shard 1 up that is put in its place.
+// gatedDisk blocks the installation of the first snapshot file of shard 1.
 type gatedDisk struct {
 	storage.FS
 	once          sync.Once
@@ -36,7 +36,7 @@ func (d *gatedDisk) Rename(from, to string) error {
 	return d.FS.Rename(from, to)
 }
 
-// restores counts the states of shard 1 that came to a node, by what it logs.
+// restores counts the snapshots of shard 1 that a node logs as received.
 type restores struct {
 	mu    sync.Mutex
 	count int
@@ -60,8 +60,7 @@ func (r *restores) Handle(_ context.Context, line slog.Record) error {
 	return nil
 }
 
-// A shard that is written while it is copied, by far more than its log usually keeps, is
-// copied once: the rest comes from the log.
+// A shard is transferred only once, even if the writes during the transfer far exceed the normal log retention.
 func TestACopyIsNotOutrunByWriters(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		small := func(c *Config) {
@@ -89,7 +88,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		}
 		written := leader.Shards()[1].Held.Load().Group().LastIndex() - before
 		close(disk.open)
-		leaders := 0 // on a busy machine they change meanwhile, and each may send its state
+		leaders := 0 // each new leader may send another snapshot
 		until(t, "it votes", func() bool {
 			leaders = 1 + int(replicaOf(nodes[0], 1).Group().Term()-term)
 			r := replicaOf(joined, 1)
@@ -106,7 +105,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := 0; last-first > 100; i++ { // what was kept goes with the next entries
+		for i := 0; last-first > 100; i++ { // further entries trigger compaction
 			if i == 100 {
 				t.Fatalf("the log still has %d to %d", first, last)
 			}
@@ -118,7 +117,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 	})
 }
 
-// A replica that comes back to a node gets no vote for what the one before it had.
+// A re-added replica is not promoted on the basis of its predecessor's progress.
 func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
@@ -130,7 +129,7 @@ func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
 			}
 		})
 		t.Cleanup(sync.OnceFunc(func() { close(disk.open) })) // before the nodes are closed
-		populate(t, nodes[0], 2*shard.CaughtUpBy)             // an empty replica lacks more than may be lacked
+		populate(t, nodes[0], 2*shard.CaughtUpBy)             // too many for an empty replica to count as caught up
 		settle(t, nodes[0])
 		until(t, "n1 leads", func() bool { // the planner may be handing over just now
 			return nodes[0].TransferLeader(t.Context(), 1, "n1") == nil

@@ -15,9 +15,8 @@ import (
 	"vertebra/storage"
 )
 
-// A node that formed a cluster alone and was joined since comes back with an empty disk, under its old command line:
-// it expects no other founder and is given no address. The node that joined keeps it from forming another
-// cluster, though that one votes nowhere.
+// A node that bootstrapped alone restarts with an empty disk and its original flags. A node that has since joined
+// prevents it from bootstrapping a second cluster, even though that node is not a voter.
 func TestAFounderWithAnEmptyDiskFormsNoOtherCluster(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		founder := startCluster(t, 1)[0]
@@ -44,8 +43,8 @@ func TestAFounderWithAnEmptyDiskFormsNoOtherCluster(t *testing.T) {
 	})
 }
 
-// A node that was let in, died before it had heard anything of the control group, and was removed learns that when it
-// is back, though it knows the other nodes by gossip alone.
+// A node that was admitted, crashed before receiving any control group state, and was then removed learns of its
+// removal through peers found by gossip.
 func TestARemovedNodeThatKnowsNobodyAsks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 2, func(c *Config) { c.Shards = 1 })

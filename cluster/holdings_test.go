@@ -9,8 +9,7 @@ import (
 	"vertebra/storage"
 )
 
-// TestANodeStartsBeforeItsStateIsThere: a node whose state is still to come starts while nobody can
-// give it, and gets it when the others are back.
+// A node with an incomplete snapshot starts while its peers are down, and finishes the transfer when they return.
 func TestANodeStartsBeforeItsStateIsThere(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, compactOften)

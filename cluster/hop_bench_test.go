@@ -7,7 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// BenchmarkView is a linearizable read where the shard is led, without tracing.
+// BenchmarkView measures a linearizable read at the leader, without tracing.
 func BenchmarkView(b *testing.B) {
 	n := startNode(b, testConfig(b.TempDir()))
 	defer closeNode(b, n)
@@ -22,8 +22,7 @@ func BenchmarkView(b *testing.B) {
 	}
 }
 
-// BenchmarkDecide is a decision that changes nothing: the way through the line and the
-// proof, without what a disk takes.
+// BenchmarkDecide measures a read-only transaction: queueing and leadership confirmation, without disk I/O.
 func BenchmarkDecide(b *testing.B) {
 	n := startNode(b, testConfig(b.TempDir()))
 	defer closeNode(b, n)

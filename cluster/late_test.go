@@ -8,7 +8,7 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// A planner or a group that is out of date asks late to open what votes by now.
+// A stale request to open a replica must not erase one that has become a voter.
 func TestALateOpenErasesNoVoter(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -30,8 +30,7 @@ func TestALateOpenErasesNoVoter(t *testing.T) {
 	})
 }
 
-// A replica that was erased and comes back to its node owes its group what it promised before: there may be servers
-// that still count on it.
+// A replica that is erased and re-added keeps its term and vote, because other servers may still count it as a voter.
 func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
@@ -58,8 +57,8 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 	})
 }
 
-// A node that joins and dies before it follows the control group is not waited for: its
-// move would hold the group's repair up.
+// The planner does not wait for a joining node that dies before it follows the control group. Its move would block the
+// group's repair.
 func TestADeadJoinerHoldsNothingUp(t *testing.T) {
 	now := time.Now()
 	node := func(id string, s placement.State) placement.Node {
@@ -86,7 +85,7 @@ func TestADeadJoinerHoldsNothingUp(t *testing.T) {
 	t.Errorf("after two days: %+v, next %+v; the removed voter c is not replaced", p.Moves[0], p.Moves[0].Next(g, nodes))
 }
 
-// A joining node that is drained before it follows the control group.
+// A joining node still gets a control group replica if it is drained first.
 func TestADrainedJoinerFollows(t *testing.T) {
 	now := time.Now()
 	nodes := []placement.Node{

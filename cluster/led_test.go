@@ -8,7 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Clients are told of the leaders that they can save a hop to: in their data centre, and with an address.
+// Leaders lists only the leaders in the same data centre that have a usable address.
 func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		addresses := map[string]string{"n1": "n1:9090", "n2": "n2:9090", "n3": "0.0.0.0:9090", "n4": "n4:9090"}
@@ -21,7 +21,7 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 		settle(t, nodes[0])
 		for _, at := range nodes {
 			until(t, "it knows who leads", func() bool {
-				if at.Ready(t.Context()) != nil { // who has no replica knows whom it asked last
+				if at.Ready(t.Context()) != nil { // refreshes the leader hint of a node without a replica
 					return false
 				}
 				var want []Led

@@ -8,28 +8,27 @@ import (
 )
 
 const (
-	// loadEvery is how often a node works out its load.
+	// loadEvery is the interval between load measurements.
 	loadEvery = time.Second
-	// loadTold is after how long it tells it again though it has not changed: who joined
-	// meanwhile may have missed it.
+	// loadTold is how often an unchanged load is gossiped again, for nodes that have joined since.
 	loadTold = 30 * time.Second
 )
 
-// counters are what a node has counted since its start.
+// counters is a sample of the node's cumulative counters.
 type counters struct {
 	at            time.Time
 	writes, reads uint64
 	processor     time.Duration
 }
 
-// load is how busy a node was between two looks, on so many cores.
+// load returns the request rates and CPU utilisation between two samples.
 func (c counters) load(before counters, cores int) membership.Load {
 	seconds := c.at.Sub(before.at).Seconds()
 	if before.at.IsZero() || seconds <= 0 {
 		return membership.Load{}
 	}
 	rate := func(now, was uint64) uint64 {
-		if now < was { // a replica went, and what it counted with it
+		if now < was { // a replica was removed, along with its count
 			return 0
 		}
 		return uint64(math.Round(float64(now-was) / seconds))
@@ -41,8 +40,8 @@ func (c counters) load(before counters, cores int) membership.Load {
 	}
 }
 
-// differs reports whether others should hear of a load: of what a node may do at once,
-// of the rest when it is a fifth more or less and that is not next to nothing.
+// differs reports whether the load has changed enough to gossip. Any change of a health flag counts. A number must
+// change by a fifth and by a minimum amount.
 func differs(now, told membership.Load) bool {
 	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow || now.Serving != told.Serving ||
 		now.ClockAhead != told.ClockAhead || now.ClockBehind != told.ClockBehind {
@@ -58,13 +57,13 @@ func differs(now, told membership.Load) bool {
 		far(now.DiskFreeBytes, told.DiskFreeBytes, room) || far(now.DiskUsedBytes, told.DiskUsedBytes, room)
 }
 
-// loadTeller tells a load when it differs from what was told.
+// loadTeller decides when to gossip the node's load.
 type loadTeller struct {
 	told membership.Load
 	at   time.Time
 }
 
-// due reports whether a load is to be told now, and notes that it was.
+// due reports whether load should be gossiped now and, if so, records it as sent.
 func (t *loadTeller) due(now time.Time, load membership.Load) bool {
 	if !t.at.IsZero() && now.Sub(t.at) < loadTold && !differs(load, t.told) {
 		return false

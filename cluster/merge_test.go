@@ -26,7 +26,7 @@ import (
 
 func twoShards(c *Config) { c.Shards = 2 }
 
-// merge merges two shards, and returns the one that goes on.
+// merge merges two shards and returns the survivor.
 func merge(t testing.TB, n *Node, a, b placement.ShardID) placement.ShardID {
 	t.Helper()
 	planned := beginMerge(t, n, a, b)
@@ -61,7 +61,7 @@ func awaitMerge(t testing.TB, n *Node, planned placement.Merge) {
 	})
 }
 
-// folded waits until the nodes have nothing left of shards that were absorbed, and checks them.
+// folded waits until the nodes have erased all absorbed shards, and checks their consistency.
 func folded(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -79,8 +79,8 @@ func replicaOf(n *Node, id placement.ShardID) *shard.Replica {
 	return n.Numbered(ShardID(id)).Held.Load()
 }
 
-// holdAtFreeze begins a merge of the shards 1 and 2 that stops behind the freeze, until release is called. It takes the line of a
-// queue that the merge has to write.
+// holdAtFreeze starts merging shards 1 and 2, and pauses after the freeze until release is called. It does so by
+// locking the subject of a delivery queue that the merge must write.
 func holdAtFreeze(t *testing.T, p *post, nodes ...*Node) (planned placement.Merge, release func()) {
 	t.Helper()
 	p.shut("held", true)
@@ -88,7 +88,7 @@ func holdAtFreeze(t *testing.T, p *post, nodes ...*Node) (planned placement.Merg
 		subject := record.Subject(fmt.Sprint("h", i))
 		decide(t, nodes[0], subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			m, err := telling(subject, "1", "held")(v)
-			return record.Mutation{Events: m.Events}, err // without a person whom searches would find
+			return record.Mutation{Events: m.Events}, err // write no searchable record
 		})
 	}
 	whenLed(t, func() error { return nodes[0].Delivered(t.Context()) })
@@ -113,8 +113,7 @@ func holdAtFreeze(t *testing.T, p *post, nodes ...*Node) (planned placement.Merg
 	}
 }
 
-// A node that stands alone merges shards that it was formed with and shards that splits have made, under traffic. It fails no
-// request, and opens what is left again.
+// A standalone node merges original and split shards under traffic without failing a request, and reopens the result.
 func TestMergeOfALoneNode(t *testing.T) {
 	t.Parallel()
 	config := testConfig(t.TempDir())
@@ -168,11 +167,11 @@ func TestMergeOfALoneNode(t *testing.T) {
 	}
 }
 
-// Deliveries that wait in either shard come before later ones. Events of both can be replayed, under the ids that they had, and
-// are not delivered again by themselves.
+// Deliveries queued in either shard precede later ones. Events of both shards keep their IDs, can be replayed, and are
+// not redelivered otherwise.
 func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var ids sync.Map // by what the event says
+		var ids sync.Map // keyed by event body
 		n, p := postNode(t, twoShards, func(c *Config) {
 			match := c.Outbox.Match
 			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
@@ -186,7 +185,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		tellAll := func(text string) {
 			for i := range people {
 				to := []string{"both", "first", "second"}
-				if text == "1" { // one mailbox waits in both shards, and one in each alone
+				if text == "1" { // one mailbox has a queue in both shards, and the others in one each
 					to = []string{"both", to[n.Shard(trafficSubject(i))]}
 				}
 				tell(t, n, trafficSubject(i), text, to...)
@@ -202,11 +201,11 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		shut(true)
 		tellAll("1")
 		whenLed(t, func() error { return n.Delivered(t.Context()) })
-		for range 8 { // the queues rest longer each time
+		for range 8 { // increase the queues' backoff
 			advance(t, n, time.Hour)
 		}
 		last := merge(t, n, 1, 2)
-		shut(false) // what comes now would be taken at once, before the queues are tried again
+		shut(false) // new events could now overtake the queued ones
 		tellAll("2")
 		split(t, n, last)
 		tellAll("3")
@@ -232,8 +231,8 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 	})
 }
 
-// Three nodes merge under traffic, while a fourth that holds no shard takes requests too. With replicas on all four, the shards
-// of the next merge first get the same servers.
+// Three nodes merge under traffic while a fourth, without replicas, also serves requests. Once all four have replicas,
+// the next merge must first move its shards to the same nodes.
 func TestMergeOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
@@ -256,8 +255,8 @@ func TestMergeOfThreeNodes(t *testing.T) {
 	}
 }
 
-// A node that was away for a split and two merges has missed the freezes, and gets a copy. Its folder alone is then enough to
-// recover the cluster.
+// A node that was down for a split and two merges has missed the freezes and receives a snapshot. The cluster can then
+// be recovered from its data directory alone.
 func TestMergeWhileANodeIsAway(t *testing.T) {
 	t.Parallel()
 	for name, log := range map[string]func(*Config){"by the log": twoShards, "by copies": compactOften} {
@@ -296,8 +295,8 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 	}
 }
 
-// A node that was away for the freeze meets the merge in the log of the shard that goes on, and gets a copy in its place. Until it
-// has that, its folder is nothing to recover the shard from.
+// A node that missed the freeze cannot apply the merge and fetches a snapshot instead. Until then, the shard cannot be
+// recovered from its data directory.
 func TestAMergeThatANodeCannotApply(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 60
@@ -310,7 +309,7 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 		populate(t, nodes[0], 2*people)
 		ready(t, nodes[0])
 
-		// Its log of that shard is given the entries that it would get first.
+		// Append the entries that the node would receive first.
 		store, err := folder.OpenStopped(config.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -338,8 +337,8 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 	})
 }
 
-// A frozen shard answers no read. The leader that was to absorb it is lost, and the next one does it. A folder from that moment is
-// recovered with both shards.
+// A frozen shard serves no reads. If the surviving shard's leader fails, its successor completes the merge. Recovering
+// from a data directory at that point yields both shards.
 func TestMergeOutlivesItsLeader(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 60
@@ -385,7 +384,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// The power is lost at each step of a merge. The node finishes it by itself, and has all that it had acknowledged.
+// After a power loss at any step of a merge, the node completes the merge and has every acknowledged write.
 func TestMergeSurvivesALossOfPower(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 40
@@ -396,7 +395,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		config.FS = disk
 		n := startNode(t, config)
 		crashes := map[string]*storage.CrashableFS{}
-		crash := func(step string) { // with the state as it happens to be on disk, and flushed
+		crash := func(step string) { // capture the disk before and after a flush
 			crashes[step] = storage.CrashClone(disk, 50, 1)
 			if err := n.Store.Flush(); err != nil {
 				t.Fatal(err)
@@ -406,18 +405,18 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		populate(t, n, people)
 		planned, release := holdAtFreeze(t, p, n)
 		crash("frozen")
-		n.holder.mu.Lock() // so the shard that ends is not erased
+		n.holder.mu.Lock() // keep the absorbed shard from being erased
 		release()
 		until(t, "the merge is visible", n.Numbered(ShardID(planned.Shard)).IsRetired)
 		populate(t, n, people)
 		crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
 		has, err := n.holdings()
 		ends, erased := replicaOf(n, planned.Shard), make(chan error)
-		ends.Work.Add(1) // so it is not closed
+		ends.Work.Add(1) // keep it from closing
 		go func() { erased <- n.eraseEnded(t.Context(), ends.ID) }()
 		<-ends.Ctx.Done()
 		if merged := replicaOf(n, planned.Into).State; merged.DurableIndex() < merged.Bounds().Since {
-			t.Error("the shard is noted as being erased while the disk has it frozen") // a node would lose it, and never be ready
+			t.Error("the shard is noted as being erased while the disk has it frozen") // after a crash, the node would never become ready
 		} else {
 			crashes["being erased"] = storage.CrashClone(disk, 0, 1)
 		}
@@ -435,7 +434,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		for step, disk := range crashes {
 			t.Log("power lost at the step:", step)
 			config.FS = disk
-			if err := os.RemoveAll(config.Dir); err != nil { // the search index, which is on the machine's disk
+			if err := os.RemoveAll(config.Dir); err != nil { // the search index is on the real disk
 				t.Fatal(err)
 			}
 			n := startNode(t, config)
@@ -447,8 +446,8 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 	})
 }
 
-// A backup of a frozen shard is restored with both shards. A schedule goes on behind a merge with a new base, and what is restored
-// from that knows which shards the cluster began with.
+// A backup taken during a freeze restores both shards. After a merge, the schedule takes a new base backup, which still
+// records the cluster's original shards.
 func TestBackupsAcrossAMerge(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 100
@@ -488,7 +487,7 @@ func TestMergesThatAreRefused(t *testing.T) {
 		config.Shards = 4
 		n := startNode(t, config)
 		defer closeNode(t, n)
-		replicaOf(n, 4).Searchable.Store(false) // so it is not ready
+		replicaOf(n, 4).Searchable.Store(false) // stall the merge
 		beginMerge(t, n, 3, 4)
 		for shards, want := range map[[2]placement.ShardID]string{
 			{0, 4}: "control group", {1, 1}: "two shards", {1, 3}: "only neighbours", {1, 9}: "no such shard", {2, 3}: "merge of shard 3 is under way",

@@ -9,8 +9,7 @@ import (
 	"vertebra/storage"
 )
 
-// nodeMetrics are a node's figures. Gauges are read when they are asked for; what
-// happens between two readings is observed as it happens.
+// nodeMetrics collects a node's metrics. Gauges are computed on each scrape.
 type nodeMetrics struct {
 	node       *Node
 	background *backgroundMetrics
@@ -81,7 +80,7 @@ func newNodeMetrics(n *Node) *nodeMetrics {
 	return m
 }
 
-// Collector gives the node's metrics to a registry. A person is never a label.
+// Collector returns the node's Prometheus collector. No label identifies a patient.
 func (n *Node) Collector() prometheus.Collector { return n.metrics }
 
 // Describe implements prometheus.Collector.
@@ -157,7 +156,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.indexRemaining, m.node.Indexer.Remaining().Seconds())
 	s, err := m.node.Encryption()
 	if err != nil || !s.On {
-		return // what cannot be told is left out
+		return // omit the encryption metrics
 	}
 	gauge(m.sealedNewest, float64(s.Newest))
 	for version, files := range s.Files {

@@ -11,10 +11,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// momentTries is how many cuts are tried: one fails where another node makes its own, or a leader changes.
+// momentTries is the number of attempts at a cut. An attempt can fail on a concurrent cut or a leader change.
 const momentTries = 4
 
-// Moment returns one moment of all shards, which has every write that was acknowledged before the call. LookAt and Walk read it.
+// Moment returns a consistent point in time across all shards that includes every write acknowledged before the call.
+// LookAt and Walk read the data at that point.
 func (n *Node) Moment(ctx context.Context) (m record.Moment, err error) {
 	for range momentTries {
 		cut, failed := n.Backups.Cut(ctx)

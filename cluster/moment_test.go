@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// walked returns what all people were at a moment, as a node reads it.
+// walked returns all records at a point in time, as read through n.
 func walked(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, error) {
 	t.Helper()
 	all := map[record.Subject]string{}
@@ -34,7 +34,7 @@ func walked(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, 
 	return all, nil
 }
 
-// A moment stays what it was while people change and a shard is split, on nodes with and without replicas.
+// A point in time reads the same during updates and a split, on nodes with and without replicas.
 func TestAMomentStaysWhatItWas(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 4, func(c *Config) { c.Shards = 2 })
@@ -76,7 +76,7 @@ func TestAMomentStaysWhatItWas(t *testing.T) {
 	})
 }
 
-// A moment that is kept says how far collections may go, and one that was collected is refused.
+// A retained point in time holds back garbage collection, and reading a collected one fails.
 func TestKeptMoments(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))

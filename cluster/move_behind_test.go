@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// ways are the lines on which nodes call each other, by who calls and where.
+// ways holds a cutLine for each pair of calling node and target address.
 type ways struct {
 	mu    sync.Mutex
 	lines map[string]*cutLine
@@ -32,14 +32,14 @@ func (w *ways) lay(c *Config) {
 	wrapDialled(c, func(conn net.Conn, address string) net.Conn { return w.line(from, address).conn(conn) })
 }
 
-// set cuts two nodes off from each other, and from nobody else, or connects them again.
+// set cuts or restores the link between two nodes.
 func (w *ways) set(a, b *Node, cut bool) {
 	w.line(a.identity.Node, b.config.Network.PeerAddress).set(cut)
 	w.line(b.identity.Node, a.config.Network.PeerAddress).set(cut)
 }
 
-// A replica that its leader does not reach, and that gossip has for alive, misses who got a vote meanwhile. It
-// would elect nobody whom it does not know: so the old voter stays until it has heard.
+// A voter that is cut off from its leader, but alive in gossip, misses the promotion of a new voter and would not vote
+// for it. The old voter must therefore stay until that one has caught up.
 func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		between := &ways{lines: map[string]*cutLine{}}
@@ -47,7 +47,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		populate(t, nodes[0], 3)
 		settle(t, nodes[0])
 		leader, subject := leading(t, nodes)
-		if err := leader.TransferLeader(t.Context(), 1, leader.identity.Node); err != nil { // and it stays there
+		if err := leader.TransferLeader(t.Context(), 1, leader.identity.Node); err != nil { // pin the leadership
 			t.Fatal(err)
 		}
 		var voters []*Node
@@ -64,7 +64,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		behind, leaves := voters[0], voters[1]
 		until(t, "who plans reaches both", func() bool {
 			for _, n := range []*Node{leaves, free} {
-				_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // one of them may not vote
+				_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // fails for a non-voter
 				if n.Shards()[0].Held.Load().Established() && leader.Shards()[1].Held.Load().Established() {
 					return true
 				}
@@ -87,7 +87,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 			known := leaves.Directory.Load().Placement.NextMove > move.ID
 			return err == nil && known && (at < 0 || status.Moves[at].Step.Kind == placement.Hold)
 		})
-		for _, n := range nodes { // it dies, and hands nothing over
+		for _, n := range nodes { // fail without transferring leadership
 			between.set(leader, n, true)
 		}
 		decide(t, free, subject, record.RequestID{}, put(subject, "after", "leeds"))

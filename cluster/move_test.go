@@ -23,13 +23,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// atRest reports whether the cluster has nothing to move, with what is wrong.
+// atRest reports whether the cluster is healthy and has no moves in progress.
 func atRest(t testing.TB, n *Node) bool {
 	t.Helper()
 	status, err := n.Status(t.Context())
 	e := n.Directory.Load()
 	unheard := slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Active && e.Knows[of.ID] == 0 })
-	// A new cluster is healthy before anybody can operate it, and before its nodes have said which versions they know.
+	// A new cluster is healthy before its placement is stored and its nodes have registered their versions.
 	return err == nil && status.Healthy && len(status.Moves) == 0 && e.Stored && !unheard
 }
 
@@ -57,7 +57,7 @@ func follow(t testing.TB, at *Node, config Config) *Node {
 	return n
 }
 
-// join is follow that makes the node active.
+// join is like follow, but also activates the node.
 func join(t testing.TB, at *Node, config Config) *Node {
 	t.Helper()
 	n := follow(t, at, config)
@@ -77,7 +77,7 @@ func holds(n *Node) (ids []ShardID) {
 	return ids
 }
 
-// compactOften has a new replica get a snapshot, and not the log from its beginning.
+// compactOften makes new replicas receive a snapshot instead of the whole log.
 func compactOften(c *Config) {
 	c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
 	c.Shards, c.Voters = 4, 3
@@ -109,7 +109,7 @@ func populate(t testing.TB, n *Node, people int) {
 	}
 }
 
-// A log that nothing has compacted yet is not sent whole.
+// A new replica receives a snapshot even if the log has never been compacted.
 func TestANewReplicaGetsTheState(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		rarely := func(c *Config) {
@@ -132,8 +132,8 @@ func TestANewReplicaGetsTheState(t *testing.T) {
 	})
 }
 
-// Three nodes become five, and one of the first goes: every node reads and finds
-// everybody throughout, nothing is held where it should not be, and replicas are equal.
+// A cluster grows from three nodes to five and removes one. Reads and searches work on every node throughout, no
+// surplus replica remains, and the replicas are equal.
 func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, compactOften)
@@ -196,7 +196,7 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 
 func compareAll(t testing.TB, n *Node) {
 	t.Helper()
-	until(t, "every replica is heard of", func() bool { // a node that has just started may not be, and would be left out
+	until(t, "every replica is heard of", func() bool { // a node not yet seen in gossip would be skipped
 		for _, s := range n.Shards() {
 			if slices.ContainsFunc(n.Places.Replicas(s.ID), func(r placement.Replica) bool { return !n.Peers.Alive(r.Server) }) {
 				return false
@@ -229,7 +229,7 @@ type openingClock struct {
 }
 
 func (c openingClock) After(d time.Duration) <-chan time.Time {
-	if d == 300*time.Millisecond { // as a comparison does, and nothing else
+	if d == 300*time.Millisecond { // only the comparison uses this interval
 		c.open()
 	}
 	return c.SystemClock.After(d)
@@ -261,7 +261,7 @@ func TestAReplicaThatOpensIsWaitedFor(t *testing.T) {
 	})
 }
 
-// A node that was never added, and went, keeps nobody from comparing what the others have.
+// A node that left without being activated does not prevent a comparison.
 func TestWhoOnlyFollowedIsNotCompared(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startCluster(t, 1)[0]
@@ -281,7 +281,7 @@ func TestWhoOnlyFollowedIsNotCompared(t *testing.T) {
 	})
 }
 
-// Comparing replicas does not wait for one that is silent: the others are compared, and it is named.
+// A comparison reports an unresponsive replica and compares the others without waiting for it.
 func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -308,8 +308,8 @@ func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 	})
 }
 
-// A node whose disk was emptied comes back under its old command line and at its old
-// address: as another raft server, and gets everything again.
+// A node restarted with an empty disk and its old flags and address becomes a new raft server and receives all data
+// again.
 func TestAnEmptiedNodeComesBack(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		quick := func(c *Config) { compactOften(c); c.Grace = time.Millisecond }
@@ -320,7 +320,7 @@ func TestAnEmptiedNodeComesBack(t *testing.T) {
 		if err := gone.Close(); err != nil {
 			t.Fatal(err)
 		}
-		config := networkConfig(t, t.TempDir(), "n3", quick, at(t, gone.config.Network.PeerAddress)) // another folder is an empty one
+		config := networkConfig(t, t.TempDir(), "n3", quick, at(t, gone.config.Network.PeerAddress)) // a new, empty directory
 		config.Network.Expect = 3
 		back := follow(t, nodes[0], config)
 		if back.identity.Incarnation == gone.identity.Incarnation {
@@ -334,8 +334,8 @@ func TestAnEmptiedNodeComesBack(t *testing.T) {
 	})
 }
 
-// A founder that crashes before it has noted how the cluster was formed comes back after the others
-// were restarted, and holds what they count on.
+// A bootstrap node that crashed before recording the bootstrap still opens its assigned replicas, even if the others
+// have restarted since.
 func TestAFounderThatForgotComesBack(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		one := func(c *Config) { c.Shards = 1 }
@@ -347,7 +347,7 @@ func TestAFounderThatForgotComesBack(t *testing.T) {
 			closeNode(t, n)
 			t.Fatal("formed alone")
 		}
-		forgot := filepath.Join(t.TempDir(), "n3") // knows who it is, and nothing else
+		forgot := filepath.Join(t.TempDir(), "n3") // holds only the node's identity
 		if err := os.CopyFS(forgot, os.DirFS(early.Dir)); err != nil {
 			t.Fatal(err)
 		}
@@ -373,7 +373,7 @@ func TestAFounderThatForgotComesBack(t *testing.T) {
 	})
 }
 
-// A node that was removed while it was away ends when it is started again.
+// A node that was removed while it was down fails when it restarts.
 func TestARemovedNodeComesBack(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 4, func(c *Config) { c.Shards = 1 })
@@ -381,7 +381,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 		closeNode(t, nodes[3])
 		until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
 		settle(t, nodes[0])
-		// Another leader sends it nothing: the one that removed it would go on for a minute.
+		// Replace the leader, which would otherwise keep contacting the removed node for a minute.
 		for i, n := range nodes[:3] {
 			if n.Shards()[0].Held.Load().Established() {
 				closeNode(t, n)
@@ -396,7 +396,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 	})
 }
 
-// A folder that was copied while its node runs is refused.
+// A node cannot run from a copy of a running node's data directory.
 func TestACopiedFolderIsRefused(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -427,8 +427,8 @@ func everyoneAlive(t testing.TB, nodes []*Node) {
 	}
 }
 
-// A node is removed that is cut off, and that the others do not reach at its address when it is back. The
-// next leader sends it nothing, and it has to ask.
+// A node that is removed during a partition hears nothing from the next leader, so it must discover its removal by
+// asking.
 func TestARemovedNodeAsks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		lines := map[string]*cutLine{}

@@ -15,21 +15,21 @@ import (
 	"vertebra/storage"
 )
 
-// attend adds to the transport's config what this node's replicas answer and are told.
+// attend sets the transport's callbacks, limits and timing.
 func (n *Node) attend(c *transport.Config) {
 	c.Term, c.WhileFollowing, c.Vouch, c.OnMatched, c.OnVisible = n.termOf, n.whileFollowing, n.vouch, n.matched, n.seen
 	c.Admits = n.admits
 	c.OnCall, c.OnStream = n.answerPeer, n.serveStream
 	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
-	// Heartbeats wait for each other: raft pauses for a tenth to a fifth of the timeout, and the tick is just above that.
-	// With the default timeout it is that of the node's other periodic work.
+	// Heartbeats of all groups are batched. Raft sends them every tenth to fifth of the election timeout, and the tick
+	// is slightly longer. With the default timeout, it coincides with the node's other periodic work.
 	c.Timing = transport.Timing{BeatLinger: 20 * time.Millisecond, BeatTick: shard.Tick}
 	if timeout := n.config.ElectionTimeout; timeout != 0 {
 		c.Timing.BeatLinger, c.Timing.BeatTick = min(c.Timing.BeatLinger, timeout/30), timeout*5/24
 	}
 }
 
-// replica returns this node's replica of a group, nil when it has none or not yet.
+// replica returns the local replica of a group, or nil if none is open.
 func (h *holder) replica(group uint32) *shard.Replica {
 	select {
 	case <-h.opened:
@@ -42,14 +42,14 @@ func (h *holder) replica(group uint32) *shard.Replica {
 	return nil
 }
 
-// matched is told how far a peer has the log of a group that this node leads.
+// matched records a follower's match index in a group that this node leads.
 func (h *holder) matched(group uint32, peer raft.ServerID, term, index uint64) {
 	if r := h.replica(group); r != nil {
 		r.Matched(peer, term, index)
 	}
 }
 
-// termOf answers who wants to prove leadership.
+// termOf returns the local replica's term, for a peer that is confirming its leadership.
 func (h *holder) termOf(group uint32) (uint64, bool) {
 	r := h.replica(group)
 	if r == nil || r.Group() == nil {
@@ -58,20 +58,20 @@ func (h *holder) termOf(group uint32) (uint64, bool) {
 	return r.Group().Term(), true
 }
 
-// admits reports whether this node's replica of a group takes a request of a term. One that is still opening cannot tell, and
-// is asked again.
+// admits reports whether the local replica accepts a request in the given term. It returns false while the replica is
+// opening, and the sender retries.
 func (h *holder) admits(group uint32, term uint64) bool {
 	r := h.replica(group)
 	return r != nil && r.Group() != nil && r.Group().Admits(term)
 }
 
-// whileFollowing does something while this node's replica of a group is a follower in a term.
+// whileFollowing calls do while the local replica is a follower in the given term, and reports whether it did.
 func (h *holder) whileFollowing(group uint32, term uint64, do func()) bool {
 	r := h.replica(group)
 	return r != nil && r.Group() != nil && r.Group().WhileFollowing(term, do)
 }
 
-// vouch has this node's replica of a group look at a request for its vote.
+// vouch lets the local replica inspect a vote request, and the candidate's log history, before raft handles it.
 func (h *holder) vouch(group uint32, request any) {
 	r := h.replica(group)
 	if r == nil || r.Group() == nil {
@@ -88,8 +88,7 @@ func (h *holder) vouch(group uint32, request any) {
 	r.Group().Vouch(request, tail)
 }
 
-// seen takes over what leaders say is visible, and lets raft learn at once that it
-// is committed.
+// seen applies the visible indexes that a leader announces, and notifies raft at once that they are committed.
 func (h *holder) seen(from raft.ServerID, all []transport.Visible) {
 	for _, v := range all {
 		r := h.replica(v.Group)
@@ -103,7 +102,7 @@ func (h *holder) seen(from raft.ServerID, all []transport.Visible) {
 	}
 }
 
-// newSnapshotSource gives other nodes the states of the shards here.
+// newSnapshotSource returns the server that sends snapshots of local replicas to other nodes.
 func (h *holder) newSnapshotSource() *transfer.Source {
 	return transfer.NewSource(transfer.SourceConfig{
 		Open: func(id storage.ShardID) (*storage.Snapshot, error) {
@@ -119,13 +118,14 @@ func (h *holder) newSnapshotSource() *transfer.Source {
 	})
 }
 
-// SetCopyRate changes Config.CopyBytesPerSecond of a node that has a bound, also for copies that are under way.
+// SetCopyRate changes Config.CopyBytesPerSecond, including for transfers in progress. The node must have been started
+// with a limit.
 func (h *holder) SetCopyRate(bytesPerSecond int64) {
 	h.Scheduler.SetCopyRate(bytesPerSecond)
 	h.snapshots.SetRate(bytesPerSecond)
 }
 
-// serveStream serves what another node opened a stream for.
+// serveStream handles a stream opened by another node.
 func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte, head []byte, conn net.Conn) {
 	select {
 	case <-h.opened:
@@ -140,7 +140,7 @@ func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte
 	}
 }
 
-// pullLoop keeps the age of what is visible here known, until the node closes.
+// pullLoop periodically refreshes each replica's knowledge of its staleness, until ctx is done.
 func (h *holder) pullLoop(ctx context.Context) {
 	for {
 		select {

@@ -19,10 +19,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// Node is one process of the cluster: its stores, its search index and its
-// replicas. Its methods may be called from any goroutine.
+// Node is a member of a cluster, with its stores, search index and replicas. It is safe for concurrent use.
 type Node struct {
-	shard.Host // what its shards know of it
+	shard.Host // the resources shared by all shards
 	shard.Table
 	jobs.All
 	*control.Control
@@ -38,13 +37,12 @@ type Node struct {
 	closed   error
 }
 
-// Start opens a node's stores, replays what they have not yet made durable, and
-// joins its groups. It returns as soon as that is done: Ready says when the node
-// serves. The context bounds the wait for the others of a cluster that is being
-// formed, or for being let in to one. Close it.
+// Start opens a node's stores, replays their logs and joins the raft groups. Use [Node.Ready] to wait until the node
+// can serve requests. The context limits only the wait for bootstrapping or joining a cluster. The caller must close
+// the node.
 //
-// ErrDamaged: something on disk is not what was written. Started again, the node gets it
-// from the others, where there are any.
+// Start returns [ErrDamaged] if data on disk is corrupt. The next start then recovers the data from other nodes, if
+// there are any.
 func Start(starting context.Context, config Config) (_ *Node, err error) {
 	config, err = config.withDefaults()
 	if err != nil {
@@ -92,7 +90,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// beginHost gives the shards what they need of the node; its identity and the store come when they are known.
+// beginHost initialises the node's components. The identity and the store are set when the data directory is opened.
 func (n *Node) beginHost() {
 	c, h := &n.config, &n.Host
 	h.DataCentre, h.Started, h.Profiles, h.Queries, h.Log, h.Tracer = c.DataCentre, c.Clock.Now(), c.Profiles, c.Queries, c.Logger, c.Tracer
@@ -133,11 +131,11 @@ func (n *Node) beginHost() {
 	n.Backups = backup.New(n.Control, c.Keys, c.backupPace)
 }
 
-// Failed yields the first error after which the node cannot go on: a log that
-// cannot be written, a state that cannot be applied to. Close the node then.
+// Failed returns a channel that receives the node's first fatal error, such as a failure to write the log or apply an
+// entry. The caller should then close the node.
 func (n *Node) Failed() <-chan error { return n.Control.Failed() }
 
-// Status is the control group's, with how old the last backup is.
+// Status returns the cluster status, including the age of the last backup.
 func (n *Node) Status(ctx context.Context) (placement.Status, error) {
 	status, err := n.Control.Status(ctx)
 	if report, unknown := n.Backups.Report(ctx); err == nil && unknown == nil {
@@ -146,43 +144,43 @@ func (n *Node) Status(ctx context.Context) (placement.Status, error) {
 	return status, err
 }
 
-// Identity returns the node that the data folder belongs to.
+// Identity returns the node identity stored in the data directory.
 func (n *Node) Identity() folder.Identity { return n.identity }
 
-// Disk returns the file system that the node's data is on, which encrypts it where there are
-// keys. Files that others keep in the data folder belong there, in a folder of
-// Config.Beside, so that they are brought to new keys like all others.
+// Disk returns the data directory's file system, which encrypts files if the node has keys. Other packages must write
+// through it, in a directory listed in Config.Beside, so that key rotation covers their files.
 func (n *Node) Disk() storage.FS { return n.folder.FS() }
 
-// ReloadKeys reads the keys of what is on disk anew. The newest version encrypts from then
-// on, and files of older ones are written anew in the background. Keys that lack a version
-// which a file needs are refused, and those that there were stay.
+// ReloadKeys reloads the encryption keys. New files use the newest version, and older files are re-encrypted in the
+// background. If a version that a file needs is missing, it returns an error and keeps the current keys.
 func (n *Node) ReloadKeys(ctx context.Context) error { return n.folder.ReloadKeys(ctx) }
 
-// Encryption says how the node's files are encrypted now.
+// Encryption returns the encryption status of the node's files.
 func (n *Node) Encryption() (folder.EncryptionStatus, error) { return n.folder.Encryption() }
 
-// Shard tells which shard holds a subject.
+// Shard returns the ID of the shard that holds a subject.
 func (n *Node) Shard(subject record.Subject) ShardID { return n.ShardOf(subject).ID }
 
-// Together reports whether two subjects are in one shard, and this node serves it. A split may end that at any moment.
+// Together reports whether two subjects are in the same shard and this node serves it. A split may change that at any
+// time.
 func (n *Node) Together(a, b record.Subject) bool {
 	s := n.ShardOf(a)
 	return s == n.ShardOf(b) && s.Serving() != nil
 }
 
-// Led says where people are led.
+// Led maps a range of slots to the address of its leader.
 type Led struct {
-	// First and Last are the slots of the people.
+	// First and Last are the inclusive bounds of the range.
 	First, Last record.Slot
-	// GRPC is the address that the leader's node has for clients.
+	// GRPC is the leader's address for clients.
 	GRPC string
 }
 
-// Leaders returns which people are led in this node's data centre, as far as it knows, in the order of
-// their slots. It asks nobody. Writes for the others come here: that takes them no longer, and leadership
-// goes to where writes come from, which nobody would see if clients called other data centres. A
-// leader that tells no address for clients, or listens at all of its machine's, is left out too.
+// Leaders returns the slot ranges led in this node's data centre, in slot order, from local knowledge only. It omits
+// leaders that advertise no client address or a wildcard one.
+//
+// Clients send writes for other ranges to this node. Forwarding them is no slower, and it shows the leader which data
+// centre they come from, so that leadership can move there.
 func (n *Node) Leaders() (all []Led) {
 	e := n.Directory.Load()
 	for _, s := range n.Shards()[1:] {
@@ -200,10 +198,8 @@ func (n *Node) Leaders() (all []Led) {
 	return all
 }
 
-// Ready returns nil when every shard has a leader that serves, here or elsewhere, and
-// what it showed is visible in the replicas of this node; otherwise it waits for that
-// until the context ends. A replica that is still getting its state is not waited for:
-// others answer in its place.
+// Ready waits until every shard has a serving leader and the local replicas have reached its visible index, or until
+// ctx is done. It does not wait for a replica that is still receiving its state, because other nodes serve that shard.
 func (n *Node) Ready(ctx context.Context) error {
 	for _, s := range n.Shards() {
 		for {
@@ -211,11 +207,11 @@ func (n *Node) Ready(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			if s.IsRetired() { // the shard that has its slots may have been asked before it did
+			if s.IsRetired() { // start again: the surviving shard may have been checked before the merge
 				return n.Ready(ctx)
 			}
 			if errors.Is(err, shard.ErrNotHeld) && ctx.Err() == nil {
-				continue // the replica is replaced by another
+				continue // the replica is being replaced
 			}
 			if ctx.Err() != nil || !errors.Is(err, ErrUnavailable) {
 				return fmt.Errorf("cluster: shard %d: %w", s.ID, err)
@@ -225,12 +221,11 @@ func (n *Node) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Close hands over what the node leads, leaves the groups, makes the state durable and
-// closes the stores. Calls that are under way are answered with an error. Further calls
-// return what the first did.
+// Close transfers the node's leaderships, stops its raft groups, flushes the state and closes the stores. Requests in
+// progress fail. Later calls return the same result.
 //
-// storage.ErrNoSpace: a write waits for room on the disk, and the stores stay open until there is some. Nothing that was
-// acknowledged depends on that write, so the process may end.
+// Close returns storage.ErrNoSpace if a write is waiting for disk space, in which case the stores stay open until space
+// is freed. No acknowledged write depends on it, so the process may exit.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.Retire()
@@ -239,7 +234,7 @@ func (n *Node) Close() error {
 		closed := make(chan error, 1)
 		go func() {
 			if n.snapshots != nil {
-				_ = n.snapshots.Close() // before the groups, which may be waiting for what it sends
+				_ = n.snapshots.Close() // before the groups, which may be waiting for a transfer
 			}
 			n.Work.Wait()
 			var errs []error

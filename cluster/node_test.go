@@ -17,8 +17,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The tests keep people as "name|town" in the demographics table, found by name
-// (a posting) and by town (bleve).
+// The tests store patients as "name|town" in the demographics table. Names are indexed by postings, and towns by bleve.
 const (
 	fieldName index.Field = iota + 1
 	fieldTown
@@ -65,12 +64,12 @@ func person(subject record.Subject) record.Key {
 	return record.Key{Subject: subject, Table: record.Demographics}
 }
 
-// put is the rule that writes a person, one version up.
+// put returns a transaction function that writes the next version of a patient.
 func put(subject record.Subject, name, town string) shard.Rule {
 	return putBy(testProfile(), subject, name, town)
 }
 
-// putBy is put of a build that finds people by a profile.
+// putBy is like put, with the given search profile.
 func putBy(profile *index.Profile, subject record.Subject, name, town string) shard.Rule {
 	return func(v record.Reader) (record.Mutation, error) {
 		old, _, err := v.Get(person(subject))
@@ -107,7 +106,7 @@ func find(t testing.TB, n *Node, field index.Field, value string, limit int) ([]
 	return of, found.TooMany
 }
 
-// testQuery finds by one field; args are limit, field and value.
+// testQuery builds a single-field query from "limit field value".
 func testQuery(args []byte) (*index.Query, error) {
 	var limit int
 	var field index.Field
@@ -137,8 +136,7 @@ func get(t testing.TB, n *Node, subject record.Subject, f Freshness) (string, ui
 	return string(r.Body), r.Version
 }
 
-// decide makes a change once, as a client does: on a busy machine a leader may be lost with it. id is
-// only for who sends a request again.
+// decide applies a transaction exactly once, retrying across leader changes. If id is zero, it generates one.
 func decide(t testing.TB, n *Node, subject record.Subject, id record.RequestID, rule shard.Rule) (d shard.Decided) {
 	t.Helper()
 	if id.IsZero() {
@@ -157,8 +155,7 @@ func decide(t testing.TB, n *Node, subject record.Subject, id record.RequestID, 
 	return d
 }
 
-// What was acknowledged is read, found by posting and by bleve at once, and is
-// still there after the node was closed and started again.
+// An acknowledged write is immediately readable and searchable through postings and bleve, and survives a restart.
 func TestNodeServesWhatItAcknowledged(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -188,8 +185,7 @@ func TestNodeServesWhatItAcknowledged(t *testing.T) {
 	})
 }
 
-// A changed record is found by what it is now and not by what it was, by either
-// way of finding.
+// Postings and bleve find an updated record by its new values and not by its old ones.
 func TestSearchIsAsFreshAsARead(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
@@ -262,7 +258,7 @@ func TestARuleThatPanicsLeavesNothingBehind(t *testing.T) {
 	})
 }
 
-// A replica may leave the node while a decision is about to read it: others answer then.
+// If the local replica is removed just before a transaction reads it, the transaction uses another node.
 func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
@@ -279,8 +275,8 @@ func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
 	})
 }
 
-// A request whose first attempt got lost may have been made: that the next one changes nothing is no
-// answer, but for a rule's own.
+// If one attempt has an unknown outcome, a later failure must not imply that nothing was written, unless the error
+// comes from the transaction function.
 func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
@@ -304,7 +300,7 @@ func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-// Many writers on few people: versions count the acknowledged writes exactly.
+// With many writers on few subjects, the versions equal the number of acknowledged writes.
 func TestDecideLosesNoUpdate(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, testConfig(t.TempDir()))

@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The next plan leaves leaders where an operator has just put them.
+// The planner does not undo an operator's leadership transfer.
 func TestATransferHolds(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startCluster(t, 3)[0]
@@ -21,7 +21,7 @@ func TestATransferHolds(t *testing.T) {
 			until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 		}
 		var e *control.Entries
-		until(t, "no node counts as slow", func() bool { // on a busy machine one may, and is given nothing to lead
+		until(t, "no node counts as slow", func() bool { // a slow node is not given leadership
 			e = n.Directory.Load()
 			return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
 		})
@@ -41,7 +41,7 @@ func TestATransferHolds(t *testing.T) {
 	})
 }
 
-// A node that does not answer is lost, and can be removed, though it still gossips.
+// An unresponsive node can be removed as lost, even if it still gossips.
 func TestAHungNodeIsRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		lines := map[string]*cutLine{}
@@ -70,7 +70,7 @@ func TestAHungNodeIsRemoved(t *testing.T) {
 	})
 }
 
-// A node that lags may not know yet that another one has got replicas.
+// A lagging node must not remove another node that has received replicas without its knowledge.
 func TestWhoHoldsReplicasIsNotRemovedByANodeThatLags(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })

@@ -23,8 +23,8 @@ var (
 	outboxTime   = flag.Duration("outbox-time", 10*time.Second, "how long BenchmarkOutbox changes people")
 )
 
-// areas is a service whose organisations subscribe to an area each: an event is of one area
-// and goes to those of two subscriptions, and to whom the person's own name.
+// areas is a test service in which each organisation subscribes to one area. An event goes to its area's two
+// subscribers and to the patient's individual subscribers.
 type areas struct {
 	mu      sync.RWMutex
 	by      map[uint64][]record.Subject
@@ -45,7 +45,7 @@ func (a *areas) Put(key record.Key, body []byte) {
 	a.by[area] = append(a.by[area], record.Subject(body))
 }
 
-// areaOf gives each area two of the organisations.
+// areaOf hashes a name to an area. There are two organisations per area.
 func areaOf(of string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(of))
@@ -79,8 +79,7 @@ func (a *areas) deliver(v record.Reader, to record.Subject, deliveries []Deliver
 	return m, nil
 }
 
-// BenchmarkOutbox measures how long after a change its events are in mailboxes, on three
-// nodes.
+// BenchmarkOutbox measures the latency from an update to its mailbox deliveries, on three nodes.
 //
 //	go test ./cluster -run '^$' -bench BenchmarkOutbox -benchtime 1x -outbox-people 1000000 -outbox-organisations 28000 -outbox-time 20s
 func BenchmarkOutbox(b *testing.B) {
@@ -114,8 +113,7 @@ func BenchmarkOutbox(b *testing.B) {
 	b.ReportMetric(float64(matched.Microseconds())/float64(events), "match-us/event")
 }
 
-// fillOutbox writes the subscriptions: organisations' into the control group, people's own
-// beside them.
+// fillOutbox stores the area subscriptions in the control group, and individual ones with their patients.
 func fillOutbox(b *testing.B, n *Node) {
 	b.Helper()
 	fill := func(count int, key func(i int) record.Key, body func(i int) string) {
@@ -160,7 +158,7 @@ func fillOutbox(b *testing.B, n *Node) {
 	}, func(i int) string { return fmt.Sprint("mailbox/", rand.IntN(*outboxOrgs)) })
 }
 
-// change changes people at the rate that is asked for, on all nodes.
+// change updates patients through all nodes at the configured rate.
 func change(b *testing.B, nodes []*Node) {
 	b.Helper()
 	total := int(outboxTime.Seconds() * float64(*outboxRate))
@@ -180,8 +178,7 @@ func change(b *testing.B, nodes []*Node) {
 	changing.Wait()
 }
 
-// deliveredLate returns in milliseconds, in order, how long after its event each letter was
-// written.
+// deliveredLate returns the sorted delivery latencies in milliseconds.
 func deliveredLate(b *testing.B, n *Node) (late []float64) {
 	b.Helper()
 	for i := range *outboxOrgs {

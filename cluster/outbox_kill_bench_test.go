@@ -13,9 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The figures of BenchmarkOutboxUnderKills: how many organisations subscribe, to one event
-// in a hundred each, how many people are told of what happens to them, and how many
-// clients change people.
+// The size of BenchmarkOutboxUnderKills. Each organisation receives one event in killSelectivity.
 const (
 	killOrganisations = 200
 	killSelectivity   = 100
@@ -23,7 +21,7 @@ const (
 	killClients       = 64
 )
 
-// selective is a service whose organisations get one event in a hundred.
+// selective matches each organisation to one event in a hundred.
 func selective(v record.Reader, e Event) (out []Delivery, err error) {
 	var text string
 	var number int
@@ -37,8 +35,8 @@ func selective(v record.Reader, e Event) (out []Delivery, err error) {
 	return append(out, Delivery{To: "own/" + e.Subject, Body: line}), nil
 }
 
-// BenchmarkOutboxUnderKills changes people while one node after the other is cut off at once
-// and started again; then it compares every mailbox with the changes.
+// BenchmarkOutboxUnderKills updates patients while the nodes are killed and restarted in turn, and then checks every
+// mailbox.
 //
 //	go test ./cluster -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
 func BenchmarkOutboxUnderKills(b *testing.B) {
@@ -84,7 +82,7 @@ func BenchmarkOutboxUnderKills(b *testing.B) {
 	}
 }
 
-// killable is a node that is killed and started again among its clients' calls.
+// killable is a node that can be killed and restarted while clients use it.
 type killable struct {
 	*Node
 	calls sync.RWMutex
@@ -96,8 +94,8 @@ func (k *killable) decide(b *testing.B, subject record.Subject, id record.Reques
 	return k.Decide(b.Context(), subject, id, rule)
 }
 
-// killAndStart cuts the node off, and lets its clients' calls fail before its stores close:
-// in a process that dies they would be gone.
+// killAndStart disconnects and restarts the node. It lets requests in progress fail before closing the stores, because
+// they would not survive a real crash.
 func (k *killable) killAndStart(b *testing.B, config Config, other *Node) {
 	_ = k.Connections.Transport.Close()
 	k.calls.Lock()
@@ -107,7 +105,7 @@ func (k *killable) killAndStart(b *testing.B, config Config, other *Node) {
 	ready(b, k.Node)
 }
 
-// changeAll makes the changes: each person's by one client, in order.
+// changeAll performs the updates. One client updates each patient, in order.
 func changeAll(b *testing.B, at *[3]killable) {
 	var changing sync.WaitGroup
 	for client := range killClients {
@@ -122,7 +120,7 @@ func changeAll(b *testing.B, at *[3]killable) {
 	changing.Wait()
 }
 
-// changeOnce makes a change until it is known to be made.
+// changeOnce retries an update until it is acknowledged.
 func changeOnce(b *testing.B, at *[3]killable, subject record.Subject, event, number int) {
 	id := record.RequestID{2}
 	copy(id[1:], fmt.Sprint(number))
@@ -141,7 +139,7 @@ func changeOnce(b *testing.B, at *[3]killable, subject record.Subject, event, nu
 	}
 }
 
-// checkAll compares the mailboxes with the changes. What waits for a target is given a while.
+// checkAll compares the mailboxes with the updates, allowing time for queued deliveries.
 func checkAll(b *testing.B, n *Node) (deliveries int) {
 	b.Helper()
 	want := map[string][]string{}

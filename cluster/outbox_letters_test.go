@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A delivery that cannot be taken is a dead letter alone; it is listed, and sent again.
+// An undeliverable message becomes a dead letter without affecting others, and can be listed and resent.
 func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
@@ -53,7 +53,7 @@ func dead0(n *Node) string {
 	return jobs.LetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards()[1].Claim(), "m1").Subject, Rest: "x"})
 }
 
-// After days of trying a delivery is given up, and those after it are not.
+// A delivery that fails for days becomes a dead letter, but later ones do not.
 func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
@@ -73,8 +73,7 @@ func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
 	})
 }
 
-// What is for a target that there is not is given up as fast as it comes, and not one after the other:
-// anybody may have subscribed with it, for everything that happens.
+// Deliveries to a nonexistent target are dead-lettered in batches, because its subscription may match every event.
 func TestAllForATargetThatThereIsNotIsGivenUp(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.DeliveryCount
@@ -98,13 +97,13 @@ func TestAllForATargetThatThereIsNotIsGivenUp(t *testing.T) {
 			dead, err := n.DeadLetters(t.Context(), 2*all)
 			return err == nil && len(dead) == all
 		})
-		if asked.Load() > 6 { // a decision may be taken again
+		if asked.Load() > 6 { // allow for retried transactions
 			t.Errorf("the target was asked %d times", asked.Load())
 		}
 	})
 }
 
-// Each of those that cannot be taken is found by halves, and the others are given together before and after it.
+// Undeliverable messages are found by bisection, and the rest are still delivered in batches.
 func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const all, each = 10 * jobs.DeliveryCount, 200
@@ -143,8 +142,7 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 	})
 }
 
-// What is to be sent again while it is being given stays in the queue; nor does a round of the outbox that is
-// done again take that back.
+// A delivery that is replayed while it is in flight stays queued, even if an outbox round is repeated.
 func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, failed := range []error{nil, ErrUndeliverable} {
@@ -168,7 +166,7 @@ func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 			fill(true)
 			fill(false)
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return jobs.AfterGiving(v, key, n.Now().Add(time.Hour), given, failed) // so that it rests
+				return jobs.AfterGiving(v, key, n.Now().Add(time.Hour), given, failed) // keep the queue idle
 			})
 			if waits := look(); len(waits.Keys) != 2 || !waits.Deliveries[0].Again || !waits.Deliveries[1].Again {
 				t.Errorf("after %v wait %+v", failed, waits.Deliveries)
@@ -177,7 +175,7 @@ func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 	})
 }
 
-// What waits for a target whose shard cannot be reached is not given up, however long that takes.
+// Deliveries are never abandoned because the target's shard is unavailable, however long that lasts.
 func TestNoDeliveryIsGivenUpForItsShard(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -204,8 +202,8 @@ func TestNoDeliveryIsGivenUpForItsShard(t *testing.T) {
 	})
 }
 
-// One delivery that always fails as if its shard could not be reached, though that makes other changes, does not
-// hold up those behind it for good.
+// A delivery that always fails as unavailable, although its shard accepts other writes, does not block the queue for
+// ever.
 func TestAStuckDeliveryIsGivenUp(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t, func(c *Config) {
@@ -231,7 +229,7 @@ func TestAStuckDeliveryIsGivenUp(t *testing.T) {
 	})
 }
 
-// Of a target that takes nothing a shard keeps as many dead letters as operators are shown, and no more.
+// A shard keeps only as many dead letters per target as operators can list.
 func TestTheOldestDeadLettersGo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
@@ -252,7 +250,7 @@ func TestTheOldestDeadLettersGo(t *testing.T) {
 	})
 }
 
-// bury has dead letters of m1 written down, as many as there are places from one to another.
+// bury writes dead letters for mailbox m1 at the given range of positions.
 func bury(t *testing.T, n *Node, from, to int) (queue record.Subject) {
 	queue = jobs.TargetKey(n.ShardOf("s").Claim(), "m1").Subject
 	decide(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
@@ -265,7 +263,7 @@ func bury(t *testing.T, n *Node, from, to int) (queue record.Subject) {
 	return queue
 }
 
-// What was a dead letter and was replayed may be given up again, when it is the oldest too.
+// A replayed dead letter can be dead-lettered again, even if it is the oldest.
 func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -278,7 +276,7 @@ func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
 	})
 }
 
-// Builds that kept all dead letters left more than one mutation can take away.
+// Older releases kept every dead letter, so trimming them may need several mutations.
 func TestManyDeadLettersGoByAndBy(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -295,7 +293,7 @@ func TestManyDeadLettersGoByAndBy(t *testing.T) {
 	})
 }
 
-// What is kept of events is what replay promises.
+// Replay redelivers the events within the retention period.
 func TestReplayGivesAgainWhatIsKept(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t, func(c *Config) { c.Outbox.Keep = time.Hour })
@@ -340,7 +338,7 @@ func TestReplayGivesAgainWhatIsKept(t *testing.T) {
 	})
 }
 
-// fastClock is ahead of the machine's.
+// fastClock runs ahead of the system clock.
 type fastClock struct {
 	shard.SystemClock
 	by *atomic.Int64
@@ -348,7 +346,7 @@ type fastClock struct {
 
 func (c fastClock) Now() time.Time { return c.SystemClock.Now().Add(time.Duration(c.by.Load())) }
 
-// What takes longer than anybody waits for an answer is replayed in parts, each event once.
+// A replay that would outlast a request is done in parts, with each event sent once.
 func TestALongReplayIsMadeInParts(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.OutboxEvents
@@ -383,7 +381,7 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 	})
 }
 
-// What is replayed while the outbox is behind takes nothing from what it has yet to deliver.
+// A replay while the outbox is lagging does not suppress pending deliveries.
 func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -410,8 +408,7 @@ func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 	})
 }
 
-// A queue that was emptied and is filled again is another one: whoever led the shard before, and decides
-// late on the first, must not end it.
+// A former leader's delayed transaction on an emptied queue must not delete a queue that has since been recreated.
 func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -441,7 +438,7 @@ func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 	})
 }
 
-// What waits or is sent again is judged again, by records of any shard: what is withheld goes, and nothing else.
+// Queued and resent deliveries are rechecked against records in any shard. Only the withheld ones are dropped.
 func TestWhatWaitsIsJudgedAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
@@ -477,7 +474,7 @@ func TestWhatWaitsIsJudgedAgain(t *testing.T) {
 	})
 }
 
-// So is what the outbox gives late: while the control group has no leader, for one, nothing is matched.
+// Late deliveries are rechecked too. Matching is delayed, for example, while the control group has no leader.
 func TestWhatIsGivenLateIsJudgedAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		matching, match := make(chan struct{}, 1), make(chan struct{})
@@ -508,7 +505,7 @@ func TestWhatIsGivenLateIsJudgedAgain(t *testing.T) {
 	})
 }
 
-// What Match could not judge, since it tells of records of other shards, is judged before it is given at once.
+// A delivery that Match cannot check, because that needs another shard, is checked even if it is sent immediately.
 func TestWhatMatchCannotJudgeIsJudged(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t, func(c *Config) {

@@ -18,8 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The tests' events say in their bodies who shall have them, mailboxes with spaces between; a
-// mailbox keeps a line for each delivery.
+// Tables for the outbox tests. An event's body lists its target mailboxes, and a mailbox stores one line per delivery.
 const (
 	letters   record.Table = 210
 	followed  record.Table = 211
@@ -30,9 +29,9 @@ const (
 // post is a service that makes, matches and delivers events.
 type post struct {
 	mu     sync.Mutex
-	closed map[record.Subject]bool // fail
+	closed map[record.Subject]bool // mailboxes whose deliveries fail
 	refuse map[string]bool         // deliveries that are undeliverable, by body
-	known  map[string]string       // what it was told of the control group
+	known  map[string]string       // the followed control group records
 	resets int
 }
 
@@ -62,7 +61,7 @@ func (p *post) config(c *Config) {
 	c.Follow = map[record.Table]Follower{followed: p}
 }
 
-// match: an event's body is "text|mailbox mailbox"; those who are followed get all.
+// match parses an event body of the form "text|mailbox mailbox". Mailboxes in the followed table receive every event.
 func (p *post) match(v record.Reader, e Event) (out []Delivery, err error) {
 	text, to, _ := strings.Cut(string(e.Body), "|")
 	for _, m := range strings.Fields(to) {
@@ -109,7 +108,7 @@ func (p *post) shut(to record.Subject, closed bool) {
 	p.closed[to] = closed
 }
 
-// tell writes a person with an event.
+// tell updates a subject and emits an event for the given mailboxes.
 func tell(t testing.TB, n *Node, subject record.Subject, text string, to ...string) {
 	t.Helper()
 	decide(t, n, subject, record.RequestID{}, telling(subject, text, to...))
@@ -123,7 +122,7 @@ func telling(subject record.Subject, text string, to ...string) shard.Rule {
 	}
 }
 
-// inbox returns what a mailbox was given.
+// inbox returns the deliveries in a mailbox.
 func inbox(t testing.TB, n *Node, mailbox record.Subject) (lines []string) {
 	t.Helper()
 	var v *View
@@ -146,8 +145,7 @@ func delivered(t testing.TB, n *Node) {
 	whenLed(t, func() error { return n.Delivered(t.Context()) })
 }
 
-// whenLed does what needs leaders and can be repeated. A shard may have lost its own just now, and then
-// it is done again when the next one is there.
+// whenLed calls an idempotent function, retrying while a shard has no leader.
 func whenLed(t testing.TB, do func() error) {
 	t.Helper()
 	until(t, "every shard is led", func() bool {
@@ -171,8 +169,7 @@ func postNode(t *testing.T, changes ...func(*Config)) (*Node, *post) {
 	return n, p
 }
 
-// Every event arrives once with each of its targets, in the order of its subject, in other
-// shards too; and without anybody asking.
+// Every event is delivered automatically, exactly once per target and in order per subject, across shards.
 func TestEventsArriveOnceAndInOrder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -193,8 +190,8 @@ func TestEventsArriveOnceAndInOrder(t *testing.T) {
 	})
 }
 
-// A delivery does not stand in its mailbox's line, behind the other shards', and the next
-// round does not wait for the cursor's record: either would cost an entry of the log each.
+// A delivery does not wait in its mailbox's transaction queue, and a round does not wait for the previous cursor
+// update. Each wait would cost a log entry.
 func TestDeliveriesWaitForNoLine(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -202,7 +199,7 @@ func TestDeliveriesWaitForNoLine(t *testing.T) {
 		delivered(t, n)
 		s := n.ShardOf("s")
 		cursor := record.Key{Subject: s.Claim().Own("cursor"), Table: record.OutboxCursors}
-		until(t, "the cursor's record has moved", func() bool { // or it waits in the line, and the second round for it
+		until(t, "the cursor's record has moved", func() bool { // otherwise it would block the second round
 			v, err := n.View(t.Context(), cursor.Subject, Freshness{})
 			if err != nil {
 				return false
@@ -225,7 +222,7 @@ func TestDeliveriesWaitForNoLine(t *testing.T) {
 	})
 }
 
-// Changes that make no delivery are one log entry each, and the cursor's record still follows them.
+// An update without deliveries costs one log entry, and the stored cursor still advances.
 func TestTheCursorMovesSeldomBehindEventsForNobody(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -254,7 +251,7 @@ func TestTheCursorMovesSeldomBehindEventsForNobody(t *testing.T) {
 	})
 }
 
-// Delivered waits for what deliveries cause.
+// Delivered also waits for the events that deliveries emit.
 func TestDeliveriesMakeEvents(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
@@ -268,8 +265,8 @@ func TestDeliveriesMakeEvents(t *testing.T) {
 	})
 }
 
-// A subscription that was acknowledged before a change is known to its event, wherever the
-// change is led; one that is gone is not; a wipe forgets all.
+// An event matches every subscription acknowledged before it, whichever node leads. It does not match deleted or wiped
+// ones.
 func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
@@ -300,7 +297,7 @@ func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
 	})
 }
 
-// lagging is a node that is slow to hear of the control group.
+// lagging is a follower that applies control group changes slowly.
 type lagging struct {
 	*post
 	t testing.TB
@@ -311,7 +308,7 @@ func (l lagging) Put(key record.Key, body []byte) {
 	l.post.Put(key, body)
 }
 
-// So it is where the leader of the change's shard hears of subscriptions late.
+// Acknowledged subscriptions match even if the shard's leader lags behind the control group.
 func TestALateNodeMatchesWithWhatWasAcknowledged(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) {
@@ -334,8 +331,7 @@ func TestALateNodeMatchesWithWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// So it is where a target's queue is worked off: a mailbox that is new to the node is no reason to give up
-// what waits for it.
+// A lagging node must not dead-letter queued deliveries because it has not seen their mailbox yet.
 func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) {
@@ -381,14 +377,13 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 	})
 }
 
-// Who does not take deliveries holds up nobody, gets them in order when they can be taken,
-// and what comes meanwhile behind them.
+// A failing mailbox does not delay others. When it recovers, it receives queued and new deliveries in order.
 func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
 		p.shut("m1", true)
 		var want []string
-		for i := range 150 { // more than one decision gives
+		for i := range 150 { // more than one transaction delivers
 			tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2")
 			want = append(want, fmt.Sprint("s e", i))
 		}
@@ -408,8 +403,8 @@ func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
 	})
 }
 
-// An event may make more for one target than one decision takes, whether it is given or has to
-// wait. Nobody else waits for that.
+// One event may produce more deliveries for a target than fit in a transaction. That must not delay other targets,
+// whether they are sent or queued.
 func TestAnEventWithTooMuchForOneTargetHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	for _, closed := range []bool{false, true} {
@@ -442,7 +437,7 @@ type forwardClock struct {
 
 func (c *forwardClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
-// A round gives a target as much as that takes within a moment, and leaves the rest to wait.
+// A round spends limited time on a slow target and queues the rest.
 func TestASlowTargetHasTheRestQueued(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		clock := &forwardClock{}
@@ -463,7 +458,7 @@ func TestASlowTargetHasTheRestQueued(t *testing.T) {
 	})
 }
 
-// What makes too large a mutation together is given in smaller parts.
+// Deliveries that exceed the mutation size limit together are sent in smaller batches.
 func TestDeliveriesThatAreTooLargeTogetherAreGivenAlone(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
@@ -500,8 +495,8 @@ func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
 	})
 }
 
-// A hundred thousand is for the measurement; here are few, and leaders change all the time,
-// mailboxes fail, and one node goes.
+// No event is lost under constant leader changes, mailbox failures and the loss of a node. BenchmarkOutboxUnderKills is
+// the large version.
 func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := newPost()
@@ -553,7 +548,7 @@ func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {
 	})
 }
 
-// tellOnce tells until it is known to be told, once: an outcome that got lost is asked for.
+// tellOnce emits an event exactly once, retrying with the same request ID after an unknown outcome.
 func tellOnce(t testing.TB, n *Node, subject record.Subject, text string, to ...string) {
 	t.Helper()
 	id := record.RequestID{1}
@@ -576,7 +571,7 @@ func tellOnce(t testing.TB, n *Node, subject record.Subject, text string, to ...
 	}
 }
 
-// checkInbox: all that was meant, once, and each person's in order.
+// checkInbox checks that a mailbox has each expected delivery once, in order per subject.
 func checkInbox(t testing.TB, mailbox string, got, want []string) {
 	t.Helper()
 	last := map[string]int{}

@@ -15,8 +15,8 @@ import (
 // powerSeeds returns how many power failures a test simulates.
 func powerSeeds() int { return testenv.Size(20, 200) }
 
-// ledger is what clients know: for each person the last version that was
-// acknowledged. A person has one writer, so versions are acknowledged in order.
+// ledger records each subject's last acknowledged version. A subject has one writer, so versions are acknowledged in
+// order.
 type ledger struct {
 	mu    sync.Mutex
 	acked map[record.Subject]uint64
@@ -40,9 +40,8 @@ func (l *ledger) snapshot() map[record.Subject]uint64 {
 	return copied
 }
 
-// losePower runs writers on a node, pulls the plug at a moment that the seed
-// picks, and returns the disk as it is found afterwards with what had been
-// acknowledged before.
+// losePower simulates a power loss at a random point during writes. It returns the crashed disk and the acknowledged
+// versions.
 func losePower(t *testing.T, seed uint64, dir string, skipSync bool) (*storage.CrashableFS, map[record.Subject]uint64) {
 	random := rand.New(rand.NewPCG(seed, 2))
 	fs := storage.NewCrashableMemFS()
@@ -89,8 +88,7 @@ func (l *ledger) count() int {
 	return l.total
 }
 
-// lostAfter starts a node on the crashed disk and says what of the acknowledged it
-// does not have, whether read, found by name or found by town.
+// lostAfter starts a node on the crashed disk and returns the acknowledged writes that a read or search misses.
 func lostAfter(t *testing.T, dir string, fs *storage.CrashableFS, acked map[record.Subject]uint64) (lost []string) {
 	config := testConfig(dir)
 	config.FS = fs
@@ -122,8 +120,8 @@ func lostAfter(t *testing.T, dir string, fs *storage.CrashableFS, acked map[reco
 	return lost
 }
 
-// The index lives on the real disk and so is ahead of the crashed state, as it can
-// be in life: it is synced on its own.
+// The search index is on the real disk, so it is ahead of the crashed state. That can also happen in production,
+// because it is synced separately.
 func TestPowerLossLosesNothingAcknowledged(t *testing.T) {
 	t.Parallel()
 	acknowledged := 0
@@ -140,8 +138,7 @@ func TestPowerLossLosesNothingAcknowledged(t *testing.T) {
 	}
 }
 
-// With the sync of the log left out the test above must fail, or it proves
-// nothing.
+// The power-loss test must detect a log that is not synced.
 func TestPowerLossFindsALogThatIsNotSynced(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(powerSeeds()) {

@@ -27,7 +27,7 @@ func startLeasing(t *testing.T, changes ...func(*Config)) []*Node {
 	return nodes
 }
 
-// takeLease reads at a node until it has a lease that was just given.
+// takeLease reads through a node until it holds a fresh lease.
 func takeLease(t *testing.T, n *Node, subject record.Subject) {
 	t.Helper()
 	r := n.Shards()[1].Held.Load()
@@ -42,8 +42,8 @@ func takeLease(t *testing.T, n *Node, subject record.Subject) {
 	})
 }
 
-// A node that is cut off goes on answering by its lease, and nobody sees a write before that has
-// ended: neither when the leader goes on that gave the lease, nor when another leads by then.
+// A partitioned node serves reads until its lease expires. No write becomes visible before then, whether or not the
+// leader changes.
 func TestNothingIsShownBehindALease(t *testing.T) {
 	t.Parallel()
 	for name, another := range map[string]bool{"the same leader": false, "another leader": true} {
@@ -61,7 +61,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 			if another {
 				if err := writer.Shards()[1].Held.Load().Transfer(t.Context(), next.Server); err == nil {
 					writer = next
-				} else { // raft gives up after a while, on a busy machine
+				} else { // the transfer can time out
 					t.Log("the same leads on:", err)
 				}
 			}
@@ -79,7 +79,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 			for done := false; !done; {
 				select {
 				case <-written:
-					done = true // one more, which comes after the answer to the write
+					done = true // read once more, after the write is acknowledged
 				default:
 				}
 				pause(t, time.Millisecond) // a read by a lease takes no simulated time
@@ -105,7 +105,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 	}
 }
 
-// A node that was written to through another answers by its lease only when it shows that.
+// A leased read sees every write acknowledged through another node.
 func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startLeasing(t)
@@ -114,7 +114,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 			name := fmt.Sprint("x", i)
 			decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, name, "leeds"))
 			for k, n := range nodes {
-				if i%2 == 0 { // the first to look waits, and then both see it
+				if i%2 == 0 { // only the first operation waits, so alternate the order
 					if of, _ := find(t, n, fieldName, name, 5); len(of) != 1 {
 						t.Fatalf("%d: node %d finds %v", i, k+1, of)
 					}
@@ -136,7 +136,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// A lease counts from the question: the leader that gave it counts from a moment after that.
+// The holder times a lease from when it sent the request, which is before the leader starts timing it.
 func TestALeaseCountsFromItsQuestion(t *testing.T) {
 	t.Parallel()
 	nodes := startLeasing(t)
@@ -150,11 +150,11 @@ func TestALeaseCountsFromItsQuestion(t *testing.T) {
 	})
 }
 
-// askStuck has a node ask a leader that gets stuck over its answer, and looks at the lease. It returns
-// false when another leads by now and was asked.
+// askStuck requests a lease from a leader whose response is delayed, and checks the expiry. It returns false if the
+// leader has changed.
 func askStuck(t *testing.T, asks, leader *Node) bool {
 	r, grants := asks.Shards()[1].Held.Load(), &leader.Shards()[1].Held.Load().Grants
-	for _, s := range asks.Shards() { // a question to the leader would be taken for the one about the lease
+	for _, s := range asks.Shards() { // another request could be mistaken for the lease request
 		held := s.Held.Load()
 		until(t, "nobody else asks", func() bool { return held.Pulling.CompareAndSwap(false, true) })
 		defer held.Pulling.Store(false)
@@ -185,8 +185,7 @@ func askStuck(t *testing.T, asks, leader *Node) bool {
 	return true
 }
 
-// One node without them is enough that there are no leases; and while others have them, it reckons
-// with them.
+// No lease is granted if any node has them disabled. That node still honours leases while others may hold them.
 func TestLeasesNeedEveryNode(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.ReadLeases = 1, c.NodeID != "n2" })
@@ -210,8 +209,8 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 	})
 }
 
-// Who looked at what is applied a moment ago comes behind who waits for a holder to have more: that one
-// must still hear of it at once, and not when the lease ends.
+// A waiter with an older applied index must not displace one that waits for a lease holder to reach a newer index. The
+// latter must wake immediately, not when the lease expires.
 func TestWhoWaitsForAHolderIsNotForgotten(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
@@ -245,8 +244,8 @@ func TestWhoWaitsForAHolderIsNotForgotten(t *testing.T) {
 	})
 }
 
-// What stands in a node's log when it starts may be shown to others at any moment, and is not
-// visible there yet.
+// After a restart, leased reads must account for entries already in the log, which may become visible elsewhere at any
+// time.
 func TestARestartedNodeKnowsItsLog(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		leases := func(c *Config) { c.Shards, c.ReadLeases = 1, true }
@@ -254,7 +253,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 		decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
 		settle(t, nodes[0])
 		written := decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "york")).Position.Of(1).Index
-		get(t, nodes[2], "ann", Freshness{}) // it has that in its log
+		get(t, nodes[2], "ann", Freshness{}) // ensure that the write is in its log
 		closeNode(t, nodes[2])
 		again := restart(t, nodes[2], leases, nodes[:2])
 		if known := again.Shards()[1].Held.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
@@ -263,8 +262,8 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 	})
 }
 
-// Nodes that decide by themselves begin with leases when a second data centre comes. A follower takes one when it is read, and none
-// while its shard is only written.
+// With AutoLeases, leases start when a second data centre joins. A follower takes one when it serves reads, but not
+// under a write-only load.
 func TestLeasesBeginByThemselves(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		auto := func(c *Config) { c.Shards, c.ReadLeases, c.AutoLeases = 1, false, true }

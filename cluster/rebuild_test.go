@@ -13,7 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// While the index is made anew, a search that needs it is refused and never incomplete. Writes and searches by postings go on.
+// During an index rebuild, a search that needs the index fails instead of returning partial results. Writes and
+// searches by postings continue.
 func TestWhileTheIndexIsMadeAnew(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
@@ -41,7 +42,7 @@ func TestWhileTheIndexIsMadeAnew(t *testing.T) {
 	})
 }
 
-// A wide search takes the long way through postings while the index is not there.
+// A broad search falls back to postings while the index is unavailable.
 func TestPostingsStandInForTheIndex(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
@@ -66,8 +67,8 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 	})
 }
 
-// Records of a recalled table are found by what the node makes of them: at once, from bleve, after a split and a merge without
-// being indexed again, and after the index was lost.
+// Records in the recall index are found immediately, after reaching bleve, after a split and a merge without
+// reindexing, and after the index is lost.
 func TestRecalledRecordsAreFound(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const lot index.Field = 1

@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// townProfile has people found by town from a composite that was added.
+// townProfile returns the test profile with an added composite index on the town.
 func townProfile() *index.Profile {
 	profile := testProfile()
 	profile.Composites = append(profile.Composites,
@@ -25,7 +25,7 @@ func townToo(c *Config) {
 	c.Profiles = map[record.Table]*index.Profile{record.Demographics: townProfile()}
 }
 
-// inLeeds counts who is found in Leeds by a build that knows the composite.
+// inLeeds counts the patients that a search for Leeds finds with townProfile.
 func inLeeds(t testing.TB, n *Node) int {
 	t.Helper()
 	q, err := testQuery(fmt.Appendf(nil, "%d %d leeds", 1000, fieldTown))
@@ -48,8 +48,8 @@ func untilWhole(t testing.TB, n *Node) {
 	})
 }
 
-// Who was written by a build that did not know a composite gets its postings, without a new version,
-// and is found before that, too. So does who was written when postings could not cover.
+// Records written before a composite index existed get its postings without a new version, and are searchable
+// throughout. The same applies to records written before covering postings.
 func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 150
@@ -118,8 +118,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 	})
 }
 
-// An emptied shard has nothing that lacks postings. Its leader knows, and nobody would write it down again
-// for a node that starts.
+// A wiped shard still counts as reindexed after a restart, although its leader would not record that again.
 func TestAnEmptiedShardIsReindexed(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
@@ -144,8 +143,8 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 	})
 }
 
-// One record that cannot be written again, because it would be too large with its new postings, holds
-// up no other shard, and its own only until it has become smaller.
+// A record that would be too large with its new postings blocks reindexing only in its own shard, and only until it
+// shrinks.
 func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
@@ -161,7 +160,7 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 		}
 		decide(t, n, large, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			m, err := put(large, "bob", strings.Repeat("x", 300))(v)
-			m.Writes[0].Body = make([]byte, record.MaxMutationBytes-500) // another posting of 300 is too much
+			m.Writes[0].Body = make([]byte, record.MaxMutationBytes-500) // no space for another 300-byte posting
 			return m, err
 		})
 		closeNode(t, n)
@@ -214,7 +213,7 @@ func versionsFall(t testing.TB, n *Node, subject record.Subject) {
 	}
 }
 
-// Nobody is missed while a shard is reindexed and people change, on any node; then all have the
+// Searches on every node are complete during reindexing and concurrent updates, and every record ends up with the new
 // postings.
 func TestReindexingBesideChanges(t *testing.T) {
 	simulate(t, func(t *testing.T) {

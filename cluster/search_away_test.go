@@ -12,8 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A hit is read as it was found, also where the search and the reading are done on
-// another node and the person changes all the time.
+// A search hit is read at the version that matched, even on a remote node and under constant updates.
 func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 5, func(c *Config) { c.Shards, c.Voters = 4, 3 })
@@ -30,7 +29,7 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 					default:
 					}
 					_, err := nodes[k%5].Decide(t.Context(), subject, record.RequestID{}, put(subject, names[i%2], "leeds"))
-					// Without a request id the outcome is unknown where the leader changes.
+					// Without a request ID, a leader change leaves the outcome unknown.
 					if err != nil && !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrUnavailable) {
 						t.Error(err)
 						return

@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// narrowProfile is of a build whose terms narrow a search for a name by the town, and which finds people by
-// their name in capitals, too.
+// narrowProfile returns a newer profile whose terms narrow a name search by town, and which also indexes names in upper
+// case.
 func narrowProfile() *index.Profile {
 	profile := testProfile()
 	profile.Terms = append(profile.Terms, index.Term{Field: fieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
@@ -34,7 +34,7 @@ func narrowToo(c *Config) {
 	}
 }
 
-// inTown asks for a name in a town, of which postings have the name alone.
+// inTown returns a query for a name and a town. Postings cover only the name.
 func inTown(name, town string) *index.Query {
 	is := func(f index.Field, value string) index.Criterion {
 		return index.Criterion{Fields: []index.Field{f}, Op: index.Equal, Values: []string{value}}
@@ -49,8 +49,8 @@ func inTown(name, town string) *index.Query {
 	}
 }
 
-// People written by a build that had fewer terms are found all the time, and by a search that is too wide for
-// postings through those terms as soon as all have them, though their search records are the same.
+// Records written with fewer terms stay searchable throughout reindexing. Afterwards, a search too broad for postings
+// uses the new terms, even if the search records are unchanged.
 func TestSearchRecordsAreMadeAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = shard.WideFrom + 100
@@ -70,7 +70,7 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 				t.Fatal(answer.Err)
 			}
 		}
-		if err := n.Indexer.Settle(t.Context()); err != nil { // or the next build gets them anew
+		if err := n.Indexer.Settle(t.Context()); err != nil { // otherwise the new version would index them from the queue
 			t.Fatal(err)
 		}
 		closeNode(t, n)

@@ -12,8 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestPostingsThatFitNobodyEndASearch: of sm*q the keys rule out everybody, but to walk past them
-// takes time as well.
+// Postings that a pattern such as sm*q rules out still count towards a search's work limit.
 func TestPostingsThatFitNobodyEndASearch(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		profile := &index.Profile{Number: 1, Name: "test", Composites: []index.Composite{
@@ -52,8 +51,7 @@ func TestPostingsThatFitNobodyEndASearch(t *testing.T) {
 	})
 }
 
-// A hit that cannot be read any more is refused as any other read is: the errors of the store are
-// known to nobody above.
+// A hit that is no longer readable fails like any other read, because callers do not recognise storage errors.
 func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))

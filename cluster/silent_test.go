@@ -9,9 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// The leader of a shard stands still, with writes on their way to it. Those that are found again by their request are made
-// at the next leader, and count once though the first one may have had them. The outcome of the others is
-// unknown, and they are not made again.
+// A leader hangs with writes in flight. Those with a request ID are retried at the next leader and apply once. The
+// others have an unknown outcome and are not retried.
 func TestWritesOnTheirWayToALeaderThatStandsStill(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		lines := map[string]*cutLine{}
@@ -22,7 +21,7 @@ func TestWritesOnTheirWayToALeaderThatStandsStill(t *testing.T) {
 		t.Cleanup(func() { line.set(false) })
 		type write struct {
 			subject record.Subject
-			asks    int // how often the rule was asked
+			asks    int // calls of the transaction function
 			err     error
 		}
 		var writing sync.WaitGroup

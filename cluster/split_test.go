@@ -27,7 +27,7 @@ import (
 
 func oneShard(c *Config) { c.Shards = 1 }
 
-// split splits shards, and returns when the placement has the new ones with leaders.
+// split splits shards and waits until the new ones are in the placement and have leaders.
 func split(t testing.TB, n *Node, ids ...placement.ShardID) {
 	t.Helper()
 	var splits []placement.Split
@@ -52,8 +52,8 @@ func beginSplit(t testing.TB, n *Node, id placement.ShardID) (planned placement.
 	return planned
 }
 
-// beginResize tries to begin a split or a merge. A try that lost its leader may have got through, and the next would be refused or
-// would split again: so each is shown the placement with all that was committed.
+// beginResize retries the start of a split or merge. An attempt that lost its leader may have succeeded, so each
+// attempt receives the current placement to check first.
 func beginResize(t testing.TB, n *Node, try func(now placement.Placement) error) {
 	t.Helper()
 	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
@@ -78,7 +78,8 @@ func awaitSplit(t testing.TB, n *Node, planned placement.Split) {
 	})
 }
 
-// swept waits until no replica has postings or documents that it gave away, and checks the nodes' stores and search indexes.
+// swept waits until every replica has removed the postings and documents of slots that it no longer owns, and checks
+// the nodes' consistency.
 func swept(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -89,7 +90,7 @@ func swept(t testing.TB, nodes ...*Node) {
 				if r == nil {
 					return false
 				}
-				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a copy may be ahead of the log for a moment
+				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a snapshot may briefly be ahead of the log
 				return copied || r.State.Bounds().Sorting() || !r.Searchable.Load()
 			})
 		})
@@ -101,12 +102,12 @@ func swept(t testing.TB, nodes ...*Node) {
 	}
 }
 
-// traffic is clients that write people with events, and read and search them through all nodes. Each person has one writer, so
-// every answer can be judged as it comes.
+// traffic writes records with events, and reads and searches them through all nodes. Each subject has one writer, so
+// every response can be checked immediately.
 type traffic struct {
 	t        *testing.T
 	nodes    func() []*Node
-	versions [trafficPeople]atomic.Uint64 // that were acknowledged
+	versions [trafficPeople]atomic.Uint64 // last acknowledged
 	rounds   atomic.Int64
 	ended    atomic.Bool
 	clients  sync.WaitGroup
@@ -139,7 +140,7 @@ func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
 
 func (c *traffic) end() { c.ended.Store(true); c.clients.Wait() }
 
-// do makes a request at any node. It is made again only where a busy machine has cost a shard its leader.
+// do sends a request to any node. It retries only if a shard has lost its leader.
 func (c *traffic) do(what string, request func(*Node) error) {
 	for !c.t.Failed() {
 		nodes := c.nodes()
@@ -195,7 +196,7 @@ func (c *traffic) round(i int) {
 	})
 	other := rand.N(trafficPeople)
 	read(other, func(n *Node) (*View, error) { return n.View(ctx, trafficSubject(other), Freshness{}) })
-	read(other, func(n *Node) (*View, error) { // all have one name, which postings find, and one town, which bleve does
+	read(other, func(n *Node) (*View, error) { // alternate between postings (name) and bleve (town)
 		q, _ := testQuery([]byte([]string{"100 1 ann", "100 2 leeds"}[next%2]))
 		found, err := n.Search(ctx, q, Freshness{})
 		if err != nil {
@@ -208,14 +209,14 @@ func (c *traffic) round(i int) {
 	})
 }
 
-// goOn returns when the clients have made some more rounds.
+// goOn waits until the clients have completed some more rounds.
 func (c *traffic) goOn() {
 	c.t.Helper()
 	enough := c.rounds.Load() + 20
 	until(c.t, "the clients go on", func() bool { return c.rounds.Load() >= enough || c.t.Failed() })
 }
 
-// verify ends the traffic, and holds versions and mailboxes against what was acknowledged: each once, and in order.
+// verify stops the traffic and checks that versions and mailboxes reflect each acknowledged write once, in order.
 func (c *traffic) verify() {
 	c.t.Helper()
 	c.end()
@@ -244,7 +245,7 @@ func (c *traffic) verify() {
 	}
 }
 
-// A node that stands alone goes from one shard to four under traffic, fails no request, and opens them all again.
+// A standalone node splits from one shard to four under traffic without failing a request, and reopens them all.
 func TestSplitOfALoneNode(t *testing.T) {
 	t.Parallel()
 	config := testConfig(t.TempDir())
@@ -295,12 +296,12 @@ func TestSplitOfALoneNode(t *testing.T) {
 	}
 }
 
-// Deliveries that wait at a split come first, in both halves, wherever their queue ends up; so do those of a second split. Events
-// from before can be replayed.
+// Deliveries queued before a split precede later ones in both halves, wherever their queue ends up, and across a second
+// split. Earlier events can still be replayed.
 func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t, oneShard)
-		mailboxes := make([]string, 2) // one whose queue stays in the lower half, and one whose queue goes
+		mailboxes := make([]string, 2) // one with its queue in each half
 		for i := 0; slices.Contains(mailboxes, ""); i++ {
 			mailboxes[jobs.TargetKey(n.Numbered(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
 		}
@@ -321,7 +322,7 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		split(t, n, 1)
 		tellAll("2")
 		split(t, n, 1, 2)
-		shut(false) // what comes now would be taken at once, before the queues are tried again
+		shut(false) // new events could now overtake the queued ones
 		tellAll("3")
 		for _, m := range mailboxes {
 			var lines []string
@@ -369,8 +370,8 @@ func TestSplitOfThreeNodes(t *testing.T) {
 	}
 }
 
-// A node that was away for two splits applies them when it is back, or gets copies where the log is gone. Its folder alone is
-// then enough to recover the cluster.
+// A node that was down for two splits applies them on its return, or receives snapshots if the log is compacted. The
+// cluster can then be recovered from its data directory alone.
 func TestSplitWhileANodeIsAway(t *testing.T) {
 	t.Parallel()
 	for name, log := range map[string]func(*Config){"by the log": oneShard, "by copies": compactOften} {
@@ -406,7 +407,7 @@ func TestSplitWhileANodeIsAway(t *testing.T) {
 	}
 }
 
-// The power is lost at each step of a split. The node finishes it by itself, and has all that it had acknowledged.
+// After a power loss at any step of a split, the node completes the split and has every acknowledged write.
 func TestSplitSurvivesALossOfPower(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 40
@@ -416,7 +417,7 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 		config.FS = disk
 		n := startNode(t, config)
 		crashes := map[string]*storage.CrashableFS{}
-		crash := func(step string) { // with the state as it happens to be on disk, and flushed
+		crash := func(step string) { // capture the disk before and after a flush
 			crashes[step] = storage.CrashClone(disk, 50, 1)
 			if err := n.Store.Flush(); err != nil {
 				t.Fatal(err)
@@ -425,11 +426,11 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 		}
 		populate(t, n, people)
 		parent := n.Numbered(1).Held.Load()
-		parent.Searchable.Store(false) // so it is not ready
+		parent.Searchable.Store(false) // stall the split
 		planned := beginSplit(t, n, 1)
 		until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
 		crash("copied")
-		n.holder.mu.Lock() // so the new shard is not opened
+		n.holder.mu.Lock() // keep the new shard from opening
 		parent.Searchable.Store(true)
 		until(t, "the split is visible", func() bool { return n.Numbered(2) != nil })
 		crash("split")
@@ -447,7 +448,7 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 		for step, disk := range crashes {
 			t.Log("power lost at the step:", step)
 			config.FS = disk
-			if err := os.RemoveAll(config.Dir); err != nil { // the search index, which is on the machine's disk
+			if err := os.RemoveAll(config.Dir); err != nil { // the search index is on the real disk
 				t.Fatal(err)
 			}
 			n := startNode(t, config)
@@ -460,8 +461,8 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 	})
 }
 
-// A backup from the middle of a split is restored and finishes the split. A schedule goes on behind a split with new bases, and
-// what is restored from that knows which shards the cluster began with.
+// A backup taken during a split completes the split when restored. After a split, the schedule takes new base backups,
+// which still record the cluster's original shards.
 func TestBackupsAcrossASplit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 200
@@ -469,7 +470,7 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		a := openArchive(t, job.Archive, nil)
 		takeBackup(t, n, job)
 		parent := n.Numbered(1).Held.Load()
-		parent.Searchable.Store(false) // so it is not ready
+		parent.Searchable.Store(false) // stall the split
 		planned := beginSplit(t, n, 1)
 		until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
 		during := takeBackup(t, n, job)
@@ -542,7 +543,8 @@ func TestComparingRightAfterASplit(t *testing.T) {
 	})
 }
 
-// A mutation of two slots that a split parts between its view and its proposal is refused as a whole, and decided again.
+// If a split separates a mutation's two slots between its read and its proposal, the whole mutation is rejected and the
+// transaction is retried.
 func TestSplitPartsAMutation(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())

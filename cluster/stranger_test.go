@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-// hasRegistered reports whether the control group has been told all about a node: at the end it learns the cluster's id.
+// hasRegistered reports whether a node has completed registration, whose last step stores the cluster ID.
 func hasRegistered(n *Node) bool {
 	formed, err := n.Store.Log(0).Stable("formation")
 	return err == nil && strings.Contains(string(formed), `"cluster":`)
 }
 
-// A node that formed a cluster of its own, and is started again with an address of another one, stays a
-// stranger there. Both have a node n1: neither is ended as the other's copy.
+// A node that has bootstrapped its own cluster does not join another one that it is pointed at. Both clusters have a
+// node n1, and neither is mistaken for a copy of the other.
 func TestAnotherClusterIsLeftAlone(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes, other := startCluster(t, 3), startCluster(t, 1)[0]
@@ -24,7 +24,7 @@ func TestAnotherClusterIsLeftAlone(t *testing.T) {
 		until(t, "it is noted as a stranger", func() bool { return len(nodes[0].Connections.Gossip.Strangers()) > 0 })
 		ready(t, other)
 		everyoneAlive(t, append(nodes, other))
-		// What gossip last heard of a node may be from before that knew its cluster.
+		// Gossip may briefly hold metadata from before a node knew its cluster ID.
 		until(t, "it takes nobody for a member", func() bool { return len(other.Connections.Gossip.Members()) == 1 })
 		until(t, "it is taken for no member", func() bool { return len(nodes[0].Connections.Gossip.Members()) == 3 })
 	})

@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// holdAt is a log that is slow at one line: it widens a window that every election has.
+// holdAt is a log handler that blocks on one message, to widen a race window in every election.
 type holdAt struct {
 	slog.Handler
 	line    string
@@ -45,14 +45,14 @@ func heldNode(t *testing.T) (*Node, holdAt, func()) {
 	var once sync.Once
 	release := func() { once.Do(func() { close(h.release) }) }
 	t.Cleanup(func() { release(); _ = n.Close() })
-	for _, s := range n.Shards() { // all groups stand in the window
+	for _, s := range n.Shards() { // wait until every group is in the window
 		until(t, "established", func() bool { return s.Held.Load().Established() })
 	}
 	return n, h, release
 }
 
-// A refusal taken between a term's beginning and the raise of V must not be proved by that
-// term: its view is an earlier leader's.
+// A transaction may read between the start of a term and the advance of the visible index. The new term must not
+// confirm that read, because its view is stale.
 func TestARefusalOfANewTermSeesWhatWasAcknowledged(t *testing.T) {
 	t.Parallel()
 	n, _, release := heldNode(t)
@@ -60,7 +60,7 @@ func TestARefusalOfANewTermSeesWhatWasAcknowledged(t *testing.T) {
 	_, err := n.Decide(t.Context(), "s1", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		_, seen, _ = v.Get(person("s1"))
 		release()
-		return record.Mutation{}, nil // "not found": an answer that changes nothing
+		return record.Mutation{}, nil // a read-only result, such as "not found"
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -70,8 +70,8 @@ func TestARefusalOfANewTermSeesWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
-// In that window a leader tells followers' rounds nothing: it would be below what was
-// acknowledged.
+// A new leader reports no visible index to followers until its marker is visible, because a lower one could miss
+// acknowledged writes.
 func TestALeaderShowsNothingBelowItsMarker(t *testing.T) {
 	t.Parallel()
 	n, _, _ := heldNode(t)

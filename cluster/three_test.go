@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*runtime.GOMAXPROCS(0))) // a value on the command line is parsed later
 	testenv.LimitRapidChecks()
 	status := m.Run()
-	// A node that is left running takes the cores of the tests after it. Its store tells: gossip outlives a closed node for a while.
+	// A leaked node slows later tests. Detect it by its store, because gossip goroutines briefly outlive a closed node.
 	if left := goleak.Find(); status == 0 && left != nil && strings.Contains(left.Error(), "vertebra/storage.(*scheduler)") {
 		fmt.Println("a test has left a store open:", left)
 		status = 1
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// startCluster starts nodes that found a cluster, each in a data centre of its own, and waits until all are ready.
+// startCluster bootstraps a cluster with one node per data centre and waits until it is ready.
 func startCluster(t testing.TB, count int, changes ...func(*Config)) []*Node {
 	t.Helper()
 	dir := t.TempDir()
@@ -107,7 +107,7 @@ func networkConfig(t testing.TB, dir, id string, changes ...func(*Config)) Confi
 	return config
 }
 
-// What one node acknowledged every node reads and finds at once, whichever led.
+// A write acknowledged by one node is immediately readable and searchable on every node.
 func TestThreeNodesAnswerAsOne(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
@@ -134,8 +134,7 @@ func TestThreeNodesAnswerAsOne(t *testing.T) {
 	}
 }
 
-// Writers on every node at the same people: no update is lost, and a repeated
-// request gets its first outcome from any node.
+// Concurrent writers on all nodes lose no update, and a retry through any node returns the original outcome.
 func TestThreeNodesLoseNoUpdate(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -163,15 +162,14 @@ func TestThreeNodesLoseNoUpdate(t *testing.T) {
 		}
 		for k, n := range nodes {
 			d := decide(t, n, "r", id, remembered)
-			if k > 0 && d.Replay == nil { // the first is one, too, where a leader was lost with it
+			if k > 0 && d.Replay == nil { // the first may also be a replay, after a leader change
 				t.Errorf("node %d: no replay", k+1)
 			}
 		}
 	})
 }
 
-// A node that finds nobody to form a cluster with gives up when it is told to, and
-// its folder is free for another try.
+// Start returns on cancellation while it waits for peers, and releases the data directory.
 func TestStartEndsWithItsContextWhenNobodyComes(t *testing.T) {
 	config := testConfig(t.TempDir())
 	ctx, cancel := context.WithCancel(t.Context())

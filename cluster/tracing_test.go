@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// tracedNodes are nodes that each keep the spans that they make.
+// tracedNodes is a cluster whose nodes record their spans.
 type tracedNodes struct {
 	nodes []*Node
 	spans map[string]*tracetest.InMemoryExporter // by node
@@ -36,26 +36,25 @@ func startTraced(t *testing.T, count int, change func(*Config)) *tracedNodes {
 	return c
 }
 
-// client is the span of a client that asks a node, in a trace of that id.
+// client returns a context with a client span in the given trace.
 func client(ctx context.Context, id byte, flags trace.TraceFlags) context.Context {
 	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{id}, SpanID: trace.SpanID{0xc1}, TraceFlags: flags,
 	}))
 }
 
-// took is a span that was made, and where.
+// took is a recorded span and its node.
 type took struct {
 	node string
 	tracetest.SpanStub
 }
 
-// of takes the spans of a trace that were made since the last time. Others may yet come: of a replica that was
-// asked beside a slow one, and not waited for.
+// of drains the recorded spans and returns those of one trace. Spans of a hedged request may arrive later.
 func (c *tracedNodes) of(id byte) []took {
 	return slices.DeleteFunc(c.taken(), func(s took) bool { return s.SpanContext.TraceID() != trace.TraceID{id} })
 }
 
-// taken takes the spans made since the last time, in the order in which they began.
+// taken drains the recorded spans and returns them in start order.
 func (c *tracedNodes) taken() (all []took) {
 	for node, spans := range c.spans {
 		for _, s := range spans.GetSpans() {
@@ -67,7 +66,7 @@ func (c *tracedNodes) taken() (all []took) {
 	return all
 }
 
-// attribute returns what a span says under a key.
+// attribute returns the value of a span attribute.
 func (s took) attribute(key string) string {
 	for _, a := range s.Attributes {
 		if string(a.Key) == key {
@@ -77,8 +76,7 @@ func (s took) attribute(key string) string {
 	return ""
 }
 
-// tree writes the spans within a client's, each under the one that it is in, with the
-// node and what was asked where.
+// tree formats the descendants of the client span as an indented tree, with their nodes and peer requests.
 func tree(t *testing.T, all []took) string {
 	t.Helper()
 	var text strings.Builder
@@ -112,11 +110,11 @@ func tree(t *testing.T, all []took) string {
 	return text.String()
 }
 
-// secret is a subject as no span may hold it.
+// secret is a subject that must not appear in any span.
 const secret = "secretsubject"
 
-// place returns a subject, and a node that leads its shard, another that holds it, and one
-// that does not. The leader stays: the plan has been told that most writes come from there.
+// place returns a subject with its shard's leader, a follower, and a node without a replica. The leader stays put,
+// because the planner sees most writes coming from it.
 func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holder, outside *Node) {
 	t.Helper()
 	until(t, "a leader that is to stay, beside a holder and a node without the shard", func() bool {
@@ -131,7 +129,7 @@ func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holde
 	return subject, leader, holder, outside
 }
 
-// roles finds such a subject and such nodes as they are now; nil when there are none.
+// roles is one attempt of place. It returns nil nodes if no subject qualifies.
 func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *Node) {
 	for i := range 1000 {
 		subject = record.Subject(fmt.Sprint(secret, i))
@@ -154,7 +152,7 @@ func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *
 	return "", nil, nil, nil
 }
 
-// A request is one trace, with what other nodes did for it.
+// A request's trace includes the work done on other nodes.
 func TestATraceGoesThroughTheCluster(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := startTraced(t, 4, func(c *Config) { c.Shards, c.Voters = 4, 3 })
@@ -162,7 +160,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 		subject, leader, holder, outside := c.place(t)
 		decide(t, holder, subject, record.RequestID{}, put(subject, "secretname", "leeds"))
 		until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Directory.Load().Version == shard.VersionNewest })
-		if err := look(t.Context(), holder, subject); err != nil { // it shows now what it decides on next, and has met its leader
+		if err := look(t.Context(), holder, subject); err != nil { // catch up and connect to the leader
 			t.Fatal(err)
 		}
 		if all := c.taken(); len(all) != 0 {
@@ -170,15 +168,15 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 		}
 		ctx := client(t.Context(), 0xc1, trace.FlagsSampled)
 		var all []took
-		// happens does something and compares its trace, in which L is the leader's node, H the
-		// holder's and O the one outside.
+		// happens calls do and checks its trace. In want, L is the leader, H the follower, and O the node without a
+		// replica.
 		happens := func(what, want string, do func() error) {
 			t.Helper()
 			if err := do(); err != nil {
 				t.Fatal(what, err)
 			}
 			var spans []took
-			until(t, "the spans of "+what, func() bool { // the other node's may end after the answer
+			until(t, "the spans of "+what, func() bool { // a remote span may end after the response
 				spans = append(spans, c.taken()...)
 				return len(spans) >= strings.Count(want, "\n")
 			})
@@ -268,8 +266,7 @@ func look(ctx context.Context, n *Node, subject record.Subject) error {
 	return err
 }
 
-// readsOutside reads and searches where the shard is not held. Who answers is not
-// certain; that somebody else does is.
+// readsOutside reads and searches on a node without a replica, and checks that some other node serves the requests.
 func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subject) (all []took) {
 	t.Helper()
 	id := byte(0xd0)
@@ -302,7 +299,7 @@ func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subjec
 	return all
 }
 
-// hang reports whether each span is within the client's or one of the others.
+// hang reports whether every span's parent is the client span or another of the spans.
 func hang(spans []took) bool {
 	for _, s := range spans {
 		in := func(other took) bool { return other.SpanContext.SpanID() == s.Parent.SpanID() }
@@ -313,7 +310,7 @@ func hang(spans []took) bool {
 	return true
 }
 
-// A shard's state that comes from another node is a trace of its own.
+// A snapshot transfer has its own trace.
 func TestASnapshotIsTraced(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := startTraced(t, 2, func(c *Config) { c.Shards = 1 })
@@ -327,8 +324,8 @@ func TestASnapshotIsTraced(t *testing.T) {
 		if follower == nil {
 			t.Fatal("both lead")
 		}
-		// Raft applies nothing while it restores. Here it may: when the leader changes meanwhile, the
-		// follower has an entry that the snapshot lacks, and needs a later one.
+		// Unlike in a real restore, raft may apply entries here. After a leader change, the follower is then ahead of
+		// the snapshot and needs a newer one.
 		err := storage.ErrOutOfOrder
 		for errors.Is(err, storage.ErrOutOfOrder) {
 			c.taken()

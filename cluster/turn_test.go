@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Leadership moves from a to b while b's decision waits for a turn at a: a's decision on the
-// same person now waits for a turn at b. Each holds its own line.
+// Leadership moves from a to b while b's transaction is queued at a, so a's transaction on the same subject queues at
+// b. Each holds its local queue, which must not deadlock.
 func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -42,7 +42,7 @@ func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
 	})
 }
 
-// patientClock never lets a leader take a turn back.
+// patientClock prevents turns in the leader's queue from expiring.
 type patientClock struct{ shard.SystemClock }
 
 func (c patientClock) After(d time.Duration) <-chan time.Time {
@@ -52,8 +52,7 @@ func (c patientClock) After(d time.Duration) <-chan time.Time {
 	return c.SystemClock.After(d)
 }
 
-// Nobody waits for a turn that is of no use any longer: its client hung up before it came, or another
-// leads by now.
+// A turn in the leader's queue is released if its client has disconnected or the leader has changed.
 func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.Clock = 1, patientClock{} })
@@ -65,7 +64,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 		defer cancel()
 
 		line := leader.Shards()[1].Queue
-		if err := line.Enter(ctx, "s"); err != nil { // another decision about the same person
+		if err := line.Enter(ctx, "s"); err != nil { // another transaction on the same subject
 			t.Fatal(err)
 		}
 		client, hangUp := context.WithCancel(ctx)
@@ -101,8 +100,8 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 	})
 }
 
-// The age of what is shown must not follow a wall clock that is put back, and goes on while the
-// machine sleeps, of which only the wall clock tells.
+// Staleness must not decrease when the wall clock is set back. It must increase during a suspend, which only the wall
+// clock shows.
 func TestAnAgeIsOfTheClockThatShowsMore(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for by, want := range map[time.Duration]time.Duration{0: time.Minute, -time.Hour: time.Minute, time.Hour: time.Hour + time.Minute} {

@@ -9,17 +9,17 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// hastyClock has a start say at once what it waits for.
+// hastyClock makes Start report its reason for waiting immediately.
 type hastyClock struct{ shard.SystemClock }
 
 func (c hastyClock) After(d time.Duration) <-chan time.Time {
-	if d == 5*time.Second { // it waits quietly for so long
+	if d == 5*time.Second { // the delay before the report
 		d = time.Millisecond
 	}
 	return c.SystemClock.After(d)
 }
 
-// A node that finds no cluster says why, and does not just hang.
+// A node that cannot find its cluster reports why.
 func TestStartSaysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// stuckLog is a node's log that raft waits for while it is stuck, as for any fault that stops its main loop.
+// stuckLog is a log handler that can block, which stalls raft's main loop.
 type stuckLog struct {
 	slog.Handler
 	mu    sync.RWMutex
-	stuck chan struct{} // nil: it is not
+	stuck chan struct{} // nil unless blocked
 }
 
 // Enabled implements slog.Handler.
@@ -34,7 +34,7 @@ func (l *stuckLog) Handle(_ context.Context, r slog.Record) error {
 // WithAttrs implements slog.Handler.
 func (l *stuckLog) WithAttrs([]slog.Attr) slog.Handler { return l }
 
-// set has it stuck, and returns what ends that.
+// set blocks the handler and returns a function that releases it.
 func (l *stuckLog) set() (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,8 +48,8 @@ func (l *stuckLog) set() (end func()) {
 	})
 }
 
-// Raft's main loop stands still on a leader, for a reason that is none of the disk's. The leader's heartbeats go on, so its
-// followers elect no other: it has to give up its leaderships itself. It says that it should be restarted.
+// A leader's raft loop stalls for a reason other than the disk. Its heartbeats continue and prevent an election, so it
+// must transfer leadership itself and report that it needs a restart.
 func TestALeaderWhoseLoopStandsStill(t *testing.T) {
 	t.Parallel() // in real time, because raft holds the mutex of its logger while the log is stuck
 	logs := map[string]*stuckLog{}
@@ -67,7 +67,7 @@ func TestALeaderWhoseLoopStandsStill(t *testing.T) {
 	for _, s := range sick.Shards() {
 		if r := s.Held.Load(); r != nil && r.Established() {
 			asking, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-			_ = r.Group().Transfer(asking, string(r.Successor().ID)) // raft's loop logs that it begins
+			_ = r.Group().Transfer(asking, string(r.Successor().ID)) // makes the raft loop log a message
 			cancel()
 		}
 	}

@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	// watchEvery is how often the watchdog looks.
+	// watchEvery is the interval between watchdog checks.
 	watchEvery = shard.Tick
-	// handOverPause is how long a shard's leadership rests between two tries to hand it over.
+	// handOverPause is the delay between attempts to transfer a shard's leadership.
 	handOverPause = 2 * time.Second
 )
 
-// errFull: the disk has no room for the log. It is seen only by a group that is closing.
+// errFull means that there is no disk space for the log. Only a group that is closing sees it.
 var errFull = errors.New("cluster: no disk space for the log")
 
-// watch is what a node knows of its own health.
+// watch is the node's watchdog. It monitors disk latency, disk space and the raft loops, and transfers leadership away
+// from an unhealthy node.
 type watch struct {
 	node *Node
 
@@ -33,16 +34,16 @@ type watch struct {
 	pacer shard.Pacer
 	room  shard.RoomState
 	rules shard.RoomRules
-	// roomy is closed and replaced when there is room again.
+	// roomy is closed and replaced when disk space becomes available.
 	roomy chan struct{}
 	load  membership.Load
 
 	slow, readOnly atomic.Bool
-	// still is a shard whose main loop stands still although no disk is waited for; nil: none.
+	// If set, still is a shard whose raft loop is stalled with no disk operation pending.
 	still atomic.Pointer[ShardID]
-	// refused: a write found no room, whatever the disk says of itself.
+	// refused is set after a write fails for lack of space, regardless of the reported free space.
 	refused atomic.Bool
-	// abandoned ends when the node closes while a write waits for room.
+	// abandoned is cancelled if the node closes while a write is waiting for space.
 	abandoned context.Context
 	abandon   context.CancelFunc
 }
@@ -55,7 +56,7 @@ func (w *watch) begin(n *Node) {
 	w.abandoned, w.abandon = context.WithCancel(context.Background())
 }
 
-// run watches until the context ends.
+// run runs the watchdog until ctx is done.
 func (w *watch) run(ctx context.Context) {
 	n := w.node
 	var before counters
@@ -65,7 +66,7 @@ func (w *watch) run(ctx context.Context) {
 	for {
 		now := n.config.Clock.Now()
 		if now.Sub(before.at) >= loadEvery {
-			// What the node has done so far: the writes of shards that it leads, and the views that were opened here.
+			// Writes are counted at the leader, and reads where the view is opened.
 			counted := counters{at: n.config.Clock.Now(), reads: n.Counts.Views.Load(), processor: processorTime()}
 			for _, s := range n.Shards() {
 				if r := s.Held.Load(); r != nil {
@@ -104,7 +105,7 @@ func (w *watch) peersServing() bool {
 	})
 }
 
-// say completes a load with what the node may do.
+// say adds disk usage and health flags to rates, and stores and returns the result.
 func (w *watch) say(rates membership.Load) membership.Load {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,14 +117,14 @@ func (w *watch) say(rates membership.Load) membership.Load {
 	return rates
 }
 
-// latest is the load that was said last.
+// latest returns the most recently measured load.
 func (w *watch) latest() membership.Load {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.load
 }
 
-// look marks the replicas that are stuck, and returns why the node must not lead.
+// look marks stuck replicas and returns the reason why the node should not lead, or "" if it is healthy.
 func (w *watch) look(now time.Time) shard.Cause {
 	appending, applying, silent := w.oldest(now)
 	w.mu.Lock()
@@ -146,14 +147,14 @@ func (w *watch) look(now time.Time) shard.Cause {
 	return why
 }
 
-// oldest returns for how long the oldest append and apply are under way, and how long a main loop has been silent.
+// oldest marks stuck replicas and returns the ages of the oldest pending append, apply and raft loop probe.
 func (w *watch) oldest(now time.Time) (appending, applying, silent time.Duration) {
 	w.mu.Lock()
 	rules := w.pacer.Rules
 	rules.Stalled += w.node.CPUDelay()
 	patience := rules.Stalled
 	if w.room.Full {
-		patience = 1 // it is known what is waited for
+		patience = 1 // on a full disk, any pending append is stuck
 	}
 	w.mu.Unlock()
 	var still *ShardID
@@ -177,9 +178,8 @@ func (w *watch) oldest(now time.Time) (appending, applying, silent time.Duration
 	return appending, applying, silent
 }
 
-// Hangs reports whether the disk has stood still for longer than another leader is worth that is slow itself: an
-// election takes several syncs. Where all disks were slow, and stood still for 1.4 s now and then, shards were
-// handed over each time, and took no writes for up to 12 s.
+// Hangs reports whether the node has been stalled long enough to justify a transfer even to a slow node. An election
+// takes several syncs, so when all disks are slow, transferring after every short stall lengthens the outage.
 func (w *watch) Hangs() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -196,7 +196,7 @@ func (w *watch) since(began *atomic.Int64, now time.Time) time.Duration {
 
 func (w *watch) IsReadOnly() bool { return w.readOnly.Load() }
 
-// Starts implements Disk.
+// Starts implements shard.Disk.
 func (w *watch) Starts(under *atomic.Int64) time.Duration {
 	at := max(w.node.config.Clock.Now().Sub(w.node.Started), 1)
 	under.Store(int64(at))
@@ -211,22 +211,22 @@ func (w *watch) Ends(under *atomic.Int64, began time.Duration, of func(*shard.Pa
 	of(&w.pacer).Note(now, now.Sub(w.node.Started)-began-w.node.CPUDelay())
 }
 
-// usage is asked of the file system, since a store that opens on a full disk waits too.
+// usage queries the file system instead of the store, which blocks while opening on a full disk.
 func (w *watch) usage() (storage.DiskUsage, error) {
 	return storage.DiskUsageOf(w.node.config.FS, w.node.config.Dir)
 }
 
-// measureRoom asks how full the disk is.
+// measureRoom measures free disk space and updates the read-only and full states.
 func (w *watch) measureRoom() {
 	usage, err := w.usage()
 	if err != nil || usage.Total == 0 {
-		return // a file system in memory has no size
+		return // an in-memory file system has no size
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	was := w.room
 	w.room = w.rules.Next(was, usage.Available, usage.Total)
-	if w.refused.Load() { // until the write that found no room has found some
+	if w.refused.Load() { // stay full until the blocked write can proceed
 		w.room = shard.RoomState{ReadOnly: true, Full: true}
 	}
 	w.load.DiskFreeBytes, w.load.DiskUsedBytes = usage.Available, usage.Total-min(usage.Available, usage.Total)
@@ -240,8 +240,9 @@ func (w *watch) measureRoom() {
 	}
 }
 
-// awaitRoom is called by the store when a write found no room; others wait meanwhile. It returns when there is some, and
-// not before: pebble tries a write of its log once more, and then panics. So a node that closes leaves the write behind.
+// awaitRoom is called by the store when a write fails for lack of space, and blocks other writes. It must not return
+// until space is available, because pebble retries a WAL write once and then panics. A closing node therefore abandons
+// the write.
 func (w *watch) awaitRoom() {
 	w.refused.Store(true)
 	w.measureRoom()
@@ -260,9 +261,9 @@ func (w *watch) awaitRoom() {
 	}
 }
 
-// RoomForLog returns when there is room to append, and errFull when the context ends
-// first. Waiting is kinder than refusing: raft deletes a conflicting suffix before
-// it appends, and takes the log for longer than it is when the append is then refused.
+// RoomForLog waits until there is space to append, or returns errFull if ctx is done first. It blocks instead of
+// failing because raft deletes a conflicting suffix before it appends, and overestimates its last index if the append
+// fails.
 func (w *watch) RoomForLog(ctx context.Context) error {
 	for {
 		w.mu.Lock()
@@ -279,8 +280,7 @@ func (w *watch) RoomForLog(ctx context.Context) error {
 	}
 }
 
-// shedLeaders hands over what the node leads to voters that are better off. Where nobody
-// is, it stays: as slow as all others is no reason to go.
+// shedLeaders transfers the node's leaderships to healthier voters. It keeps any shard that has none.
 func (n *Node) shedLeaders(ctx context.Context, why shard.Cause, handing map[ShardID]time.Time) {
 	now := n.config.Clock.Now()
 	for _, s := range n.Shards() {
@@ -290,7 +290,7 @@ func (n *Node) shedLeaders(ctx context.Context, why shard.Cause, handing map[Sha
 		}
 		pause := handOverPause
 		if r.Pace.IsStuck.Load() {
-			pause /= 4 // raft's own way may have been tried before
+			pause /= 4 // the last attempt may have gone through the stuck raft loop
 		}
 		if now.Sub(handing[s.ID]) < pause {
 			continue
@@ -304,15 +304,14 @@ func (n *Node) shedLeaders(ctx context.Context, why shard.Cause, handing map[Sha
 	}
 }
 
-// handOver hands one shard's leadership over: through raft, or past it when its loop is
-// stuck. Neither may learn in time that it is done, since for that a term has to be
-// written here: the other's term tells.
+// handOver transfers one shard's leadership. The local replica may not learn of success in time, because it must first
+// persist the new term, so handOver also checks the target's term.
 func (n *Node) handOver(ctx context.Context, r *shard.Replica, to raft.Server, why shard.Cause) {
 	handing, cancel := context.WithTimeout(ctx, handOverPause)
 	defer cancel()
 	term := r.Group().Term()
 	if n.elected(handing, r, to, term) {
-		return // earlier, and this node will hear of it
+		return // an earlier attempt succeeded
 	}
 	began := n.config.Clock.Now()
 	err := n.transfer(handing, r, to)
@@ -325,21 +324,20 @@ func (n *Node) handOver(ctx context.Context, r *shard.Replica, to raft.Server, w
 	log.Warn("leadership was handed over")
 }
 
-// transfer has a voter lead the shard: through raft, unless its loop is stuck, or it has failed
-// with that voter a moment ago and must not be asked again (replica.transfer). A full leader
-// cannot wait for that to pass, since it takes no writes; for the same reason the voter soon has
-// all of the log, and wins.
+// transfer asks a voter to take over. It bypasses raft if the raft loop is stuck, or if the disk is full and a recent
+// failure with that voter forbids another raft transfer (see shard.Replica.Transfer). A full leader accepts no writes,
+// so it cannot wait; for the same reason, the voter soon has the whole log and wins.
 func (n *Node) transfer(ctx context.Context, r *shard.Replica, to raft.Server) error {
 	if r.Pace.IsStuck.Load() || n.watch.readOnly.Load() && !r.Transfers.May(string(to.ID), r.Clock.Base.Now()) {
 		return r.Group().Urge(ctx, string(to.ID))
 	}
-	moving, done := r.Pace.WhileMoving(ctx) // raft's loop may get stuck meanwhile
+	moving, done := r.Pace.WhileMoving(ctx) // the raft loop may stall during the transfer
 	defer done()
 	return r.Transfer(moving, string(to.ID))
 }
 
-// elected reports whether another server is in a later term than this one was: somebody
-// has stood for election, may lead already, and must not be told to stand again.
+// elected reports whether the target's term is later than the given one. If so, an election has already started, and
+// another must not be triggered.
 func (n *Node) elected(ctx context.Context, r *shard.Replica, to raft.Server, than uint64) bool {
 	asking, cancel := context.WithTimeout(ctx, handOverPause)
 	defer cancel()

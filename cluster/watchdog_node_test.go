@@ -21,7 +21,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// sickDisks are the disks of a cluster's nodes by node id, with a watchdog in a hurry.
+// sickDisks gives each node a fault-injecting disk and short watchdog thresholds.
 type sickDisks struct {
 	mu    sync.Mutex
 	disks map[string]*labdisk.Disk
@@ -41,7 +41,7 @@ func (s *sickDisks) config(c *Config) {
 	}
 }
 
-// set gives a node's disk faults, and takes them away before the node is closed.
+// set injects faults into a node's disk, and clears them before the node closes.
 func (s *sickDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
 	t.Helper()
 	disk := s.disks[n.identity.Node]
@@ -64,7 +64,7 @@ func led(n *Node) (count int) {
 // leading returns a node that leads a data shard, and a subject of it.
 func leading(t testing.TB, nodes []*Node) (leader *Node, subject record.Subject) {
 	t.Helper()
-	until(t, "somebody leads", func() bool { // between two leaders nobody does
+	until(t, "somebody leads", func() bool { // an election may be in progress
 		for _, leader = range nodes {
 			for i := range 100 {
 				subject = record.Subject(fmt.Sprint("w", i))
@@ -78,7 +78,7 @@ func leading(t testing.TB, nodes []*Node) (leader *Node, subject record.Subject)
 	return leader, subject
 }
 
-// handOversOf counts the leaderships that a node's watchdog has given up.
+// handOversOf returns the number of leadership transfers by a node's watchdog.
 func handOversOf(t testing.TB, n *Node) (sum float64) {
 	t.Helper()
 	registry := prometheus.NewRegistry()
@@ -147,8 +147,7 @@ func writes(nodes []*Node, subject record.Subject) (end func() (gap time.Duratio
 	}
 }
 
-// A leader whose disk is slow hands over while clients write, is not given leadership
-// while it is slow, and is given it back when its quarantine is over.
+// A leader with a slow disk transfers leadership under load, and regains it only after its quarantine.
 func TestASlowLeaderHandsOver(t *testing.T) {
 	t.Parallel()
 	for name, faults := range map[string]labdisk.Faults{
@@ -184,7 +183,7 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 			if len(errs) > 0 {
 				t.Errorf("%d writes failed: %v", len(errs), errs[0])
 			}
-			// While the disk is only slow, an election or the planner can be there first.
+			// If the disk is merely slow, an election or the planner may act first.
 			if name == "stalled" && handOversOf(t, sick) == 0 {
 				t.Error("the watchdog handed nothing over")
 			}
@@ -219,15 +218,14 @@ func runWithFaults(t *testing.T, name string, faults labdisk.Faults, test func(*
 	})
 }
 
-// slow has a node lead nothing for an hour, as if its disk had been slow.
+// slow quarantines a node for an hour, as if its disk had been slow.
 func slow(n *Node) {
 	n.watch.mu.Lock()
 	defer n.watch.mu.Unlock()
 	n.watch.pacer.Quarantined, n.watch.pacer.Until = shard.SlowAppend, time.Now().Add(time.Hour)
 }
 
-// A node that has just been found slow hands over what it leads. Where all are as slow,
-// nobody does: every shard keeps a leader, and it takes writes.
+// A slow node transfers its leaderships, unless all nodes are slow. Every shard keeps a leader and accepts writes.
 func TestAsSlowAsAllOthersLeads(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
@@ -235,14 +233,14 @@ func TestAsSlowAsAllOthersLeads(t *testing.T) {
 		populate(t, nodes[0], 1)
 		settle(t, nodes[0])
 		allLed := func() bool { return led(nodes[0])+led(nodes[1])+led(nodes[2]) == 4 }
-		for range 2 { // of which one may be lost to an election before it hands anything over
+		for range 2 { // one may lose an election before it transfers anything
 			until(t, "all shards are led", allLed)
 			n, _ := leading(t, nodes)
 			slow(n)
 			until(t, "the slow one leads nothing", func() bool { return led(n) == 0 })
 		}
-		// The planner alone would have done it, later. A hand-over is counted when it has
-		// returned, which is after others lead.
+		// Check that the watchdog acted, and not only the planner. The counter increases after the new leader takes
+		// over.
 		until(t, "the watchdog has handed something over", func() bool {
 			return handOversOf(t, nodes[0])+handOversOf(t, nodes[1])+handOversOf(t, nodes[2]) > 0
 		})
@@ -267,7 +265,7 @@ func TestAsSlowAsAllOthersLeads(t *testing.T) {
 				if r == nil {
 					continue
 				}
-				r.Pace.Mark(true) // nor when its disk stands still for a moment
+				r.Pace.Mark(true) // not even during a brief stall
 				if to := r.Successor(); to.ID != "" {
 					t.Errorf("%s would hand a shard over to %s, which is as slow", n.identity.Node, to.ID)
 				}
@@ -277,7 +275,7 @@ func TestAsSlowAsAllOthersLeads(t *testing.T) {
 	})
 }
 
-// A leader that can write nothing hands over to one that was slow, if all others were.
+// A leader that cannot write transfers to a slow node if there is no other.
 func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 	t.Parallel()
 	little := uint64(1 << 19)
@@ -312,7 +310,7 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 	}
 }
 
-// Who needs the state of a shard gets it from a node that is not slow: a majority may wait for it.
+// A replica prefers a healthy node as its snapshot source, because a quorum may depend on the transfer.
 func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -327,8 +325,7 @@ func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
 	})
 }
 
-// A node whose disk is full neither dies nor leads, the others go on without an error for
-// clients, its reads are answered, and it comes back by itself.
+// A node with a full disk stays up, serves reads, gives up leadership without client errors, and recovers by itself.
 func TestAFullDisk(t *testing.T) {
 	t.Parallel()
 	little, much := uint64(1<<19), uint64(1<<40)
@@ -385,8 +382,8 @@ func TestAFullDisk(t *testing.T) {
 	}
 }
 
-// A full leader hands over also to who has just failed to take over: it takes no writes, so
-// nobody would until raft may be asked again.
+// A leader with a full disk retries a failed transfer at once. Otherwise the shard would reject writes until raft
+// allowed another transfer.
 func TestAFullLeaderTriesAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
@@ -409,7 +406,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 	})
 }
 
-// Who wants company for a node that listens to nobody is told how it gets some; who wants none is not bothered.
+// A standalone node's status explains how to add nodes, unless it is configured for one replica.
 func TestALoneNodeSaysHowOthersJoin(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for voters, want := range map[int]bool{0: true, 1: false} {
@@ -425,8 +422,7 @@ func TestALoneNodeSaysHowOthersJoin(t *testing.T) {
 	})
 }
 
-// A node that stands alone says that it is full, goes on reading, and takes writes when
-// there is room.
+// A standalone node with a full disk reports that, serves reads, and accepts writes again once space is freed.
 func TestAFullDiskOfALoneNode(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
@@ -456,7 +452,7 @@ func TestAFullDiskOfALoneNode(t *testing.T) {
 	})
 }
 
-// A node that is closed while its log cannot be written says so, and loses nothing.
+// Closing a node with a full disk returns an error and loses no data.
 func TestClosingOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	much := uint64(1 << 40)
@@ -483,13 +479,13 @@ func TestClosingOnAFullDisk(t *testing.T) {
 	}
 }
 
-// A node that starts on a full disk waits for room, also where a sync is the first to find none.
+// A node that starts on a full disk waits for space, even if a sync is the first operation to fail.
 func TestStartingOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	disk, config := labdisk.New(nil, nil), testConfig(t.TempDir())
 	config.FS = disk.FS
 	closeNode(t, startNode(t, config))
-	var removed atomic.Int32 // the checksums, and then a file for each look for room
+	var removed atomic.Int32 // the checksum file, then one file per probe for space
 	config.FS = probedFS{disk.FS, func() {
 		if removed.Add(1) == 3 {
 			_ = disk.Set(labdisk.Faults{})
@@ -501,13 +497,12 @@ func TestStartingOnAFullDisk(t *testing.T) {
 	closeNode(t, startNode(t, config))
 }
 
-// Follower and leader wait where the room for the log has gone, and a closing node does
-// not.
+// Appends wait for disk space on leaders and followers, unless the node is closing.
 func TestAppendWaitsForRoom(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		closing, cancel := context.WithCancel(t.Context())
 		cancel()
-		unwatched := watch{room: shard.RoomState{Full: true}} // a node's own would find room at its next look
+		unwatched := watch{room: shard.RoomState{Full: true}} // a running watchdog would reset this state
 		if err := unwatched.RoomForLog(closing); !errors.Is(err, errFull) {
 			t.Fatalf("appends to a full disk: %v", err)
 		}
@@ -518,7 +513,7 @@ func TestAppendWaitsForRoom(t *testing.T) {
 		w.mu.Lock()
 		w.room.Full = true
 		w.mu.Unlock()
-		if err := (shard.WatchedLog{Log: discardLog{}, Replica: r}).Append(1, nil); err != nil { // the next look finds room
+		if err := (shard.WatchedLog{Log: discardLog{}, Replica: r}).Append(1, nil); err != nil { // the next watchdog check finds space
 			t.Fatal(err)
 		}
 		w.mu.Lock()
@@ -534,7 +529,7 @@ type discardLog struct{ *storage.Log }
 
 func (discardLog) Append(uint64, [][]byte) error { return nil }
 
-// probedFS tells of each file that is removed.
+// probedFS calls a function for each removed file.
 type probedFS struct {
 	storage.FS
 	removed func()
@@ -546,8 +541,8 @@ func (fs probedFS) Remove(name string) error {
 	return fs.FS.Remove(name)
 }
 
-// TestRoomIsWhatCanBeWritten: a disk with free blocks may have no inodes left, or a quota that is spent. A log that
-// cannot be written would end the node.
+// A disk with free blocks may be out of inodes or quota, so free space is confirmed by writing. Another failed log
+// write would crash the node.
 func TestRoomIsWhatCanBeWritten(t *testing.T) {
 	t.Parallel()
 	much, tries := uint64(1<<40), 0

@@ -20,7 +20,7 @@ func TestLoadOfCounters(t *testing.T) {
 	}
 }
 
-// Gossip hears of a load when it is another one, and of the same one now and then.
+// The load is gossiped when it changes, and periodically otherwise.
 func TestLoadIsToldWhenItDiffers(t *testing.T) {
 	at := time.Unix(1000, 0)
 	var teller loadTeller

@@ -21,10 +21,9 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// BenchmarkAccess reads people over HTTP, 64 clients at once, from a node that believes what a
-// gateway says and writes nothing down, and from nodes that ask for tokens, write accesses
-// down, speak TLS. They take turns, so that what else the machine does falls on all, and what
-// a read costs node and client in CPU is the median of the turns.
+// BenchmarkAccess measures the cost of tokens, audit logging and TLS against a node that uses none of them. 64 clients
+// read patients over HTTP. The nodes are measured alternately, so that background load affects all alike, and the
+// result is the median CPU time per read, including the client's.
 func BenchmarkAccess(b *testing.B) {
 	readers := []*benchReader{
 		{name: "off", access: accessGateway}, {name: "tokens", access: accessStrict}, {name: "audit", access: accessGateway, audit: true},
@@ -32,7 +31,7 @@ func BenchmarkAccess(b *testing.B) {
 	}
 	for _, r := range readers {
 		r.start(b)
-		r.turn(b) // which opens the connections
+		r.turn(b) // warm up the connections
 	}
 	costs := map[string][]float64{}
 	for b.Loop() {
@@ -46,7 +45,7 @@ func BenchmarkAccess(b *testing.B) {
 	}
 }
 
-// benchReader reads people from a node of its own.
+// benchReader reads patients from its own node.
 type benchReader struct {
 	name, access string
 	audit, tls   bool
@@ -58,7 +57,7 @@ type benchReader struct {
 	numbers   []string
 }
 
-// start starts the node with some people.
+// start starts the node and loads patients.
 func (r *benchReader) start(b *testing.B) {
 	s := settings{NodeID: "n1", DataCentre: "dc1", Data: b.TempDir(), HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
 		Shards: 2, Replicas: 1, BootstrapExpect: 1, ElectionTimeout: 600 * time.Millisecond,
@@ -95,7 +94,7 @@ func (r *benchReader) start(b *testing.B) {
 	}
 }
 
-// trust makes certificates of the node and of the reader.
+// trust generates certificates for the node and the reader.
 func (r *benchReader) trust(b *testing.B, dir, node string, log *slog.Logger) *certs.Folder {
 	if err := certs.Make(dir, certs.Options{Nodes: []string{node}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
 		b.Fatal(err)
@@ -110,7 +109,7 @@ func (r *benchReader) trust(b *testing.B, dir, node string, log *slog.Logger) *c
 	return folder
 }
 
-// turn reads everybody once, and returns the microseconds of CPU that a read took.
+// turn reads every patient once and returns the CPU time per read in microseconds.
 func (r *benchReader) turn(b *testing.B) float64 {
 	const clients = 64
 	r.transport.MaxIdleConnsPerHost = clients
@@ -142,7 +141,7 @@ func (r *benchReader) turn(b *testing.B) float64 {
 	return float64((cpuTime(b) - before).Nanoseconds()) / 1000 / float64(len(r.numbers))
 }
 
-// cpuTime is what the process has used.
+// cpuTime returns the CPU time that the process has used.
 func cpuTime(b *testing.B) time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {

@@ -15,7 +15,7 @@ import (
 	"vertebra/bench/load"
 )
 
-// TestAccessCommands is an operator's session with a node of the default access.
+// TestAccessCommands runs a sequence of access commands against a node in strict mode.
 func TestAccessCommands(t *testing.T) {
 	t.Parallel()
 	node, dir := startProcess(t, builtBinary(t), "dev", "--patients", "0", "--access", "strict"), t.TempDir()
@@ -70,7 +70,7 @@ func TestAccessCommands(t *testing.T) {
 	}
 }
 
-// A load that takes longer than a token lasts goes on with new ones.
+// A load that outlasts its token continues with a new one.
 func TestLoadSignsInAgain(t *testing.T) {
 	t.Parallel()
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "0")
@@ -96,7 +96,7 @@ func TestLoadSignsInAgain(t *testing.T) {
 	}
 }
 
-// The scopes that pages tell operators to give are ones that the commands take.
+// The commands accept every scope that the documentation mentions.
 func TestDocumentedScopesAreKnown(t *testing.T) {
 	pages := documents(t)
 	_, section, _ := strings.Cut(pages["../../docs/access.md"], "\n## Scopes\n")

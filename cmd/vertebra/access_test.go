@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A file of keys is read however it was saved, and what people have in place of one is named.
+// Key files are read in any text encoding, and errors identify common wrong formats.
 func TestReadKeys(t *testing.T) {
 	for name, test := range map[string]struct {
 		text string

@@ -13,8 +13,8 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// A changed byte in what an encrypted file begins with makes all of it unreadable. Of an audit log that is for
-// verify to name; the node starts, and writes down who looks at whom.
+// A corrupt header makes an encrypted audit file unreadable. The node must still start and write audit entries;
+// reporting the file is left to audit verify.
 func TestADamagedFileOfTheAuditLogKeepsNoNodeFromStarting(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "keys")

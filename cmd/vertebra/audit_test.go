@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// TestVerifyOfAnEncryptedNode: a log that cannot be read for want of the right key was not changed, and is not said to be.
+// A log that is unreadable without the right key is not reported as altered.
 func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	keyFile := func(name string) string {
 		path := filepath.Join(t.TempDir(), name)
@@ -79,10 +79,10 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	}
 }
 
-// TestAuditAnswersNotTheQuestion: what is no list of accesses is never printed as one.
+// A response that is not a list of audit entries is never printed as one.
 func TestAuditAnswersNotTheQuestion(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
-		"too much": func(w http.ResponseWriter, _ *http.Request) { // as builds before this one answer it
+		"too much": func(w http.ResponseWriter, _ *http.Request) { // as older releases respond
 			w.Header().Set("Content-Type", "application/fhir+json")
 			_, _ = io.WriteString(w, `{"resourceType":"OperationOutcome","issue":[{"severity":"information","diagnostics":"Too many"}]}`)
 		},

@@ -9,8 +9,8 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// While nodes are unreachable, the log of another node says so and little else, however many shards there are. With one
-// node down all shards have leaders; with two down none has.
+// A node logs only a few lines about unreachable peers, however many shards there are. With one node down, all shards
+// have leaders; with two down, none has.
 func TestTheLogIsShortWhileNodesAreAway(t *testing.T) {
 	t.Parallel()
 	binary, nodes := builtBinary(t), threeNodes(t)

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestFaultsRefusesWrongUse: what cannot be run is refused before anything is started,
-// by the name of the flag.
+// Invalid flags are reported by name before any process starts.
 func TestFaultsRefusesWrongUse(t *testing.T) {
 	for _, test := range []struct{ arguments, flag string }{
 		{"faults --nodes 0", "--nodes"},

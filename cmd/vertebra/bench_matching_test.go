@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// One node is loaded as the docs say. Every operation of the mix care is answered rightly, before and after people have died. Batch traces
-// and deaths find nearly all of the people, and no others.
+// On a node loaded as documented, the care workload gets correct responses before and after deaths are registered.
+// Batch traces and death registrations match nearly all patients, and never a wrong one.
 func TestBenchOfCareAndMatching(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

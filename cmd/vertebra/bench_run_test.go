@@ -11,8 +11,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// TestBenchRunRefusesWrongUse: what cannot be run is refused before anything is started,
-// by the name of the flag.
+// Invalid flags are reported by name before any process starts.
 func TestBenchRunRefusesWrongUse(t *testing.T) {
 	for _, test := range []struct{ arguments, flag string }{
 		{"run --workload nothing", "--workload"},
@@ -46,7 +45,7 @@ func TestBenchRunRefusesWrongUse(t *testing.T) {
 	}
 }
 
-// runFile writes a run of ten turns in which a read costs so much.
+// runFile writes a result file of ten turns with the given CPU cost per read.
 func runFile(t *testing.T, name string, cpu float64) string {
 	t.Helper()
 	run := outcome.Run{Settings: outcome.Settings{System: "vertebra", Workload: "reads", Client: "http", Clients: 4}}
@@ -71,7 +70,7 @@ func runFile(t *testing.T, name string, cpu float64) string {
 	return path
 }
 
-// TestBenchFiles: files of runs are compared, held to limits, and shown.
+// TestBenchFiles runs compare, gate and report on result files.
 func TestBenchFiles(t *testing.T) {
 	same, slower := runFile(t, "a.json", 50), runFile(t, "b.json", 60)
 	limits, page := filepath.Join(t.TempDir(), "limits.json"), filepath.Join(t.TempDir(), "page.html")
@@ -101,7 +100,7 @@ func TestBenchFiles(t *testing.T) {
 	}
 }
 
-// TestBenchRunFailsWithItsOperations: also under faults a run in which operations failed does not end with 0.
+// A run with failed operations has a non-zero exit status, even if faults were injected.
 func TestBenchRunFailsWithItsOperations(t *testing.T) {
 	run := func(wrong, unsent int64, faults string) outcome.Run {
 		return outcome.Run{Settings: outcome.Settings{Faults: faults}, Phases: []outcome.Phase{

@@ -37,7 +37,7 @@ func TestBenchRefusesWhatItCannotMeasure(t *testing.T) {
 	}
 }
 
-// startReads serves the records of a seed's people by number, and a page of metrics.
+// startReads starts a fake node that serves synthetic patients and metrics.
 func startReads(t *testing.T, patients int) (address string) {
 	t.Helper()
 	bodies := map[string][]byte{}
@@ -55,7 +55,7 @@ func startReads(t *testing.T, patients int) (address string) {
 			http.NotFound(w, r)
 			return
 		}
-		_, _ = w.Write(body) // a client that is gone
+		_, _ = w.Write(body) // the client may have disconnected
 	}))
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String()
@@ -96,7 +96,7 @@ func TestBenchSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestBenchRecordsBesideItsSandbox: who has VERTEBRA_LOAD name the people of 'vertebra dev' can measure it.
+// bench records ignores VERTEBRA_LOAD, which is a file name for dev.
 func TestBenchRecordsBesideItsSandbox(t *testing.T) {
 	p := newTestProgram("VERTEBRA_LOAD=people.ndjson")
 	if status := p.run(t.Context(), []string{"bench", "records", "--http", "127.0.0.1:1"}); status != exitFailed {

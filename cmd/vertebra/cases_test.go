@@ -9,7 +9,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestSharedCases plays the shared black-box cases on one node; .ci/run plays them on three.
+// TestSharedCases runs the external black-box cases on one node; .ci/run runs them on three.
 func TestSharedCases(t *testing.T) {
 	t.Parallel()
 	cases := testenv.External(t, "cases")

@@ -18,8 +18,8 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// TestEndsAreTold: the end of whatever a node shows or believes is a metric, and from 30 days before it a line in the log,
-// each day, and one in the status. Files that are replaced by wrong ones are told of as well.
+// Every certificate and CRL has an expiry metric. From 30 days before expiry, it also has a status entry and a daily
+// warning. A file that fails to reload is reported too.
 func TestEndsAreTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		make := func(life time.Duration) string {
@@ -30,7 +30,7 @@ func TestEndsAreTold(t *testing.T) {
 			return dir
 		}
 		const day = 24 * time.Hour
-		dir, others := make(365*day), make(31*day) // of which a node has one authority, and one list
+		dir, others := make(365*day), make(31*day) // the node uses one CA and one CRL from others
 		if err := certs.Revoke(others, "clients", nil, time.Now(), rand.Reader); err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +101,7 @@ func TestEndsAreTold(t *testing.T) {
 			replace([]byte("half a copy"))
 			lines := 1
 			if name == "gossip.keys" {
-				lines = 0 // whose own watch logs it
+				lines = 0 // watchCerts logs this one
 			}
 			look(0, lines, placement.Risk)
 			if found := c.notices(); len(found) != 1 || !strings.Contains(found[0].Text, name) {
@@ -115,7 +115,7 @@ func TestEndsAreTold(t *testing.T) {
 	})
 }
 
-// TestShortLives: what a machine renews all the time needs an operator only when that has not happened.
+// A short-lived certificate causes a warning only when its automatic renewal is late.
 func TestShortLives(t *testing.T) {
 	begins := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	for _, test := range []struct {

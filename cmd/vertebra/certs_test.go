@@ -14,8 +14,7 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// TestChangedGossipKeys: a node gossips with the keys that are in the folder, also where they came while it was
-// starting, or could be read by others at first.
+// A node picks up new gossip keys, even if they changed during startup or were world-readable at first.
 func TestChangedGossipKeys(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {

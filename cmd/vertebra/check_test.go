@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestEndedRestrictionsAreListed from the folder of any node, which is one of several: none of the others is there.
+// Ended restrictions can be listed from one node's data directory, without the rest of its cluster.
 func TestEndedRestrictionsAreListed(t *testing.T) {
 	dir := t.TempDir()
 	store, err := storage.Open(dir, storage.Options{})

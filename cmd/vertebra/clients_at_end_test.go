@@ -26,7 +26,7 @@ func TestANodeEndsWhateverClientsDo(t *testing.T) {
 		t.Run(fmt.Sprintf("tls %v", secure), func(t *testing.T) {
 			t.Parallel()
 			n, arguments := newSecureNode(t, "n1"), []string{"--replicas", "1", "--bootstrap-expect", "1"}
-			arguments = append(arguments, "--join", n.gossip, "--otlp", silentListener(t)) // without others it has no ports for them
+			arguments = append(arguments, "--join", n.gossip, "--otlp", silentListener(t)) // a standalone node has no peer ports
 			if secure {
 				made := filepath.Join(t.TempDir(), "certs")
 				if err := certs.Make(made, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
@@ -38,15 +38,15 @@ func TestANodeEndsWhateverClientsDo(t *testing.T) {
 			awaitLong(t, "the node is ready", func() bool { return isReady(t.Context(), "http://"+n.admin) })
 			for _, address := range []string{n.http, n.grpc, n.admin, n.peer, n.gossip} {
 				hold(t, address, "")
-				hold(t, address, "\x16\x03\x01\x02\x00\x01") // a TLS record that says more is to come
-				hold(t, address, "PRI * HTTP/2.0\r\n")       // half of what HTTP/2 begins with
+				hold(t, address, "\x16\x03\x01\x02\x00\x01") // a truncated TLS record
+				hold(t, address, "PRI * HTTP/2.0\r\n")       // half of the HTTP/2 preface
 				hold(t, address, "GET / HTTP/1.1\r\nHost: ")
 			}
 			if !secure {
 				hold(t, n.http, "PATCH /personal-demographics/FHIR/R4/Patient/9000000009 HTTP/1.1\r\nHost: x\r\nNHSD-Access-Mode: application-restricted\r\n"+
 					"NHSD-Application-ID: trial\r\nContent-Length: 1000\r\n\r\n{")
 				hold(t, n.http, "GET /personal-demographics/FHIR/R4/Patient/9000000009 HTTP/1.1\r\nHost: x\r\nNHSD-Access-Mode: application-restricted\r\n"+
-					"NHSD-Application-ID: trial\r\nTraceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\r\n\r\n") // its span has nowhere to go
+					"NHSD-Application-ID: trial\r\nTraceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\r\n\r\n") // its span cannot be exported
 				hold(t, n.admin, "GET /debug/pprof/trace?seconds=240 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 				watchHealth(t, n.grpc)
 			}
@@ -59,10 +59,10 @@ func TestANodeEndsWhateverClientsDo(t *testing.T) {
 	}
 }
 
-// silentListener is a collector of traces that takes connections and says nothing.
+// silentListener returns the address of a trace collector that accepts connections and never responds.
 func silentListener(t *testing.T) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // the kernel takes connections for it
+	listener, err := net.Listen("tcp", "127.0.0.1:0") // connections wait in the backlog
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func hold(t *testing.T, address, text string) {
 	}
 }
 
-// watchHealth has a stream open that does not end by itself.
+// watchHealth opens a gRPC stream that never ends.
 func watchHealth(t *testing.T, address string) {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()))

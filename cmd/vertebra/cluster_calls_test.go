@@ -20,7 +20,7 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// post makes a call as a script would.
+// post sends a request directly to the cluster API.
 func (s *clusterStage) post(t *testing.T, path, body string, header ...string) (*http.Response, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.admin.address()+"/cluster/v1/"+path, strings.NewReader(body))
@@ -42,7 +42,7 @@ func (s *clusterStage) post(t *testing.T, path, body string, header ...string) (
 	return answer, string(text)
 }
 
-// What is wrong with a call is answered with a status and a code, and nothing is done.
+// A rejected request gets a status and an error code, and has no effect.
 func TestClusterCallsThatAreRefused(t *testing.T) {
 	for _, test := range []struct {
 		path, body string
@@ -69,7 +69,7 @@ func TestClusterCallsThatAreRefused(t *testing.T) {
 	}
 }
 
-// What is not understood does not even reach the cluster.
+// A malformed request does not reach the cluster.
 func TestClusterCallsThatAreNotUnderstood(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 3, "leeds", "london", "exeter"))
 	for _, test := range [][2]string{
@@ -99,7 +99,7 @@ func TestClusterCallsThatAreNotUnderstood(t *testing.T) {
 	}
 }
 
-// The losses hold back whoever has not looked at them, also without the command.
+// The API itself, not only the command, rejects an unforced removal that would cost a shard its quorum.
 func TestClusterRemoveIsHeldBack(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	stage.cluster.happen(t, "down n2")
@@ -114,7 +114,7 @@ func TestClusterRemoveIsHeldBack(t *testing.T) {
 	}
 }
 
-// A web page that an operator has open must not move shards, nor register applications.
+// A cross-origin request from an operator's browser must not move shards or register applications.
 func TestClusterCallsOfOtherOrigins(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	stage.admin.mux.HandleFunc("/admin/v1/", func(http.ResponseWriter, *http.Request) { t.Error("a node's own call is made") })
@@ -134,8 +134,7 @@ func TestClusterCallsOfOtherOrigins(t *testing.T) {
 	}
 }
 
-// A web page whose own name leads to the port by now is of the same origin for its browser. It must neither change nor
-// read anything.
+// A web page must not be able to use the admin port through DNS rebinding.
 func TestAdminIsAskedByAddress(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	for host, want := range map[string]int{
@@ -153,7 +152,7 @@ func TestAdminIsAskedByAddress(t *testing.T) {
 	}
 }
 
-// A subject is in no answer and no log, whether the call succeeds or not.
+// The subject never appears in the response or the log, whether or not the request succeeds.
 func TestClusterExplainNamesNobody(t *testing.T) {
 	var logged bytes.Buffer
 	admin := openAdmin(t, slog.New(slog.NewTextHandler(&logged, nil)))
@@ -180,7 +179,7 @@ func TestClusterExplainNamesNobody(t *testing.T) {
 	}
 }
 
-// An operator who may try again is told so, and one who may have succeeded too.
+// Error responses indicate whether to retry and whether the request may have taken effect.
 func TestClusterErrorsHaveAnAnswer(t *testing.T) {
 	for _, test := range []struct {
 		err    error
@@ -207,7 +206,7 @@ func TestClusterErrorsHaveAnAnswer(t *testing.T) {
 	}
 }
 
-// slowComparison compares until it is told to end, or nobody listens.
+// slowComparison is a comparison that runs until end is signalled or the client disconnects.
 type slowComparison struct {
 	clusterOperator
 	begun, end chan struct{}
@@ -225,7 +224,7 @@ func (s slowComparison) CompareReplicas(ctx context.Context, report func(cluster
 	return ctx.Err()
 }
 
-// One comparison at a time, and it ends with whoever asked for it.
+// Only one comparison runs at a time, and it stops when its client disconnects.
 func TestClusterCheckEndsWithItsListener(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds"))
 	slow := slowComparison{stage.cluster, make(chan struct{}), make(chan struct{}), make(chan error, 1)}
@@ -254,7 +253,7 @@ func TestClusterCheckEndsWithItsListener(t *testing.T) {
 	}
 }
 
-// An answer that ends without saying so did not come to the end.
+// A comparison response without its final line is an error.
 func TestClusterCheckWithoutAnEnd(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, `{"shard":1,"slots":7}`)
@@ -272,8 +271,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// A wait ends when it is interrupted, survives a node that does not answer, and gives
-// up on what cannot be.
+// --wait stops when interrupted, tolerates an unreachable node, and fails if the operation is blocked.
 func TestClusterWait(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	onPrint := func() {}
@@ -311,7 +309,7 @@ func TestClusterWait(t *testing.T) {
 	}
 }
 
-// A wait goes on as long as what is in its way may pass without an operator, and says what it is.
+// --wait reports an obstacle that may clear by itself, and keeps waiting.
 func TestClusterWaitForWhatMayPass(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*placement.Status)
@@ -346,7 +344,7 @@ func TestClusterWaitForWhatMayPass(t *testing.T) {
 	}
 }
 
-// A move that was given up, or is over without having come to its end, is no success.
+// A move that is abandoned, or ends without the requested change, is a failure.
 func TestClusterMoveThatFails(t *testing.T) {
 	m := placement.Move{ID: 7, Shard: 1, Add: placement.Server{Node: "n3", Incarnation: "a"}, As: placement.Voter, Remove: placement.Server{Node: "n1", Incarnation: "a"}}
 	shard := func(nodes ...string) placement.Status {

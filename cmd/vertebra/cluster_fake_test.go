@@ -15,9 +15,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// fakeCluster is a cluster as far as its operators see one: the planner is the real
-// one, and raft's groups do each step of a move at once. Every look at it lets ten
-// seconds pass and one step be done, unless it is frozen.
+// fakeCluster implements clusterOperator with the real planner and raft groups that complete each step instantly.
+// Unless it is frozen, every status request advances time by ten seconds and performs one step.
 type fakeCluster struct {
 	mu        sync.Mutex
 	placement placement.Placement
@@ -26,10 +25,10 @@ type fakeCluster struct {
 	now       time.Time
 	frozen    bool
 	voters    int                  // as set by an operator
-	fails     error                // of every call
-	compared  []cluster.Comparison // what a comparison reports
-	breaks    error                // how it ends
-	asked     []string             // the calls that change something
+	fails     error                // returned by every call
+	compared  []cluster.Comparison // the results of a comparison
+	breaks    error                // the error that ends a comparison
+	asked     []string             // the mutating calls received
 }
 
 func newFakeCluster(t *testing.T, shards int, centres ...string) *fakeCluster {
@@ -78,7 +77,7 @@ func (f *fakeCluster) node(id string) (*placement.Node, error) {
 	return &f.nodes[i], nil
 }
 
-// enter takes the lock, and says whether the call may go on.
+// enter locks f.mu, records the call, and returns an error if the call should fail.
 func (f *fakeCluster) enter(ctx context.Context, call string) error {
 	f.mu.Lock()
 	if call != "" {
@@ -330,7 +329,7 @@ func (f *fakeCluster) step(g *placement.Group, step placement.Step) {
 	}
 }
 
-// elect gives the group another leader than one.
+// elect gives the group a leader other than but.
 func (f *fakeCluster) elect(g *placement.Group, but placement.Server) {
 	g.Leader = placement.Server{}
 	for _, r := range g.Servers {
@@ -342,7 +341,7 @@ func (f *fakeCluster) elect(g *placement.Group, but placement.Server) {
 	}
 }
 
-// happen lets something happen to the cluster, in the words of a transcript.
+// happen applies an event line from a transcript.
 func (f *fakeCluster) happen(t *testing.T, event string) {
 	t.Helper()
 	f.mu.Lock()
@@ -387,7 +386,7 @@ func (f *fakeCluster) happen(t *testing.T, event string) {
 	}
 }
 
-// fakeComparison is SHARD AT SLOTS differ|error|same TEXT.
+// fakeComparison parses "SHARD AT SLOTS differ|error|same TEXT".
 func fakeComparison(words []string) cluster.Comparison {
 	var c cluster.Comparison
 	for i, into := range []any{&c.Shard, &c.At, &c.Slots} {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestRunbookOnShards runs the runbook's sections on more and fewer shards on a real process with people.
+// TestRunbookOnShards runs the runbook's sections on splits and merges against a populated node.
 func TestRunbookOnShards(t *testing.T) {
 	t.Parallel()
 	w, people := &pageWalk{t: t, binary: builtBinary(t)}, filepath.Join(t.TempDir(), "people")

@@ -24,14 +24,14 @@ import (
 
 var rewriteTranscripts = flag.Bool("rewrite", false, "write what the cluster commands print into their transcripts")
 
-// TestClusterTranscripts plays testdata/cluster/*.txt, line by line:
+// TestClusterTranscripts runs the scripts in testdata/cluster. Each line has one of these forms:
 //
-//	== name            a new cluster of five nodes in three data centres, with three shards
-//	! event            something happens to it; see fakeCluster.happen
-//	! nodes 1 leeds    instead another cluster: shards, and each node's data centre
-//	$ drain n1 < text  a command behind "vertebra cluster", with its standard input
-//	| text             what it prints: standard output, and behind 2| standard error
-//	= 1                the status it ends with, when that is not 0
+//	== name            start a cluster of five nodes in three data centres, with three shards
+//	! event            apply an event; see fakeCluster.happen
+//	! nodes 1 leeds    replace the cluster, giving the shard count and each node's data centre
+//	$ drain n1 < text  run a "vertebra cluster" subcommand, with optional standard input
+//	| text             expected standard output; 2| marks standard error
+//	= 1                expected exit status, if not 0
 func TestClusterTranscripts(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "cluster", "*.txt"))
 	if err != nil || len(files) == 0 {
@@ -55,7 +55,7 @@ func TestClusterTranscripts(t *testing.T) {
 	}
 }
 
-// firstDifference shows a few lines from where two texts part.
+// firstDifference returns a few lines from the first difference between two texts.
 func firstDifference(want, got string) string {
 	a, b := strings.Split(want, "\n"), strings.Split(got, "\n")
 	at := 0
@@ -68,7 +68,7 @@ func firstDifference(want, got string) string {
 	return fmt.Sprintf("line %d:\n%s\n%s", at+1, part(a, "-"), part(b, "+"))
 }
 
-// playCluster returns the transcript with what the commands print now.
+// playCluster runs a transcript and returns it with the actual output.
 func playCluster(t *testing.T, text string) string {
 	var out strings.Builder
 	var stage *clusterStage
@@ -76,7 +76,7 @@ func playCluster(t *testing.T, text string) string {
 		mark, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 		switch mark {
 		case "|", "2|", "=":
-			continue // what was printed before
+			continue // expected output, which is regenerated
 		case "==":
 			stage = openStage(t, newFakeCluster(t, 3, "leeds", "london", "exeter", "leeds", "exeter"))
 		case "!":
@@ -123,7 +123,7 @@ func openAdmin(t *testing.T, log *slog.Logger) *adminServer {
 	return admin
 }
 
-// run runs a command and returns what it printed, marked, in the order of printing.
+// run runs a command and returns its interleaved output in transcript form.
 func (s *clusterStage) run(t *testing.T, command string) string {
 	command, stdin, _ := strings.Cut(command, " < ")
 	args := append([]string{"cluster"}, strings.Fields(command)...)
@@ -169,8 +169,8 @@ func (w *markedWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A replica that was taken away may be back, as another, before anybody looks again. One that is still
-// there, as a node has it that has yet to hear of the move, was not.
+// A removed replica may be replaced on the same node between two polls. That must be distinguished from a stale status
+// that predates the move.
 func TestAReplicaIsTakenAwayFromWhereItComesBackTo(t *testing.T) {
 	reached := moved(placement.Move{ID: 1, Shard: 1, Remove: placement.Server{Node: "n2", Incarnation: "a"}})
 	look := func(configured uint64) outlook {
@@ -187,7 +187,7 @@ func TestAReplicaIsTakenAwayFromWhereItComesBackTo(t *testing.T) {
 	}
 }
 
-// Several addresses: the first that can answer does. Of a wrong one it is said what is wrong.
+// The first healthy address is used, and the error for a wrong address explains the mistake.
 func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
 	nobody := freeAddresses(t, 1)[0]
 	clients := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -221,7 +221,7 @@ func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
 	}
 }
 
-// The flag wins over the variable, and no other variable counts.
+// The flag takes precedence over the variable, and unrelated variables are ignored.
 func TestClusterAdminAddress(t *testing.T) {
 	for _, test := range []struct {
 		flags   []string
@@ -247,7 +247,7 @@ func TestClusterAdminAddress(t *testing.T) {
 	}
 }
 
-// An operator can ask a node that is not ready, and may never become so.
+// The cluster API works on a node that is not ready and may never be.
 func TestClusterIsAskedBeforeTheNodeIsReady(t *testing.T) {
 	address := freeAddresses(t, 1)[0]
 	ask := func(command ...string) string {
@@ -274,17 +274,17 @@ func TestClusterIsAskedBeforeTheNodeIsReady(t *testing.T) {
 	}
 }
 
-// A call that may have arrived is not made again at the next address: a drain that was
-// cancelled meanwhile would be begun again.
+// A request that may have arrived is not retried at the next address, where it could restart a drain that has since
+// been cancelled.
 func TestClusterDoesNotCallTwice(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	dying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet { // it was well
+		if r.Method == http.MethodGet { // pass the health probe
 			fmt.Fprint(w, "{}")
 			return
 		}
 		_, _ = io.Copy(io.Discard, r.Body)
-		panic(http.ErrAbortHandler) // the connection breaks before there is an answer
+		panic(http.ErrAbortHandler) // drop the connection without a response
 	}))
 	defer dying.Close()
 	p := newTestProgram()

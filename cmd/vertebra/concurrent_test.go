@@ -14,8 +14,7 @@ import (
 	"vertebra/bench/people"
 )
 
-// TestConcurrentPatches: of several PATCHes made for one version exactly one succeeds
-// (contract 1.9.5), and what it wrote is what is found.
+// Exactly one of several concurrent PATCHes of the same version succeeds, and its change is the one stored.
 func TestConcurrentPatches(t *testing.T) {
 	t.Parallel()
 	p := startServe(t, builtBinary(t), t.TempDir())
@@ -38,8 +37,7 @@ func TestConcurrentPatches(t *testing.T) {
 	}
 }
 
-// patchAtOnce sends four PATCHes for one version, each with a name of its own, and
-// returns the name that was given.
+// patchAtOnce sends four concurrent PATCHes of one version, each with a different name, and returns the winning name.
 func patchAtOnce(t *testing.T, client *killClient, number, nameID string, version uint64) (given string) {
 	t.Helper()
 	answers := make([]*killAnswer, 4)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// serveArgs are the flags without which serve does not start.
+// serveArgs returns the required flags of serve, followed by more.
 func serveArgs(more ...string) []string {
 	return append([]string{"--node-id", "n1", "--dc", "leeds", "--data", "data", "--access", "gateway"}, more...)
 }
@@ -48,7 +48,7 @@ func TestSettingsPrecedence(t *testing.T) {
 	}
 }
 
-// A flag wins even when it says what the default says.
+// An explicit flag takes precedence even if it equals the default.
 func TestAFlagSetToItsDefaultWins(t *testing.T) {
 	p := newTestProgram("VERTEBRA_HTTP=127.0.0.1:2001")
 	s, err := p.serveSettings(t, serveArgs("--http", "127.0.0.1:8080")...)
@@ -99,11 +99,11 @@ func TestBadFilesAreRefused(t *testing.T) {
 	}
 }
 
-// A setting means what it says, wherever it stands, or is refused by its name.
+// A setting is parsed the same way in the file and the environment, or rejected by name.
 func TestSettingsMeanWhatTheySay(t *testing.T) {
 	for _, test := range []struct {
 		line, variable string
-		want           func(s settings) bool // nil: it is refused
+		want           func(s settings) bool // nil if the value is invalid
 	}{
 		{"audit-local: 24", "VERTEBRA_AUDIT_LOCAL=24", nil},
 		{"audit-retention: 8y", "VERTEBRA_AUDIT_RETENTION=8y", nil},
@@ -150,7 +150,7 @@ func TestSettingsMeanWhatTheySay(t *testing.T) {
 	}
 }
 
-// A flag's 010 is ten, as that of a file is.
+// 010 is ten on the command line, as it is in the file.
 func TestFlagsAreDecimal(t *testing.T) {
 	p := newTestProgram()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -161,7 +161,7 @@ func TestFlagsAreDecimal(t *testing.T) {
 	}
 }
 
-// Every fault is named by its setting, and all at once.
+// All invalid settings are reported together, by name.
 func TestServeNamesEveryFault(t *testing.T) {
 	_, err := newTestProgram().serveSettings(t,
 		"--node-id", "N 1", "--http", "8080", "--grpc", "0.0.0.0:9090", "--admin", "127.0.0.1:99999", "--peer", "example.com:1",
@@ -183,8 +183,7 @@ func TestServeNamesEveryFault(t *testing.T) {
 	}
 }
 
-// Who says where others are joins them, unless told to form a cluster; who says nothing
-// is one of its own.
+// --bootstrap-expect defaults to 0 with --join, and to 1 without it.
 func TestBootstrapExpect(t *testing.T) {
 	for _, test := range []struct {
 		args  []string
@@ -204,7 +203,7 @@ func TestBootstrapExpect(t *testing.T) {
 	}
 }
 
-// With certificates other machines may reach a node; and an address that means every host is not where one is found.
+// Non-loopback addresses require certificates, and a wildcard address cannot be advertised.
 func TestReach(t *testing.T) {
 	for _, test := range []struct{ args, fault string }{
 		{"--peer 10.0.0.1:1 --gossip 10.0.0.1:2 --http 10.0.0.1:3 --certs dir", ""},
@@ -243,7 +242,7 @@ func TestIsLoopback(t *testing.T) {
 	}
 }
 
-// What is wrong is named as its user wrote it, not as Go's libraries see it.
+// Usage errors name the flag instead of exposing a library's error.
 func TestWrongUseNamesTheFlag(t *testing.T) {
 	for want, args := range map[string][]string{
 		`required flag(s) "ods" not set`:  {"mailbox", "add", "X26ABC1"},
@@ -270,7 +269,7 @@ func TestWrongUse(t *testing.T) {
 		{"check"}, {"recover"},
 	} {
 		p := newTestProgram()
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // what is taken after all would run until it ends
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // a wrongly accepted command would run for ever
 		status := p.run(ctx, args)
 		cancel()
 		if status != exitUsage {
@@ -279,7 +278,7 @@ func TestWrongUse(t *testing.T) {
 	}
 }
 
-// The variable that lists nodes for an operator's commands is no address to start a node at.
+// serve rejects a list of addresses in VERTEBRA_ADMIN.
 func TestTheListOfAdminAddressesStartsNoNode(t *testing.T) {
 	p := newTestProgram("VERTEBRA_ADMIN=127.0.0.1:7071,127.0.0.1:7072")
 	if _, err := p.serveSettings(t, serveArgs()...); err == nil || !strings.Contains(err.Error(), "unset VERTEBRA_ADMIN") {

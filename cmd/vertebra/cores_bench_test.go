@@ -15,8 +15,9 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// BenchmarkCores reads and changes people through the HTTP handler of a whole node, with tokens and the audit log. There are no
-// connections and no clients, so -cpu 1,2 shows what a second core brings, and -mutexprofile and -blockprofile what the calls share.
+// BenchmarkCores reads and updates patients directly through a node's HTTP handler, with tokens and audit logging.
+// There are no connections or clients, so -cpu 1,2 shows how the node scales, and -mutexprofile and -blockprofile show
+// contention.
 func BenchmarkCores(b *testing.B) {
 	r := &benchReader{access: accessStrict, audit: true}
 	r.start(b)
@@ -25,13 +26,13 @@ func BenchmarkCores(b *testing.B) {
 	if err := r.node.tokens.PutToken(b.Context(), access.TokenID(token), clinician); err != nil {
 		b.Fatal(err)
 	}
-	// Each goroutine takes a share of the people, so that no two change the same person. The gate sheds none of so many.
+	// Each goroutine has its own patients, to avoid conflicts. This concurrency is below the admission limit.
 	const callers = 48
 	shares, statuses := make([][]*benchPerson, callers), map[int]int{}
 	for i, number := range r.numbers[:10*callers] {
 		p := &benchPerson{handler: r.node.handler, request: httptest.NewRequest(http.MethodGet, demographicsPath+"/Patient/"+number, nil)}
 		p.request.Header = http.Header{"Authorization": {"Bearer " + token}, "Nhsd-Session-Urid": clinician.RoleIDs, "X-Request-Id": {uuid.NewString()}}
-		if p.read() == http.StatusOK && p.change() == http.StatusOK { // not one that is merged away or restricted
+		if p.read() == http.StatusOK && p.change() == http.StatusOK { // skip merged and restricted patients
 			shares[i%callers] = append(shares[i%callers], p)
 		}
 		statuses[p.status]++
@@ -65,7 +66,7 @@ func BenchmarkCores(b *testing.B) {
 	b.Run("write", run((*benchPerson).change))
 }
 
-// benchPerson makes the calls about one person, and keeps the status and the header of the last answer.
+// benchPerson sends requests for one patient and keeps the status and header of the last response.
 type benchPerson struct {
 	handler http.Handler
 	request *http.Request

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The command follows the pages to the end, also past an empty one, and says how to continue when it stops early.
+// The command follows every page, including empty ones, and prints how to continue if it stops early.
 func TestDeathsReviewFollowsPages(t *testing.T) {
 	t.Parallel()
 	const death = `{"registration":"7","nhsNumber":"9990000042","recorded":"2026-11-04T10:00:00Z",` +

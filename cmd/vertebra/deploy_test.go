@@ -17,7 +17,7 @@ import (
 	"vertebra/cmd/vertebra/machine"
 )
 
-// deployDir has what operators start from. The tests here keep it true to the program.
+// deployDir holds the sample deployment files, which these tests check against the program.
 const deployDir = "../../docs/deploy"
 
 func deployFile(t *testing.T, name string) string {
@@ -29,7 +29,7 @@ func deployFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// parses reports what the program would say of a command line before it ran it.
+// parses validates a command line without running it.
 func parses(arguments []string) error {
 	root := newTestProgram().rootCommand()
 	root.InitDefaultCompletionCmd()
@@ -43,7 +43,7 @@ func parses(arguments []string) error {
 	return cmd.ValidateArgs(cmd.Flags().Args())
 }
 
-// nodeSettingsOf is what serve would run with.
+// nodeSettingsOf returns the settings that serve would use.
 func nodeSettingsOf(environ []string, arguments ...string) (settings, error) {
 	p := newTestProgram(environ...)
 	cmd := serveCommand(&p.program)
@@ -67,7 +67,7 @@ func TestDeploySampleSettingsAreAccepted(t *testing.T) {
 	}
 }
 
-// unitValues are the lines of a unit by their key.
+// unitValues returns the values in a systemd unit, by key.
 func unitValues(unit string) map[string][]string {
 	values := map[string][]string{}
 	for line := range strings.Lines(unit) {
@@ -99,7 +99,7 @@ func TestDeployUnitFitsTheProgram(t *testing.T) {
 	if one("RestartPreventExitStatus") != strconv.Itoa(exitUsage) {
 		t.Errorf("wrong use is status %d", exitUsage)
 	}
-	if one("Environment") != "GOTRACEBACK=crash" { // or a panic ends with that status, too
+	if one("Environment") != "GOTRACEBACK=crash" { // otherwise a panic also exits with status 2
 		t.Error("a node that panics is not started again")
 	}
 	s, err := nodeSettingsOf(nil, "--config", filepath.Join(deployDir, "node.yaml"))
@@ -131,7 +131,7 @@ func TestDeployDockerfileBuildsThisProgram(t *testing.T) {
 	}
 }
 
-// composed is what the tests want to know of a service of compose.yaml.
+// composed holds the relevant parts of a service in compose.yaml.
 type composed struct {
 	environ, command, volumes []string
 }
@@ -199,7 +199,7 @@ func TestDeployComposeIsThreeDataCentres(t *testing.T) {
 	}
 }
 
-// The settings that the Debian package installs serve as they are, where its unit looks for them.
+// The Debian package installs valid settings at the path that its unit uses.
 func TestDeployPackagedSettingsFitTheUnit(t *testing.T) {
 	unit := unitValues(deployFile(t, "vertebra.service"))
 	s, err := nodeSettingsOf(nil, "--config", filepath.Join(deployDir, "debian", "node.yaml"))

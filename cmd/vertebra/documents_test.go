@@ -39,13 +39,12 @@ func documents(t *testing.T) map[string]string {
 var (
 	shellPattern  = regexp.MustCompile("(?s)```(?:sh|console)\n(.*?)```")
 	inlinePattern = regexp.MustCompile("`((?:\\./)?vertebra [^`\n]+)`")
-	// tokenPattern: a word with its quotes, what ends a command, or a comment.
+	// tokenPattern matches a shell word, a command terminator or a comment.
 	tokenPattern  = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|[^\s|;&>"'#])+|[|;&>\n]|#.*`)
 	metricPattern = regexp.MustCompile(`\bvertebra_[a-z]+_[a-z_]+[a-z]\b`)
 )
 
-// documentedCommands are the arguments of each command line of the program in a text,
-// whether it stands in a shell block or in backquotes.
+// documentedCommands returns the arguments of each vertebra command in a page's shell blocks and inline code.
 func documentedCommands(text string) (commands [][]string) {
 	var shell strings.Builder
 	for _, block := range shellPattern.FindAllStringSubmatch(text, -1) {
@@ -70,8 +69,8 @@ func documentedCommands(text string) (commands [][]string) {
 
 func isProgram(word string) bool { return word == "vertebra" || word == "./vertebra" }
 
-// isCommand reports whether a word in front of the program's name makes it an argument:
-// it is no prompt, no assignment and no word of the shell's.
+// isCommand reports whether a word before "vertebra" is itself a command, and not a prompt, assignment or shell
+// keyword.
 func isCommand(word string) bool {
 	return word != "$" && word != "do" && !strings.Contains(word, "=")
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A subscription by local authority warns until a postcode file has been loaded, and then receives the events of the
-// people who live at the file's postcodes.
+// A subscription by local authority warns until a postcode file has been loaded, and then receives the events of
+// patients at the file's postcodes.
 func TestAPostcodeFileMakesSubscriptionsByAreaWork(t *testing.T) {
 	t.Parallel()
 	const subscribe = `

@@ -18,8 +18,8 @@ func startMailboxes(t *testing.T) *transcriptPlayer {
 	return &transcriptPlayer{base: p.base(), admin: "http://" + p.admin, seed: []byte(`{"reset":true,"seed":{"mailboxes":"fixtures"}}`)}
 }
 
-// Replay gives all messages again: those that are too large to travel with their event, and
-// those that are too large together once they are unpacked.
+// Replay redelivers messages that are too large to be stored in their event, and messages that are too large for one
+// batch once decompressed.
 func TestLargeMessagesAreReplayed(t *testing.T) {
 	t.Parallel()
 	noise := make([]byte, 100_000) // it cannot be compressed
@@ -62,8 +62,8 @@ messages.# = `
 replayed = 7`+inbox+`14`)
 }
 
-// A signal that its URL does not take for days is a dead letter, and can be sent again; but not if it is about
-// somebody who has become sensitive.
+// A signal that a webhook rejects for days becomes a dead letter. It can be resent, unless the patient has since become
+// restricted.
 func TestSignalsThatNoURLTakesAreDeadLetters(t *testing.T) {
 	t.Parallel()
 	var taken atomic.Int64
@@ -77,7 +77,7 @@ func TestSignalsThatNoURLTakesAreDeadLetters(t *testing.T) {
 	}))
 	defer hook.Close()
 	player := startMailboxes(t)
-	// Hour by hour, as it is tried: in days that pass at once nobody has tried it.
+	// Advance hour by hour, because no retries happen during a single jump.
 	threeDays := strings.Repeat("> POST //sandbox/v1/clock\n| {\"advance\":\"PT1H\"}\n< 200\n", 74)
 	player.play(t, fmt.Sprintf(`
 > POST //admin/v1/events/webhook

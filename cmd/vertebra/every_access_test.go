@@ -30,13 +30,13 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// accessedPerson is whom testdata/accesses.txt is about.
+// accessedPerson is the patient in testdata/accesses.txt.
 const accessedPerson = "9995000008"
 
-// TestEveryOperationIsInThePersonsLog asks every operation that the interfaces have about one person, over HTTP and over gRPC, as a caller
-// who may and as one who may not, and then an auditor for that person: each call is there that touched the person's records or named the
-// person. The operations are those of the interfaces' descriptors and of message exchange, so a new one fails here until testdata/accesses.txt
-// says how it is asked.
+// TestEveryOperationIsInThePersonsLog calls every operation for one patient, over HTTP and gRPC, with and without
+// authorisation. The patient's audit log must then have every request that touched or named the patient. The operations
+// come from the service descriptors and message exchange, so a new one fails this test until testdata/accesses.txt
+// covers it.
 func TestEveryOperationIsInThePersonsLog(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("testdata", "accesses.txt"))
@@ -76,7 +76,7 @@ func TestEveryOperationIsInThePersonsLog(t *testing.T) {
 	}
 }
 
-// everyOperation names what the interfaces have: Service/Method, and mailboxes/Operation.
+// everyOperation returns the names of all operations, as Service/Method or mailboxes/Operation.
 func everyOperation() map[string]bool {
 	all := map[string]bool{}
 	for _, method := range everyMethod() {
@@ -102,13 +102,13 @@ func everyMethod() (all []protoreflect.MethodDescriptor) {
 	return all
 }
 
-// accessPlayer plays the cases, and remembers which requests have to be in the person's log.
+// accessPlayer runs the cases and records which requests must appear in the patient's audit log.
 type accessPlayer struct {
 	transcriptPlayer
-	expected map[string]string // by request id: what it was
+	expected map[string]string // descriptions by request ID
 }
 
-// ask plays a case, and asks the same once more as somebody who may not.
+// ask runs a case and repeats its request as an unauthorised caller.
 func (a *accessPlayer) ask(t *testing.T, steps string) {
 	a.names["id"] = path.Base(a.names["pointer"])
 	if strings.Contains(steps, "{message}") && a.names["message"] == "" {
@@ -137,7 +137,7 @@ func (a *accessPlayer) ask(t *testing.T, steps string) {
 
 func (a *accessPlayer) expect(what string) { a.expected[a.request.header.Get("X-Request-Id")] = what }
 
-// awaitMessage waits for the event of the person's change of address: it is delivered when its shard's leader gets to it.
+// awaitMessage waits for the asynchronous delivery of the patient's change-of-address event.
 func (a *accessPlayer) awaitMessage(t *testing.T) {
 	awaitLong(t, "the event is delivered", func() bool {
 		a.goOn(t, "> GET //messageexchange/A83008OT001/inbox\n> Authorization: mailbox A83008OT001\n> Accept: application/vnd.mesh.v2+json\n< 200\n")
@@ -166,8 +166,8 @@ type nativeCalls struct {
 	connection *grpc.ClientConn
 }
 
-// do sends a request: as the method that the HTTP interface would call, where there is one and it is asked for natively. The method GRPC
-// names one itself.
+// do sends a request. If native is true and the route maps to a gRPC method, it calls that method. The pseudo-method
+// GRPC names a gRPC method directly.
 func (n *nativeCalls) do(r *http.Request, native bool) (int, http.Header, []byte) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -205,7 +205,7 @@ func messageOf(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 	return kind.New().Interface()
 }
 
-// call calls a method with one message. Its answer is that of HTTP, as far as transcripts look at it.
+// call invokes a gRPC method and converts the result to an HTTP response for the transcript.
 func (n *nativeCalls) call(r *http.Request, method protoreflect.MethodDescriptor, in proto.Message) (int, http.Header, []byte) {
 	sent := metadata.MD{}
 	for name, values := range r.Header {

@@ -30,16 +30,16 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// exampleRequest is how the examples of some files are sent.
+// exampleRequest describes how to send a group of example files.
 type exampleRequest struct {
-	files, path, as, form string // form is the Content-Type; none is FHIR JSON
+	files, path, as, form string // form is the Content-Type; the default is FHIR JSON
 	status                int
-	patient               string // the person it is about, if a name, a gender and a birth date are not enough
+	patient               string // the patient to seed, if a minimal one is not enough
 	header                []string
 }
 
-// examples leaves out templates and answers; prescriptions, whose messages follow on each other; updates of what a client
-// may not change, as the removal of a gender; and an alert and an opt-out for numbers that cannot be.
+// examples returns the requests to send. It omits templates, responses, prescriptions (whose messages depend on each
+// other), forbidden updates such as removing a gender, and an alert and an opt-out with invalid NHS numbers.
 func (s exampleSandbox) examples(t *testing.T) (all []exampleRequest) {
 	add := func(files, path, as, form string, status int, header ...string) *exampleRequest {
 		all = append(all, exampleRequest{files: files, path: path, as: as, form: form, status: status, header: header})
@@ -99,7 +99,7 @@ func (s exampleSandbox) files(t *testing.T, pattern string) []string {
 	return files
 }
 
-// keeps loads a Patient, who is then read as it stands.
+// keeps loads a Patient and checks that it is read back unchanged.
 func (s exampleSandbox) keeps(t *testing.T, file string) {
 	body, err := os.ReadFile(file)
 	if err != nil {
@@ -119,7 +119,7 @@ func (s exampleSandbox) keeps(t *testing.T, file string) {
 	}
 }
 
-// accepts sends an example about a person who is the only one.
+// accepts sends an example to a sandbox that holds only its patient.
 func (s exampleSandbox) accepts(t *testing.T, e exampleRequest, file string) {
 	body, err := os.ReadFile(file)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s exampleSandbox) accepts(t *testing.T, e exampleRequest, file string) {
 	}
 }
 
-// allEvents lets a publisher publish those of the examples for which the sandbox's own has no scope.
+// allEvents returns the extra scopes that the sandbox's publisher needs for the examples.
 func allEvents(persona string) string {
 	if persona != "app:publisher" {
 		return ""

@@ -16,7 +16,7 @@ import (
 	"vertebra/lab/wan"
 )
 
-// fault asks a node of a sandbox to make something go wrong.
+// fault sends a fault injection request to a sandbox node.
 func fault(t *testing.T, base, body string) (int, string) {
 	t.Helper()
 	response, err := plainClient.Post(base+"/sandbox/v1/fault", "application/json", strings.NewReader(body))
@@ -31,7 +31,7 @@ func fault(t *testing.T, base, body string) (int, string) {
 	return response.StatusCode, string(text)
 }
 
-// readStatus reads a person at a node.
+// readStatus reads a patient through a node and returns the HTTP status.
 func readStatus(t *testing.T, base string) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+demographicsPath+"/Patient/"+seedNumber, nil)
@@ -39,7 +39,7 @@ func readStatus(t *testing.T, base string) int {
 		t.Fatal(err)
 	}
 	request.Header.Set("X-Request-ID", "2c9a1f0e-5b7d-4c1e-9a43-8a6f0d2b7e11")
-	for name, value := range gatewayHeaders() { // a sandbox takes no notice of them
+	for name, value := range gatewayHeaders() { // a sandbox ignores these
 		request.Header.Set(name, value)
 	}
 	response, err := plainClient.Do(request)
@@ -50,16 +50,14 @@ func readStatus(t *testing.T, base string) int {
 	return response.StatusCode
 }
 
-// startSandbox runs a sandbox of several nodes, on ports in a row, and waits until it
-// is ready.
+// startSandbox starts a multi-node sandbox on consecutive ports and waits until it is ready.
 func startSandbox(t *testing.T, binary string, nodes int, arguments ...string) *process {
 	t.Helper()
 	arguments = append([]string{"dev", "--nodes", strconv.Itoa(nodes)}, arguments...)
 	return startAt(t, binary, freeAddresses(t, nodes)[0], freeAddresses(t, nodes)[0], freeAddresses(t, nodes)[0], arguments...)
 }
 
-// TestFaults: nodes of a sandbox are stopped and started, cut off and slowed down, and
-// the others go on.
+// A sandbox keeps serving while its nodes are stopped, restarted, partitioned and slowed.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
@@ -124,7 +122,7 @@ func TestFaults(t *testing.T) {
 			t.Errorf("%s: %d %s", body, status, text)
 		}
 	}
-	// A node that stops itself still answers, and another starts it again.
+	// A node responds before it stops itself, and another node can restart it.
 	must(0, `{"node":"n1","kind":"stop"}`)
 	awaitLong(t, "n1 is gone", func() bool { return !isReady(t.Context(), base(0)) })
 	must(1, `{"node":"n1","kind":"start"}`)
@@ -134,7 +132,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestOneNodeHasNoFaults: the answer says what to do.
+// A single-node sandbox rejects faults and suggests --nodes.
 func TestOneNodeHasNoFaults(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
@@ -143,7 +141,7 @@ func TestOneNodeHasNoFaults(t *testing.T) {
 	}
 }
 
-// A file's lines are about the sandbox's own nodes; those about others are mistakes.
+// The --wan file may refer only to the sandbox's own nodes.
 func TestFleetFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wan.json")
 	for text, want := range map[string]time.Duration{
@@ -160,7 +158,7 @@ func TestFleetFile(t *testing.T) {
 	}
 }
 
-// A sandbox's file is followed while it runs, and does not undo who is isolated.
+// Changes to the --wan file apply at run time and do not heal an isolated node.
 func TestFleetFollowsItsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wan.json")
 	replaceFile(t, path, `{}`)

@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// TestHistoryIsPrintedAsItComes: as it would be printed whole, and what is cut off is an error.
+// The streamed output equals that of json.Indent, and a truncated Bundle is an error.
 func TestHistoryIsPrintedAsItComes(t *testing.T) {
 	for _, bundle := range []string{
 		`{"resourceType":"Bundle","type":"history","total":0}`,
-		`{"resourceType":"Bundle","type":"history","total":1,"entry":[{"resource":{"id":"9","name":[{"given":["Zoë"]}]}}]}`, // of a build that counts first
+		`{"resourceType":"Bundle","type":"history","total":1,"entry":[{"resource":{"id":"9","name":[{"given":["Zoë"]}]}}]}`, // older releases put total first
 		`{"resourceType":"Bundle","type":"history","entry":[{"a":[]},{"b":{}},{"c":"<&>"}],"total":3}`,
 	} {
 		var want, got bytes.Buffer

@@ -16,20 +16,19 @@ import (
 	"vertebra/api/fhir"
 )
 
-// identifying is what says who somebody is, as requests and answers showed it: NHS numbers,
-// names and postcodes. What keeps people's data must show none of it to who may not know.
+// identifying collects the NHS numbers, names and postcodes in requests and responses, so that tests can search logs
+// and files for leaks.
 type identifying struct {
 	mu    sync.Mutex
 	texts map[string]bool
 }
 
-// leastHidden is how long a text is that is looked for in files: a shorter one stands in
-// encrypted bytes by chance.
+// leastHidden is the minimum length of a value to search for in files. Shorter ones occur in ciphertext by chance.
 const leastHidden = 7
 
 var tenDigits = regexp.MustCompile(`\b\d{10}\b`)
 
-// learn notes what a request or an answer shows: a URL, or a body that may be JSON.
+// learn collects the identifying values in a URL or body.
 func (i *identifying) learn(text string) {
 	if plain, err := url.PathUnescape(text); err == nil {
 		text = plain
@@ -40,7 +39,7 @@ func (i *identifying) learn(text string) {
 		i.texts = map[string]bool{}
 	}
 	for _, digits := range tenDigits.FindAllString(text, -1) {
-		if _, ok := fhir.ParseNumber(digits); ok && digits != "9999999999" { // which stands in many a fraction
+		if _, ok := fhir.ParseNumber(digits); ok && digits != "9999999999" { // common in decimal fractions
 			i.texts[digits] = true
 		}
 	}
@@ -50,7 +49,7 @@ func (i *identifying) learn(text string) {
 	}
 }
 
-// walk notes the names and postcodes of a JSON value that is the member of that name.
+// walk collects the names and postcodes in the value of a JSON field.
 func (i *identifying) walk(member string, value any) {
 	switch v := value.(type) {
 	case map[string]any:
@@ -62,14 +61,13 @@ func (i *identifying) walk(member string, value any) {
 			i.walk(member, item)
 		}
 	case string:
-		if slices.Contains([]string{"family", "given", "postalCode"}, member) && len(v) > 1 { // an initial names nobody
+		if slices.Contains([]string{"family", "given", "postalCode"}, member) && len(v) > 1 { // an initial is not identifying
 			i.texts[v] = true
 		}
 	}
 }
 
-// in returns the lines of a text that people read which show something: a whole word,
-// whatever its length, or a longer text anywhere.
+// in returns the lines of text that contain a collected value. A short value must match a whole word.
 func (i *identifying) in(text string) (shown []string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -88,7 +86,7 @@ func (i *identifying) in(text string) (shown []string) {
 	return shown
 }
 
-// hidden are the texts as files might have them, by their first bytes.
+// hidden returns the forms in which values may appear in files, indexed by prefix.
 func (i *identifying) hidden() map[[leastHidden]byte][]string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -107,8 +105,7 @@ func (i *identifying) hidden() map[[leastHidden]byte][]string {
 	return begin
 }
 
-// inFiles returns which files of a folder show something, in their names or bytes, and how
-// many bytes were looked at.
+// inFiles returns the files in dir whose name or content has a collected value, and the number of bytes scanned.
 func (i *identifying) inFiles(t *testing.T, dir string) (shown []string, size int) {
 	t.Helper()
 	hidden := i.hidden()
@@ -137,8 +134,7 @@ func (i *identifying) inFiles(t *testing.T, dir string) (shown []string, size in
 	return shown, size
 }
 
-// TestIdentifying: what was seen to identify somebody is found again, in texts as a word and
-// in files in any letters, and nothing else is.
+// Collected values are found as words in text and in any case in files, without false positives.
 func TestIdentifying(t *testing.T) {
 	var people identifying
 	people.learn("/Patient/9990000018?family=x")

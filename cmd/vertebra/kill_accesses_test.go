@@ -24,9 +24,9 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestAccessesOutliveKill9 kills a real node while people are read, over HTTP and in
-// streams, and created. Every answer that a client got is in the log, once,
-// and soon in the shards, once; verify finds nothing, and then one byte that is changed.
+// TestAccessesOutliveKill9 kills a node during HTTP reads, streamed reads and creates. Every response that a client
+// received must appear exactly once in the audit log, and later in the shards. audit verify must pass, and then detect
+// one changed byte.
 func TestAccessesOutliveKill9(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
@@ -80,21 +80,21 @@ func TestAccessesOutliveKill9(t *testing.T) {
 	}
 }
 
-// answeredAccesses are what clients were told.
+// answeredAccesses records the responses that clients received.
 type answeredAccesses struct {
 	mu sync.Mutex
-	// http has the request ids of calls; streams how many results each stream gave.
+	// http is the set of request IDs, and streams holds the number of results of each stream.
 	http    map[string]bool
 	streams map[string]int
 }
 
-// accessLoad is what goes on while the node is killed.
+// accessLoad is the workload that runs while the node is killed.
 type accessLoad struct {
 	t        *testing.T
 	process  *process
 	client   *killClient
 	answered *answeredAccesses
-	counts   [3]atomic.Int64 // of reads, results of streams, people made
+	counts   [3]atomic.Int64 // reads, stream results and creates
 	workers  sync.WaitGroup
 }
 
@@ -115,14 +115,14 @@ func startAccessLoad(t *testing.T, p *process, answered *answeredAccesses, ledge
 	return l
 }
 
-// call makes one call over HTTP; false when it was not answered.
+// call sends one HTTP request and reports whether it got a response.
 func (l *accessLoad) call(kind int, w *killWrite) bool {
 	answer, err := l.client.send(w)
 	if err != nil {
 		return false
 	}
 	if answer.status == http.StatusServiceUnavailable {
-		return true // the node says so of what it was doing when it was killed
+		return true // a request in progress during the kill may fail this way
 	}
 	l.answered.mu.Lock()
 	l.answered.http[w.id] = true
@@ -131,7 +131,7 @@ func (l *accessLoad) call(kind int, w *killWrite) bool {
 	return true
 }
 
-// stream reads somebody in batches, under one request id, until the node is gone.
+// stream reads a patient in batches under one request ID until the node dies.
 func (l *accessLoad) stream(number string) {
 	id := uuid.NewString()
 	stream, err := l.client.locator.Stream(metadata.AppendToOutgoingContext(l.client.ctx, "x-request-id", id))
@@ -154,7 +154,7 @@ func (l *accessLoad) stream(number string) {
 	}
 }
 
-// waitFor waits until some of each kind were answered.
+// waitFor waits for the given number of responses of each kind.
 func (l *accessLoad) waitFor(some int64) {
 	l.t.Helper()
 	awaitLong(l.t, "requests of each kind are answered", func() bool {
@@ -163,8 +163,7 @@ func (l *accessLoad) waitFor(some int64) {
 	})
 }
 
-// waitShipped asks for all accesses until every answered one is among them, and checks
-// that none is there twice.
+// waitShipped exports the audit log until it has every completed request, and checks for duplicates.
 func (a *answeredAccesses) waitShipped(t *testing.T, p *process) []byte {
 	t.Helper()
 	var export []byte
@@ -202,8 +201,8 @@ func exportAccesses(t *testing.T, p *process) []byte {
 	return text
 }
 
-// compare returns what was answered and is not in an export, and what is in it twice. An
-// access to people of several shards has a line for each shard, of the same id.
+// compare returns the completed requests that are missing from an export or duplicated in it. An access that spans
+// shards has one line per shard, all with the same ID.
 func (a *answeredAccesses) compare(export []byte) (missing, twice []string) {
 	lines := map[string]bool{}
 	events := map[string][]string{} // ids of events by request id

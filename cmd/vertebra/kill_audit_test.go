@@ -19,7 +19,7 @@ import (
 	"vertebra/bench/people"
 )
 
-// killAuditor compares what a node has with what its clients were told.
+// killAuditor compares a node's data with the responses that its clients received.
 type killAuditor struct {
 	t        *testing.T
 	client   *killClient
@@ -28,10 +28,10 @@ type killAuditor struct {
 	searches atomic.Int64
 }
 
-// killCounts is what an audit looked at.
+// killCounts holds the totals of an audit.
 type killCounts struct {
-	// people and writes were acknowledged before the kill; of the open ones the outcome
-	// was unknown, and there is how many of those were there after it.
+	// Each row counts the requests acknowledged before the kill, those with an unknown outcome, and how many of the
+	// latter took effect.
 	people, openPeople, peopleThere int
 	writes, openWrites, writesThere int
 	searches, faults                int64
@@ -56,8 +56,7 @@ func newKillAuditor(t *testing.T, p *process, ledger *killLedger) *killAuditor {
 	return &killAuditor{t: t, client: newKillClient(t, p), ledger: ledger}
 }
 
-// maxKillFaults is how many faults of an audit are told: after the first few the rest
-// are seldom news.
+// maxKillFaults limits the failures reported per audit, because later ones rarely add information.
 const maxKillFaults = 10
 
 func (a *killAuditor) fault(format string, arguments ...any) {
@@ -68,7 +67,7 @@ func (a *killAuditor) fault(format string, arguments ...any) {
 	a.t.Fail()
 }
 
-// killAuditors is how many requests of an audit are in progress.
+// killAuditors is the number of concurrent requests in an audit.
 const killAuditors = 4
 
 func forEach[T any](list []T, look func(T)) {
@@ -77,11 +76,11 @@ func forEach[T any](list []T, look func(T)) {
 	for _, one := range list {
 		workers.Go(func() error { look(one); return nil })
 	}
-	_ = workers.Wait() // look tells faults itself
+	_ = workers.Wait() // look reports its own failures
 }
 
-// audit looks at everything that was sent in a round. What was acknowledged is looked
-// at first, so that nothing which the audit itself sends can repair it.
+// audit checks every request of a round. It checks acknowledged writes first, so that its own retries cannot hide a
+// lost one.
 func (a *killAuditor) audit(round int) (c killCounts) {
 	sent := a.ledger.people[round:]
 	acked, open := parted(sent, func(p *killPerson) bool { return p.acked })
@@ -102,7 +101,7 @@ func (a *killAuditor) audit(round int) (c killCounts) {
 	return c
 }
 
-// parted parts a list into those that are and those that are not.
+// parted partitions a list by a predicate.
 func parted[T any](list []T, is func(T) bool) (are, others []T) {
 	for _, one := range list {
 		if is(one) {
@@ -114,13 +113,12 @@ func parted[T any](list []T, is func(T) bool) (are, others []T) {
 	return are, others
 }
 
-// astray reports whether a person's number leads to somebody whose load is not settled yet.
+// astray reports whether a patient is merged into another, whose load may still have an unknown outcome.
 func (a *killAuditor) astray(p *killPerson) bool {
 	return gjson.GetBytes(a.ledger.made.Person(p.index).PDS, "supersededBy").Exists()
 }
 
-// settleWrites finds out what became of writes without an answer, each of which must
-// have happened wholly or not at all, and sends them again.
+// settleWrites checks that each write with an unknown outcome was atomic, and retries it.
 func (a *killAuditor) settleWrites(open []*killWrite) (there int) {
 	for _, w := range open {
 		happened := a.hadEffect(w)
@@ -156,8 +154,8 @@ func (a *killAuditor) hadEffect(w *killWrite) bool {
 	return reflect.DeepEqual(got, after)
 }
 
-// settlePeople finds out what became of people whose load has no answer, each of whom
-// must be there wholly, and be found, or not at all; and loads them again.
+// settlePeople checks that each patient with an unknown outcome is either complete and searchable or absent, and loads
+// the patient again.
 func (a *killAuditor) settlePeople(open []*killPerson) (there int) {
 	for batch := range slices.Chunk(open, killBatch) {
 		var found []*killPerson
@@ -175,7 +173,7 @@ func (a *killAuditor) settlePeople(open []*killPerson) (there int) {
 	return there
 }
 
-// loadAgain loads people once more: a load that had happened is the same load.
+// loadAgain repeats a load, which is idempotent.
 func (a *killAuditor) loadAgain(batch []*killPerson) {
 	stream, err := a.client.locator.Stream(a.client.ctx)
 	if err == nil {
@@ -203,8 +201,7 @@ func (a *killAuditor) loadAgain(batch []*killPerson) {
 	}
 }
 
-// expected is the Patient whom a read of the person's number must show, or the code of
-// the error instead.
+// expected returns the Patient or the error code that a read of p must return.
 func (a *killAuditor) expected(p *killPerson) (patient map[string]any, code string) {
 	made := a.ledger.made.Person(p.index)
 	switch {
@@ -223,8 +220,7 @@ func (a *killAuditor) expected(p *killPerson) (patient map[string]any, code stri
 	return shown(patient), ""
 }
 
-// shown leaves out what a reader does not see of somebody restricted, and of somebody
-// very restricted (contract 1.4 and 1.5).
+// shown removes the fields that are redacted for restricted and very restricted patients.
 func shown(patient map[string]any) map[string]any {
 	hidden := []string{"address", "telecom", "contact", "generalPractitioner", "extension"}
 	switch patient["meta"].(map[string]any)["security"].([]any)[0].(map[string]any)["code"] {
@@ -239,7 +235,7 @@ func shown(patient map[string]any) map[string]any {
 	return patient
 }
 
-// contents compares what is held about each person with what must be.
+// contents compares each stored patient with the expected one.
 func (a *killAuditor) contents(list []*killPerson) {
 	forEach(slices.Collect(slices.Chunk(list, killBatch)), func(batch []*killPerson) {
 		for i, r := range a.getMany(batch) {
@@ -283,7 +279,7 @@ func (a *killAuditor) getMany(batch []*killPerson) []*vertebrav1.Result {
 	return response.GetResults()
 }
 
-// codeOf is the code of a result's error, "" when it has none.
+// codeOf returns the error code of a result, or "" on success.
 func codeOf(r *vertebrav1.Result) string {
 	return gjson.GetBytes(r.GetError().GetOutcome(), "issue.0.details.coding.0.code").String()
 }
@@ -306,10 +302,8 @@ func (a *killAuditor) patient(text []byte) (patient map[string]any) {
 	return shown(patient)
 }
 
-// traced looks for a person by the name that was acknowledged last: exactly, by a
-// wildcard in the middle and a year, and fuzzily. By a name that a PATCH took away
-// nobody is found. Whether postings or the search index answer is the node's choice;
-// that both have everything is what check says in the end.
+// traced checks that exact, wildcard and fuzzy searches find a patient by the last acknowledged name, and not by a
+// replaced one. The node may use postings or the search index; the final check verifies both.
 func (a *killAuditor) traced(p *killPerson) {
 	made := a.ledger.made.Person(p.index)
 	if !made.Live {
@@ -322,7 +316,7 @@ func (a *killAuditor) traced(p *killPerson) {
 	guarded := gjson.GetBytes(made.Resource, "meta.security.0.code").String() == "V"
 	for way, query := range killTraces(made) {
 		if guarded && way != "exact" {
-			continue // who is very restricted is found by the whole name and birth date only
+			continue // only an exact search finds a very restricted patient
 		}
 		if !slices.Contains(a.trace(query), number) {
 			a.fault("person %d, renamed %v, is not found: %s", p.index, p.family != "", way)
@@ -345,8 +339,7 @@ func killTraces(p people.Person) map[string]url.Values {
 	if letters := []rune(p.Family); len(letters) > 3 {
 		pattern := string(letters[:2]) + "*" + string(letters[3]) + "*"
 		year := p.BirthDate[:len("2006")]
-		// The given name keeps the answer small: by the pattern and the year alone a full
-		// folder has more than a search returns.
+		// Without the given name, a large data set would have too many matches.
 		traces["wildcard"] = url.Values{
 			"family": {pattern}, "given": {p.Given[0]}, "gender": {p.Gender},
 			"birthdate": {"ge" + year + "-01-01", "le" + year + "-12-31"},
@@ -369,10 +362,10 @@ func (a *killAuditor) trace(query url.Values) (numbers []string) {
 	return numbers
 }
 
-// retried sends a write again: it must be answered as the first time.
+// retried checks that repeating a write returns the original response.
 func (a *killAuditor) retried(w *killWrite) {
 	if w.answer == nil {
-		return // settling it failed, and that was told
+		return // settleWrites has reported the failure
 	}
 	again, err := a.client.send(w)
 	if err != nil || *again != *w.answer {
@@ -380,7 +373,7 @@ func (a *killAuditor) retried(w *killWrite) {
 	}
 }
 
-// born looks for whom an acknowledged POST made: exactly one, as answered.
+// born checks that an acknowledged POST created exactly one patient, matching its response.
 func (a *killAuditor) born(w *killWrite) {
 	if w.person != nil || w.answer == nil {
 		return

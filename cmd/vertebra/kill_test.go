@@ -31,14 +31,11 @@ var (
 	killSeed = flag.Uint64("kill-seed", 1, "what TestKill9 draws people, names and moments from")
 )
 
-// TestKill9 kills a real node while people are loaded, patched and created, and starts
-// it again on the same folder. Whatever was acknowledged is there then, exactly, and
-// found; what was not is there wholly or not at all; and a retry of any request is
-// answered as the first was and changes nothing. In the end `vertebra check` has no
-// findings.
+// TestKill9 kills a node while patients are loaded, patched and created, and restarts it. Acknowledged writes must be
+// intact and searchable, unacknowledged ones must be atomic, and every retry must return the original response without
+// further effect. Finally, `vertebra check` must have no findings.
 //
-// A round's people are looked at in every way after its own kill, and once more, when
-// all kills are over, for their content: to look at everybody each time is quadratic.
+// To avoid quadratic work, each round's patients are checked fully after that round, and only for content at the end.
 func TestKill9(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
@@ -74,23 +71,23 @@ func TestKill9(t *testing.T) {
 	t.Logf("%d kills, ready after %v at most; %v; %s", kills, slowest, total, bytes.TrimSpace(out))
 }
 
-// killLedger is what the clients know: whom they sent, and what they were told.
+// killLedger records the clients' requests and responses.
 type killLedger struct {
 	made *people.Generator
 
 	mu     sync.Mutex
 	names  *rand.Rand
-	people []*killPerson // person i of made is the i-th
+	people []*killPerson // indexed as in made
 	writes []*killWrite  // of this round
 }
 
-// killPerson is what is known of a person who was sent.
+// killPerson is the expected state of a patient that was sent to the node.
 type killPerson struct {
 	index int
-	// acked: the load, and so much of what came after, was acknowledged.
+	// acked is true if the load was acknowledged. version is the last acknowledged version.
 	acked   bool
 	version uint64
-	// family is the name that an acknowledged PATCH gave; "" as made.
+	// family is the name from the last acknowledged PATCH, or "" if there was none.
 	family string
 }
 
@@ -98,26 +95,26 @@ type killPerson struct {
 type killWrite struct {
 	method, path, etag, id string
 	body                   []byte
-	// person is whom a PATCH renames, to family; a POST makes one of that name and date.
+	// A PATCH renames person to family. A POST creates a patient with family and birthDate.
 	person            *killPerson
 	family, birthDate string
 	// answer is nil while the outcome is unknown.
 	answer *killAnswer
 }
 
-// killAnswer is all of an answer that a client can see.
+// killAnswer is a response as the client sees it.
 type killAnswer struct {
 	status     int
 	etag, body string
 }
 
-// begin begins a round and returns the first person of it.
+// begin starts a round and returns the index of its first patient.
 func (l *killLedger) begin() int {
 	l.writes = nil
 	return len(l.people)
 }
 
-// next enters so many more people.
+// next adds count patients to the ledger.
 func (l *killLedger) next(count int) []*killPerson {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +125,7 @@ func (l *killLedger) next(count int) []*killPerson {
 	return l.people[from:]
 }
 
-// coin makes a name that nobody has.
+// coin returns a unique name.
 func (l *killLedger) coin() string {
 	name := make([]byte, 10)
 	for i := range name {
@@ -138,7 +135,7 @@ func (l *killLedger) coin() string {
 	return string(name)
 }
 
-// rename enters a PATCH that gives a person a new name.
+// rename records and returns a PATCH that renames a patient.
 func (l *killLedger) rename(p *killPerson) *killWrite {
 	made := l.made.Person(p.index)
 	l.mu.Lock()
@@ -153,7 +150,7 @@ func (l *killLedger) rename(p *killPerson) *killWrite {
 	return w
 }
 
-// newborn enters a POST of somebody new.
+// newborn records and returns a POST that creates a patient.
 func (l *killLedger) newborn() *killWrite {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -168,7 +165,7 @@ func (l *killLedger) newborn() *killWrite {
 	return w
 }
 
-// acknowledge enters the answer to a write.
+// acknowledge records the response to a write.
 func (l *killLedger) acknowledge(w *killWrite, a *killAnswer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,12 +176,12 @@ func (l *killLedger) acknowledge(w *killWrite, a *killAnswer) {
 	}
 }
 
-// ordinary reports whether anybody may see and change all of a person.
+// ordinary reports whether a patient is current and unrestricted.
 func ordinary(made people.Person) bool {
 	return made.Live && gjson.GetBytes(made.Resource, "meta.security.0.code").String() == "U"
 }
 
-// killClient speaks to one run of the node as a gateway in front of it does.
+// killClient is a client of one node process. It sends gateway headers.
 type killClient struct {
 	base    string
 	http    *http.Client
@@ -251,7 +248,7 @@ func (c *killClient) sendOnce(w *killWrite) (*killAnswer, error) {
 	return &killAnswer{response.StatusCode, response.Header.Get("ETag"), string(body)}, err
 }
 
-// wanted is the status of a write that is carried out.
+// wanted returns the status of a successful write.
 func (w *killWrite) wanted() int {
 	if w.method == http.MethodPost {
 		return http.StatusCreated
@@ -259,15 +256,15 @@ func (w *killWrite) wanted() int {
 	return http.StatusOK
 }
 
-// killLoad is everything that goes on while the node is killed.
+// killLoad is the workload that runs while the node is killed.
 type killLoad struct {
 	t      *testing.T
 	client *killClient
 	ledger *killLedger
-	// loaded hands people to those who rename them.
+	// loaded passes patients to the goroutines that rename them.
 	loaded  chan *killPerson
 	workers sync.WaitGroup
-	// proven is closed by kind when the first of the kind was acknowledged.
+	// proven has a channel for each kind of write, which is closed at its first acknowledgement.
 	proven [3]chan struct{}
 	first  [3]sync.Once
 }
@@ -304,8 +301,7 @@ func (l *killLoad) wait() { l.workers.Wait() }
 
 func (l *killLoad) seen(kind int) { l.first[kind].Do(func() { close(l.proven[kind]) }) }
 
-// waitProven waits until something of each kind was acknowledged, so that what is
-// killed is known to be at work.
+// waitProven waits until a write of each kind is acknowledged, so that the kill interrupts real work.
 func (l *killLoad) waitProven(p *process) {
 	l.t.Helper()
 	limit := time.After(testenv.HangTimeout)
@@ -373,7 +369,7 @@ func (l *killLoad) load() {
 	}
 }
 
-// putAll is the batch that loads people as they are made.
+// putAll returns the stream request that loads a batch of patients.
 func (l *killLedger) putAll(id uint64, batch []*killPerson) *vertebrav1.StreamRequest {
 	request := &vertebrav1.StreamRequest{Id: id}
 	for _, p := range batch {
@@ -383,11 +379,11 @@ func (l *killLedger) putAll(id uint64, batch []*killPerson) *vertebrav1.StreamRe
 	return request
 }
 
-// loadedAll enters the answers to a batch, and offers some of its people for renaming.
+// loadedAll records the results of a batch and offers some of its patients for renaming.
 func (l *killLoad) loadedAll(batch []*killPerson, results []*vertebrav1.Result) {
 	for i, r := range results {
 		if r.GetError() != nil {
-			// The node may say so of what it was doing when it was killed; nothing else is refused.
+			// Only retryable errors are expected.
 			if r.GetError().GetRetryAfter() == nil {
 				l.t.Errorf("person %d: %s", batch[i].index, r.GetError().GetOutcome())
 			}
@@ -420,7 +416,7 @@ func (l *killLoad) patch() {
 // write sends a write, records the response and reports whether the write succeeded.
 func (l *killLoad) write(w *killWrite, kind int) bool {
 	answer, err := l.client.send(w)
-	for err == nil && answer.status == http.StatusServiceUnavailable { // until the node answers or is killed
+	for err == nil && answer.status == http.StatusServiceUnavailable { // until the node recovers or is killed
 		answer, err = l.client.send(w)
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ func awaitLong(t *testing.T, what string, holds func() bool) {
 	testenv.Eventually(t, what, holds)
 }
 
-// replaceFile puts a file in place as a whole.
+// replaceFile replaces a file atomically.
 func replaceFile(t *testing.T, path, text string) {
 	t.Helper()
 	draft := path + ".draft"
@@ -32,8 +32,7 @@ func replaceFile(t *testing.T, path, text string) {
 	}
 }
 
-// What the files say counts, also after they changed; a bad one changes nothing, and
-// all of it is said loudly.
+// Fault files apply at startup and when they change. An invalid one is ignored, and every change is logged.
 func TestLabFollowsItsFiles(t *testing.T) {
 	dir := t.TempDir()
 	s := settings{NodeID: "n1", WAN: filepath.Join(dir, "wan.json"), LabDisk: filepath.Join(dir, "disk.json")}
@@ -77,7 +76,7 @@ func TestLabFollowsItsFiles(t *testing.T) {
 	}
 }
 
-// A file of conditions is read however an editor saved it.
+// The --wan file may have a byte order mark and CRLF line endings.
 func TestWANBehindAMark(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wan.json")
 	replaceFile(t, path, "\ufeff"+`{"nodes":{"n1":{"dc":"leeds"}}}`+"\r\n")
@@ -94,7 +93,7 @@ func TestLabRefusesBadFilesAtTheStart(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.json")
 	for text, s := range map[string]settings{
 		``:                    {NodeID: "n1", WAN: bad},
-		`{"nodes":{"n2":{}}}`: {NodeID: "n1", WAN: bad}, // does not know this node
+		`{"nodes":{"n2":{}}}`: {NodeID: "n1", WAN: bad}, // does not list this node
 		`{"fsync":"1s"}`:      {NodeID: "n1", LabDisk: bad},
 		`{}`:                  {NodeID: "n1", LabDisk: bad + ".missing"},
 	} {

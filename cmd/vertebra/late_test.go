@@ -11,8 +11,8 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// TestWhatIsLateIsTriedAgain: a node whose files, commands or clock are not there yet ends so that a service manager
-// starts it again, and one whose settings are wrong does not.
+// A missing file, failing command or unset clock exits with a status that makes the service manager retry. An invalid
+// setting does not.
 func TestWhatIsLateIsTriedAgain(t *testing.T) {
 	later := filepath.Join(t.TempDir(), "later")
 	folder := func(change func(*certs.Options)) string {
@@ -25,7 +25,7 @@ func TestWhatIsLateIsTriedAgain(t *testing.T) {
 		return dir
 	}
 	good := folder(func(*certs.Options) {})
-	halfCopied := folder(func(*certs.Options) {}) // its list of operators' authorities comes last
+	halfCopied := folder(func(*certs.Options) {}) // the operator CA has not been copied yet
 	for name, test := range map[string]struct {
 		args   []string
 		status int

@@ -19,8 +19,7 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// TestLoadGivesUpWhatCannotGetBetter: what is wrong with how a load meets the node ends it at once, with the remedy; it would
-// otherwise try for minutes.
+// A permanent connection error ends a load immediately, with advice, instead of being retried for minutes.
 func TestLoadGivesUpWhatCannotGetBetter(t *testing.T) {
 	folder := func() string {
 		dir := filepath.Join(t.TempDir(), "certs")
@@ -47,7 +46,7 @@ func TestLoadGivesUpWhatCannotGetBetter(t *testing.T) {
 	secure, plain := serve(grpc.Creds(credentials.NewTLS(shown.Server("h2")))), serve()
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
-	strange := folder() // it believes the node, and shows what another authority has signed
+	strange := folder() // trusts the node, but presents a certificate from another CA
 	authority, err := os.ReadFile(filepath.Join(dir, "clients-ca.pem"))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(strange, "clients-ca.pem"), authority, 0o600)

@@ -10,7 +10,7 @@ import (
 
 const twoPeople = "Practice list\n\nNHS no;Surname;Forename;DOB;Ward\n9990000018;Fernsby;Jo;06/05/1980;4\n9990000026;Hart;Al;23/04/1975;4\n;Secret;Al;23/04/1975;4\n"
 
-// TestLoadTable: a table is loaded as people, and its dry run says the same of it and loads nobody.
+// A table is loaded as patients. A dry run reports the same problems and loads nothing.
 func TestLoadTable(t *testing.T) {
 	node := &fakeNode{people: map[string]string{}}
 	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, parts{})
@@ -41,7 +41,7 @@ func TestLoadTable(t *testing.T) {
 	}
 }
 
-// TestDryRunChecksAsANodeDoes: people who would be left out are known before a load.
+// A dry run reports the patients that a node would reject.
 func TestDryRunChecksAsANodeDoes(t *testing.T) {
 	p := newTestProgram()
 	people := `[{"resourceType":"Patient","id":"9990000018","gender":"x"},{"resourceType":"Patient","id":"9990000026"},{"resourceType":"Encounter"}]`
@@ -58,7 +58,7 @@ func TestDryRunChecksAsANodeDoes(t *testing.T) {
 	}
 }
 
-// TestLoadSynthea: people without NHS numbers are refused until their user says so, and then have the same numbers from any file.
+// Patients without NHS numbers require --test-numbers, and then get the same numbers from any file.
 func TestLoadSynthea(t *testing.T) {
 	node := &fakeNode{people: map[string]string{}}
 	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, parts{})

@@ -71,14 +71,14 @@ func TestMailboxCommands(t *testing.T) {
 	}
 }
 
-// A compressed file of the bulk check that was cut off behind a row is no shorter file: those
-// who are missing would count as opted out.
+// A compressed bulk check file that is truncated at a row boundary must be rejected, because the missing patients would
+// appear to have opted out.
 func TestBulkCheckRefusesAFileThatWasCutOff(t *testing.T) {
 	t.Parallel()
 	var file bytes.Buffer
 	compressed := gzip.NewWriter(&file)
 	_, _ = io.WriteString(compressed, "9995000008,\n")
-	_ = compressed.Flush() // and not Close
+	_ = compressed.Flush() // no Close, so the trailer is missing
 	p := startMailboxes(t)
 	p.play(t, `
 > POST //messageexchange/X26ABC1/outbox

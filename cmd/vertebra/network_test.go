@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestLinks: links lead to this cluster, whatever an operator has said.
+// Links point to this cluster with every combination of settings.
 func TestLinks(t *testing.T) {
 	name, err := os.Hostname()
 	if err != nil {

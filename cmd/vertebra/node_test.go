@@ -29,7 +29,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// devPorts are free ones; the default ports may be in use where tests run.
+// devPorts returns dev arguments that select free ports, because the defaults may be in use.
 func devPorts(args ...string) []string {
 	return append([]string{"dev", "--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0"}, args...)
 }
@@ -51,7 +51,7 @@ func startDev(t *testing.T, p *testProgram, args ...string) (end func() int) {
 	return func() int { cancel(); return <-status }
 }
 
-// adminURL finds the admin port in what dev printed.
+// adminURL extracts the admin URL from the output of dev.
 func adminURL(t *testing.T, p *testProgram) string {
 	t.Helper()
 	found := regexp.MustCompile(`(http://\S+)/metrics`).FindStringSubmatch(p.out.String())
@@ -102,8 +102,7 @@ func TestDevFillsPrintsServesAndEnds(t *testing.T) {
 	}
 }
 
-// The one shown is neither restricted nor dead; an apostrophe in a name does not end a
-// word of the shell.
+// The example patient is neither restricted nor dead, and an apostrophe in the name is quoted for the shell.
 func TestDevPrintsThreeLinesToTry(t *testing.T) {
 	p := newTestProgram()
 	startDev(t, p, "--patients", "3")()
@@ -127,7 +126,7 @@ func TestQuote(t *testing.T) {
 	}
 }
 
-// Most services answer nobody without a token. fleet_test.go gets one in this way.
+// Most services require a token, so dev prints how to get one. fleet_test.go uses that request.
 func TestDevSaysHowToGetAToken(t *testing.T) {
 	p := newTestProgram()
 	startDev(t, p)()
@@ -157,7 +156,7 @@ func TestDevKeepsAFolderThatWasGiven(t *testing.T) {
 	}
 }
 
-// Who is in a folder that was given may have been changed since: only others are loaded.
+// A restart loads only additional patients, because the existing ones may have been changed.
 func TestDevLoadsMadeUpPeopleOnce(t *testing.T) {
 	dir, first := t.TempDir(), newTestProgram()
 	startDev(t, first, "--patients", "30", "--data", dir)()
@@ -203,8 +202,7 @@ func TestServeNeverOpensTheSandbox(t *testing.T) {
 	}
 }
 
-// TestWhoSignsPrescriptions: who certifies prescribers is a file's to say, and a node that is
-// told of nobody says that anybody signs.
+// The prescriber CAs and CRLs come from files, and a node warns if either is not configured.
 func TestWhoSignsPrescriptions(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "certs")
 	if err := certs.Make(made, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
@@ -279,7 +277,7 @@ func TestLoadCommand(t *testing.T) {
 	}
 }
 
-// A node that wants to know who loads is no riddle: what to say is in the error.
+// If the node requires credentials, the error names the flags to use.
 func TestLoadAsNobody(t *testing.T) {
 	for _, refusal := range []codes.Code{codes.Unauthenticated, codes.PermissionDenied} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -365,8 +363,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// A node in earnest asks clients for a certificate, and takes who loads from what a
-// gateway says.
+// A load works against a gateway-mode node that requires client certificates.
 func TestLoadOverTLS(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {

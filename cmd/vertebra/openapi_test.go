@@ -30,8 +30,8 @@ type describedExample struct {
 	before func(body string, send func(body string) (status int, response string))
 }
 
-// TestDescribedExamplesWork reads /openapi3.json as a client does, and sends each example to a new sandbox. The status and the
-// media type of each answer are as described, and each operation takes all media types that it lists.
+// TestDescribedExamplesWork sends each example in /openapi3.json to a new sandbox. Each response must have the
+// documented status and media type, and each operation must accept every media type that it lists.
 func TestDescribedExamplesWork(t *testing.T) {
 	t.Parallel()
 	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
@@ -50,7 +50,7 @@ func TestDescribedExamplesWork(t *testing.T) {
 
 // describedRounds returns the examples of the OpenAPI document in the order in which they must be sent.
 func describedRounds(t *testing.T, document gjson.Result) [][]describedExample {
-	// An operation with several paths has its examples at each: they are sent in a round each.
+	// An operation with several paths repeats its examples, so each path gets its own round.
 	var rounds [][]describedExample
 	paths := map[string]int{}
 	for at, methods := range document.Get("paths").ForEach {
@@ -75,7 +75,7 @@ func describedRounds(t *testing.T, document gjson.Result) [][]describedExample {
 	return rounds
 }
 
-// sendDescribed sends an example. chosen has the values that the server chose, by those that the examples have for them.
+// sendDescribed sends an example. chosen maps values in the examples to those that the server assigned.
 func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e describedExample, chosen map[string]string) {
 	name, at, query, header := e.step.Get("example").Str, e.path, url.Values{}, http.Header{}
 	tag := e.operation.Get("tags.0").Str

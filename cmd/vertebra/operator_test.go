@@ -24,9 +24,8 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// TestOperatorCalls: --admin goes before VERTEBRA_ADMIN; an address at which nobody
-// listens is passed over; no proxy sees the call; what the node finds wrong is said in its
-// words.
+// --admin takes precedence over VERTEBRA_ADMIN, an unreachable address is skipped, proxies are bypassed, and the node's
+// error text is printed.
 func TestOperatorCalls(t *testing.T) {
 	t.Setenv("HTTP_PROXY", "http://127.0.0.1:1")
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,7 +65,7 @@ func TestOperatorCalls(t *testing.T) {
 	}
 }
 
-// TestWhoAsksAboutAccesses: by a token, or to a node of --access gateway as a gateway would say it.
+// Audit queries authenticate with a token or with gateway headers.
 func TestWhoAsksAboutAccesses(t *testing.T) {
 	var authorization string
 	var caller access.Caller
@@ -140,7 +139,7 @@ func TestAHungNodeIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestASilentNodeIsNamed: where none answers, it is said which are silent, and nothing was sent to them.
+// If no node responds to its probe, the error names them and the request is not sent.
 func TestASilentNodeIsNamed(t *testing.T) {
 	release := make(chan struct{})
 	hung := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
@@ -155,8 +154,7 @@ func TestASilentNodeIsNamed(t *testing.T) {
 	}
 }
 
-// TestAdminOverTLS: with an authority of operators in the folder the admin port answers who
-// shows a certificate of it, and nobody else.
+// With an operator CA, the admin port accepts only certificates from that CA.
 func TestAdminOverTLS(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Operators: true, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
@@ -173,7 +171,7 @@ func TestAdminOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = admin.stop(t.Context()) }()
-	strange := filepath.Join(t.TempDir(), "strange") // who has a client's certificate calls himself an operator
+	strange := filepath.Join(t.TempDir(), "strange") // a client certificate posing as an operator's
 	if err := os.CopyFS(strange, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +202,7 @@ func TestAdminOverTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = client.call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{})
-		failed, ok := errors.AsType[*callError](err) // no node is attached yet, which is said to operators only
+		failed, ok := errors.AsType[*callError](err) // an authorised client gets 503, because no node is attached
 		if answered := ok && failed.Status == http.StatusServiceUnavailable; answered != test.answered {
 			t.Errorf("%s: %v", name, err)
 		}

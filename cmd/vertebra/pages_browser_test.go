@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestPagesInABrowser uses every page and action in headless Chromium, with axe-core: testdata/browser/pages.js says how.
+// TestPagesInABrowser exercises every page and action in headless Chromium, with axe-core; see
+// testdata/browser/pages.js.
 func TestPagesInABrowser(t *testing.T) {
 	folder := filepath.Join("testdata", "browser")
 	chromium, err := exec.LookPath("chromium")
@@ -25,7 +26,7 @@ func TestPagesInABrowser(t *testing.T) {
 	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4")
 	fillForPages(t, node)
 	ctx := t.Context()
-	if deadline, bounded := t.Deadline(); bounded { // early enough to print what the script has said
+	if deadline, bounded := t.Deadline(); bounded { // leave time to print the script's output
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-20*time.Second))
 		defer cancel()

@@ -29,17 +29,18 @@ func fillForPages(t *testing.T, node *process) *transcriptPlayer {
 	}
 	player := &transcriptPlayer{base: node.base(), admin: "http://" + node.admin, seed: []byte(`{"seed":{}}`)}
 	player.play(t, string(steps))
-	for range 2 { // the second time it is there
+	for range 2 { // creating the example is idempotent
 		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin; Latex", "1 pointer")
 	}
 	return player
 }
 
-// visitor is a browser without scripts. It fails the test for a page that is not confined, or that has a person in its URL or title.
+// visitor is a browser without JavaScript. It fails the test if a page lacks its security headers or has patient data
+// in its URL or title.
 type visitor struct {
 	*testing.T
 	client *http.Client
-	// The page that it is at: text is what a reader sees, with single blanks.
+	// The current page. text is its visible text, with white space collapsed.
 	url        *url.URL
 	status     int
 	html, text string
@@ -57,7 +58,7 @@ var (
 	personInURL = regexp.MustCompile(`(?i)\d{10}|okafor|margaret|lindqvist`)
 )
 
-// open goes to a link, or with names and values in turn sends a form there.
+// open follows a link or, given name-value pairs, submits a form to it.
 func (v *visitor) open(link string, form ...string) *visitor {
 	v.Helper()
 	target, err := v.url.Parse(link)
@@ -103,7 +104,7 @@ func (v *visitor) all(pattern string) (found []string) {
 	return found
 }
 
-// sees checks the status and that the page has each text, or with a ! in front has it not.
+// sees checks the status and that the page contains each text. A leading ! requires the text to be absent.
 func (v *visitor) sees(status int, texts ...string) *visitor {
 	v.Helper()
 	for _, text := range texts {
@@ -205,7 +206,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		find(t, "9995000008").open("", "ground", "emergency")
 		auditor := player.token(t, "app:auditor")
 		v := newVisitor(t, "http://"+node.admin+"/console/audit")
-		// Each question is an access too, and the patient's page below lists no more than 200.
+		// Each query is itself audited, and the patient's page below lists at most 200 entries.
 		awaitLong(t, "the audit log has the emergency access", func() bool {
 			v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
 			return strings.Contains(v.text, "could not be asked")

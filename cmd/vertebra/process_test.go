@@ -35,8 +35,7 @@ type process struct {
 	err               error
 }
 
-// startProcess runs a subcommand on free loopback ports, with a temporary folder of
-// its own, and waits until /readyz answers 200.
+// startProcess runs a subcommand on free loopback ports with its own temporary directory, and waits until it is ready.
 func startProcess(t *testing.T, binary string, arguments ...string) *process {
 	t.Helper()
 	ports := freeAddresses(t, 3)
@@ -60,7 +59,7 @@ func startAt(t *testing.T, binary, http, grpc, admin string, arguments ...string
 	return p
 }
 
-// kill ends the process as a crash does. A process that has ended is left alone.
+// kill sends SIGKILL, unless the process has exited, and waits for it.
 func (p *process) kill() {
 	_ = p.command.Process.Kill()
 	<-p.done
@@ -130,7 +129,7 @@ func isReady(ctx context.Context, base string) bool {
 // plainClient keeps no connection, so that none outlives a killed process.
 var plainClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 30 * time.Second}
 
-// freeAddresses are loopback ports in a row that nobody else is given during the test.
+// freeAddresses reserves consecutive loopback ports for the duration of the test.
 func freeAddresses(t *testing.T, count int) []string {
 	t.Helper()
 	row, err := freeport.Reserve(count)
@@ -141,7 +140,7 @@ func freeAddresses(t *testing.T, count int) []string {
 	return row.Addresses()
 }
 
-// printedCommands are the curl lines that dev prints.
+// printedCommands returns the curl commands in the output of dev.
 func printedCommands(out string) []string {
 	var lines []string
 	scanner := bufio.NewScanner(strings.NewReader(out))

@@ -72,7 +72,7 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// numberedPeople makes people of whom the first is restricted and the second dead.
+// numberedPeople returns a generator whose first patient is restricted and whose second is dead.
 func numberedPeople(seed uint64) personMaker {
 	return func(i int, line []byte) []byte {
 		security, death := "U", ""
@@ -87,7 +87,7 @@ func numberedPeople(seed uint64) personMaker {
 	}
 }
 
-// fakeNode is a node as far as the commands see one: two ports, and people in a map.
+// fakeNode serves HTTP and gRPC from a map of patients.
 type fakeNode struct {
 	vertebrav1.UnimplementedLocatorServer
 	settings settings
@@ -145,7 +145,7 @@ func (f *fakeNode) read(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, gjson.Get(text, "resource").Raw)
 }
 
-// Stream implements the server.
+// Stream implements vertebrav1.LocatorServer.
 func (f *fakeNode) Stream(stream vertebrav1.Locator_StreamServer) error {
 	for {
 		request, err := stream.Recv()

@@ -53,7 +53,7 @@ func TestBadLinesAreListedUpToABound(t *testing.T) {
 	}
 }
 
-// A load that finds no node says why, once, and does not just hang for as long as it tries.
+// A load that cannot connect prints the reason once, instead of retrying silently.
 func TestABrokenConnectionIsExplainedOnce(t *testing.T) {
 	var out bytes.Buffer
 	s := newProgress(&out, source{name: "f", size: -1})

@@ -34,7 +34,7 @@ type patientClient struct {
 	nodes []string
 }
 
-// ask begins with a node. header is called for each try, and returns names and values.
+// ask sends a request, starting at the given node. header returns name-value pairs for each attempt.
 func (c patientClient) ask(node int, method, path, body string, header func() []string) (status int, answered http.Header, answer string) {
 	id, tick := uuid.NewString(), time.NewTicker(100*time.Millisecond)
 	defer tick.Stop()
@@ -60,9 +60,9 @@ func (c patientClient) ask(node int, method, path, body string, header func() []
 	return 0, nil, ""
 }
 
-// TestBookingsAndReferralsWhileNodesStop has clients at three nodes book one slot while a node is stopped and started: one
-// gets it, and after its cancellation one gets it again. Meanwhile a referral is made, changed and revoked in messages of which
-// some are large. The receiver's mailbox has each once, and in order. `vertebra bench bookings` is the long run, with kills.
+// Clients of three nodes compete for one slot while a node restarts. Exactly one wins, and exactly one wins again after
+// a cancellation. A referral is concurrently created, updated and revoked, partly in large messages, and the receiver's
+// mailbox must have each message once and in order. `vertebra bench bookings` is the long version, with crashes.
 func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 	t.Parallel()
 	p := startSandbox(t, builtBinary(t), 3, "--patients", "0")

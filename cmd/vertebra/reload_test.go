@@ -64,7 +64,7 @@ func TestReloadSortsSettings(t *testing.T) {
 	}
 }
 
-// TestReloadOfAProcess: the command and the signal change the level of a running node's log.
+// Both the reload command and SIGHUP change a running node's log level.
 func TestReloadOfAProcess(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "node.yaml")

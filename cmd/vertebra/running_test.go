@@ -12,7 +12,6 @@ import (
 )
 
 // A node waits for its shards, but not for ever for one without a leader. The test pauses only in simulated time.
-// TestAwaitShards pauses only in simulated time.
 func TestAwaitShards(t *testing.T) {
 	broken := errors.New("broken")
 	for name, test := range map[string]struct {
@@ -36,7 +35,7 @@ func TestAwaitShards(t *testing.T) {
 	}
 }
 
-// TestStoppedWhileStarting: who is told to stop while it waits for other nodes has not failed.
+// Stopping a node while it waits for its peers is not a failure.
 func TestStoppedWhileStarting(t *testing.T) {
 	p := newTestProgram()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -50,7 +49,7 @@ func TestStoppedWhileStarting(t *testing.T) {
 	}
 }
 
-// TestReadyWhileNothingCanBeAnswered: clients are sent elsewhere as long as a node refuses all of them.
+// A node is not ready while it rejects every request, so that load balancers avoid it.
 func TestReadyWhileNothingCanBeAnswered(t *testing.T) {
 	p := newTestProgram()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -90,7 +89,7 @@ func TestReadyWhileNothingCanBeAnswered(t *testing.T) {
 	}
 }
 
-// TestAFailedNodeWaitsForNobody: what waits for other nodes ends with the node.
+// A node's failure cancels any startup step that is waiting for peers.
 func TestAFailedNodeWaitsForNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken, failed := errors.New("broken"), make(chan error, 1)

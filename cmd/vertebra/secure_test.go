@@ -35,11 +35,11 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// secureNode is one process of a cluster, and where it is found.
+// secureNode is a node process and its peer addresses.
 type secureNode struct {
 	*process
 	id, peer, gossip string
-	// stderr is where its log goes instead of to log; nil for there.
+	// If set, stderr receives the log instead of process.log.
 	stderr *os.File
 }
 
@@ -92,8 +92,8 @@ func threeNodes(t *testing.T) (nodes []*secureNode) {
 	return nodes
 }
 
-// TestServeOverTLS: nodes with certificates form a cluster, their clients need one too,
-// and who has a wrong one is refused at every door, in words.
+// Nodes form a cluster over TLS and require client certificates. Every port rejects a wrong certificate with a clear
+// error.
 func TestServeOverTLS(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
@@ -178,7 +178,7 @@ func plainStatus(address string) int {
 	return response.StatusCode
 }
 
-// callPeer calls a node as another one would, and returns why it may not.
+// callPeer sends a peer request to a node and returns its error.
 func callPeer(t *testing.T, n *secureNode, self string, show *transport.TLS) error {
 	t.Helper()
 	_, incarnation, _ := strings.Cut(serverOf(t, n), "@")
@@ -201,7 +201,7 @@ func callPeer(t *testing.T, n *secureNode, self string, show *transport.TLS) err
 	return err
 }
 
-// serverOf is what raft calls a node, from the lines that raft logs.
+// serverOf extracts a node's raft server ID from its log.
 func serverOf(t *testing.T, n *secureNode) string {
 	t.Helper()
 	found := regexp.MustCompile(n.id + `@[0-9a-f]+`).FindString(n.log.String())
@@ -254,7 +254,7 @@ func peersNeedCertificates(t *testing.T, dir string, n *secureNode) {
 	}
 }
 
-// expired is a certificate that the folder's authority issued for a node long ago.
+// expired returns an expired node certificate signed by the directory's CA.
 func expired(t *testing.T, dir, node string) tls.Certificate {
 	t.Helper()
 	by, own := keyPair(t, dir, "nodes-ca"), keyPair(t, dir, node)
@@ -287,8 +287,7 @@ func gossipNeedsTheKey(t *testing.T, n *secureNode) {
 	}
 }
 
-// keysRotate: at SIGHUP the nodes gossip with the key that is in the folder then, and
-// the old one is of no use any more.
+// keysRotate checks that SIGHUP loads a new gossip key and that the old key stops working.
 func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 	t.Helper()
 	path := filepath.Join(dir, "gossip.keys")
@@ -335,7 +334,7 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 	}
 }
 
-// quotasHoldOverAll: what an application uses up at one node it has used up at the others.
+// quotasHoldOverAll checks that quota used at one node is counted at the others.
 func quotasHoldOverAll(t *testing.T, binary, dir string, nodes []*secureNode) {
 	t.Helper()
 	set, err := exec.Command(binary, "access", "limit", "application", "supplier", "--quota", "1000/31d", "--admin", nodes[0].admin).CombinedOutput()
@@ -372,8 +371,7 @@ func quotasHoldOverAll(t *testing.T, binary, dir string, nodes []*secureNode) {
 	}
 }
 
-// secretsAreNowhere: what nobody may know is in no log, metric or page of a node that logs
-// all it can, nor on its command line.
+// secretsAreNowhere checks that no secret appears in a node's debug log, metrics, pages or command line.
 func secretsAreNowhere(t *testing.T, binary, dir string, nodes []*secureNode) {
 	t.Helper()
 	const password, sharedKey = "a-password-of-a-mailbox", "a-key-that-two-share"
@@ -409,8 +407,7 @@ func secretsAreNowhere(t *testing.T, binary, dir string, nodes []*secureNode) {
 	}
 }
 
-// revokedIsCutOff: a node whose certificate is revoked is cut off by those that run, and
-// nobody talks to it again.
+// revokedIsCutOff checks that running nodes disconnect a revoked node and do not reconnect.
 func revokedIsCutOff(t *testing.T, binary, dir string, nodes []*secureNode) {
 	t.Helper()
 	said, err := exec.Command(binary, "certs", "revoke", "n3", "--certs", dir).CombinedOutput()
@@ -432,7 +429,7 @@ func revokedIsCutOff(t *testing.T, binary, dir string, nodes []*secureNode) {
 	}
 }
 
-// metricOf is one sample of a node's metrics.
+// metricOf returns the value of one of a node's metrics.
 func metricOf(t *testing.T, n *secureNode, name string) (value float64) {
 	t.Helper()
 	_, text := get(t, "http://"+n.admin+"/metrics")
@@ -444,7 +441,7 @@ func metricOf(t *testing.T, n *secureNode, name string) (value float64) {
 	return value
 }
 
-// startRefuses: a node that would not be believed does not start, and says why.
+// startRefuses checks that a node with an unacceptable certificate fails to start and reports why.
 func startRefuses(t *testing.T, binary, dir string) {
 	t.Helper()
 	for name, test := range map[string]struct {
@@ -477,7 +474,7 @@ func startRefuses(t *testing.T, binary, dir string) {
 	}
 }
 
-// private takes from copies what copying gave to others.
+// private restores owner-only permissions on copied files.
 func private(t *testing.T, dir string) {
 	t.Helper()
 	files, err := os.ReadDir(dir)
@@ -489,8 +486,7 @@ func private(t *testing.T, dir string) {
 	}
 }
 
-// TestClientPortsNeedCertificates: what is open to other machines shows a certificate,
-// and with headers believed also asks for one.
+// A non-loopback port requires TLS and, in gateway mode, client certificates.
 func TestClientPortsNeedCertificates(t *testing.T) {
 	for name, test := range map[string]struct {
 		remove      []string

@@ -18,9 +18,8 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// TestServeIsClosed walks everything that a real node with strict access is described to
-// have, over HTTP and gRPC: without a token, with one that nobody gave out and with what a
-// gateway or the sandbox would let in, nothing is answered. There is no sandbox.
+// TestServeIsClosed calls every HTTP and gRPC operation of a strict node with no token, an unknown token, and gateway
+// and sandbox credentials. All must be rejected, and the sandbox API must be absent.
 func TestServeIsClosed(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
@@ -72,7 +71,7 @@ func TestServeIsClosed(t *testing.T) {
 	paths := strings.NewReplacer("{nhsNumber}", "9000000009", "{planType}", "LAC", "{id}", "A83008-1", "{version}", "1")
 	for path, operations := range description.Paths {
 		if strings.HasSuffix(path, "/FHIR/R4/metadata") {
-			continue // what the prescription service can do, and nothing of anybody
+			continue // the capability statement is public
 		}
 		for method := range operations {
 			for _, headers := range [][]string{
@@ -92,7 +91,7 @@ func TestServeIsClosed(t *testing.T) {
 	p.refusesCalls(t)
 }
 
-// refusesCalls walks the services of the descriptors.
+// refusesCalls checks that every gRPC method rejects the caller.
 func (p *process) refusesCalls(t *testing.T) {
 	t.Helper()
 	conn, err := grpc.NewClient(p.grpc, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -109,14 +108,14 @@ func (p *process) refusesCalls(t *testing.T) {
 				stream, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, name)
 				if err == nil {
 					err = stream.SendMsg(&emptypb.Empty{})
-					_ = stream.CloseSend() // what is wrong with it is told by what comes
+					_ = stream.CloseSend() // RecvMsg reports any error
 				}
 				if err == nil {
 					err = stream.RecvMsg(&emptypb.Empty{})
 				}
 				called++
 				if strings.HasSuffix(name, "/DescribePrescriptions") {
-					continue // its metadata
+					continue // the capability statement is public
 				}
 				if code := status.Code(err); code != codes.Unauthenticated && code != codes.InvalidArgument && code != codes.PermissionDenied && code != codes.FailedPrecondition {
 					t.Errorf("%s: %v", name, err)

@@ -9,7 +9,7 @@ import (
 	"vertebra/cluster"
 )
 
-// What counts when a cluster is formed and is changed later is warned of, wherever it is changed.
+// A changed bootstrap-only setting causes a warning, whether it comes from a flag, a variable or the file.
 func TestFixedSettings(t *testing.T) {
 	founder := cluster.Formed{Shards: 6, Voters: 3, ReadingCentres: []string{"b", "a"}, Founders: 3}
 	joined := founder
@@ -19,18 +19,18 @@ func TestFixedSettings(t *testing.T) {
 		file, variable string
 		flags          []string
 		formed         cluster.Formed
-		want           []string // settings with what the cluster has
+		want           []string // expected warnings
 	}{
 		{file: same, formed: founder},
 		{file: same, formed: joined},
-		{formed: joined}, // says nothing, and asks for nothing
+		{formed: joined}, // no explicit settings
 		{formed: founder, want: []string{"setting=reading-dc asked=none cluster=\"a, b\""}},
 		{file: same + "replicas: 5\n", formed: founder, want: []string{"setting=replicas asked=5 cluster=3"}},
 		{file: same, variable: "VERTEBRA_REPLICAS=5", formed: founder, want: []string{"setting=replicas asked=5 cluster=3"}},
 		{file: same, flags: []string{"--replicas", "5"}, formed: joined, want: []string{"setting=replicas asked=5 cluster=3"}},
 		{file: "shards: 8\n", formed: joined, want: []string{"setting=shards asked=8 cluster=6"}},
 		{file: same, flags: []string{"--bootstrap-expect", "5"}, formed: founder, want: []string{"setting=bootstrap-expect asked=5 cluster=3"}},
-		{file: same, flags: []string{"--bootstrap-expect", "5"}, formed: joined}, // it did not form it
+		{file: same, flags: []string{"--bootstrap-expect", "5"}, formed: joined}, // not a bootstrap node
 		{file: same, flags: []string{"--bootstrap-expect", "0"}, formed: founder},
 	} {
 		args := append([]string{"--node-id", "n1", "--dc", "leeds", "--data", "data", "--access", "gateway", "--join", "127.0.0.1:1", "--config", writeFile(t, test.file)}, test.flags...)

@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// TestDevStarts: what dev prints works when pasted, and SIGTERM leaves nothing behind.
+// The commands that dev prints work when pasted, and SIGTERM leaves no files behind.
 func TestDevStarts(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
-	for access, lines := range map[string]int{accessSandbox: 3, accessStrict: 2} { // the third there is none of curl's
+	for access, lines := range map[string]int{accessSandbox: 3, accessStrict: 2} { // the third is not a curl command
 		t.Run(access, func(t *testing.T) { devStarts(t, lines, binary, "dev", "--access", access) })
 	}
 }
@@ -26,7 +26,7 @@ func devStarts(t *testing.T, lines int, binary string, arguments ...string) {
 	began := time.Now()
 	p := startProcess(t, binary, arguments...)
 	t.Logf("ready after %v", time.Since(began).Round(time.Millisecond))
-	// They are printed before it is ready, but come through a pipe.
+	// The commands are printed before the node is ready, but the pipe may delay them.
 	awaitLong(t, "what to try", func() bool { return len(printedCommands(p.out.String())) >= lines })
 	commands := printedCommands(p.out.String())
 	if len(commands) != lines {
@@ -52,7 +52,7 @@ func devStarts(t *testing.T, lines int, binary string, arguments ...string) {
 	}
 }
 
-// TestServeHasNoSandbox: the sandbox answers under dev and nowhere else.
+// Only dev serves the sandbox API.
 func TestServeHasNoSandbox(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
@@ -64,7 +64,7 @@ func TestServeHasNoSandbox(t *testing.T) {
 	if got := sandboxStatus(t, closed.base()); got < 400 || got > 499 {
 		t.Errorf("serve answers %d", got)
 	}
-	// A gateway's node, asked as a page's own name that leads there.
+	// A DNS rebinding request to a gateway-mode node.
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, closed.base()+"/personal-demographics/FHIR/R4/Patient", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestServeHasNoSandbox(t *testing.T) {
 	}
 }
 
-// TestFolderInUse: whoever checks the folder of a node that runs, or starts that node twice, is told so.
+// Checking or starting a node in a data directory that is in use gives a clear error.
 func TestFolderInUse(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
@@ -97,7 +97,7 @@ func TestFolderInUse(t *testing.T) {
 	}
 }
 
-// startServe starts a real node of one on the data directory.
+// startServe starts a standalone node in the data directory.
 func startServe(t *testing.T, binary, data string, more ...string) *process {
 	t.Helper()
 	ports := freeAddresses(t, 2)
@@ -115,8 +115,7 @@ func sandboxStatus(t *testing.T, base string) int {
 	return response.StatusCode
 }
 
-// A node whose data folder is deleted under it ends by itself, in a way that no supervisor starts it again, and
-// does not fill the disk with what it logs.
+// A node whose data directory is deleted exits with a status that prevents a restart, without flooding its log.
 func TestANodeEndsWithoutItsFolder(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -145,7 +144,7 @@ func TestClosingIsAbandonedBeforeTheSupervisorKills(t *testing.T) {
 	})
 }
 
-// A node ends though its disk does not: what waits for it is given up.
+// A node exits even if its disk is hung.
 func TestANodeEndsWhoseDiskHangs(t *testing.T) {
 	t.Parallel()
 	faults := filepath.Join(t.TempDir(), "faults.json")

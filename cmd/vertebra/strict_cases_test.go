@@ -11,7 +11,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// sandboxOnly are the shared cases that cannot hold where access is strict, with the reason.
+// sandboxOnly maps the external cases that cannot pass in strict mode to the reason.
 var sandboxOnly = map[string]string{
 	"C-134 nrl unparseable connection metadata is 401": "headers that a gateway would set say nothing: it is 401 for want of a token, in the words for that",
 }
@@ -37,7 +37,7 @@ func TestSharedCasesStrict(t *testing.T) {
 		"--data", data, "--encryption-key-file", key, "--otlp", address, "--log-level", "debug")
 	proxy.serve(t, node)
 	out, _ := exec.Command(python, filepath.Join(cases, "run"), "--base", server.URL,
-		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json")).CombinedOutput() // it ends with 1 for those below
+		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json")).CombinedOutput() // the sandboxOnly cases make it exit with 1
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	failed := map[string]bool{}
 	why := ""
@@ -64,13 +64,12 @@ func TestSharedCasesStrict(t *testing.T) {
 	nobodyIsNamed(t, &proxy.people, node, data, spans)
 }
 
-// nobodyIsNamed: what a sandbox logs, counts, traces and has on disk shows no number, name
-// or postcode of anybody whom it was used about.
+// nobodyIsNamed checks that no NHS number, name or postcode appears in the node's log, metrics, traces or files.
 func nobodyIsNamed(t *testing.T, people *identifying, node *process, data string, spans *collected) {
 	t.Helper()
 	_, metrics := get(t, "http://"+node.admin+"/metrics")
 	_, status := get(t, "http://"+node.admin+underCluster+"status")
-	if _, err := node.stop(); err != nil { // which sends the last spans and writes what was in memory
+	if _, err := node.stop(); err != nil { // flushes spans and memtables
 		t.Error(err)
 	}
 	for where, text := range map[string]string{"metrics": metrics, "status": status, "log": node.log.String(), "traces": spans.String()} {

@@ -25,31 +25,29 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// strictProxy stands between a client that knows the sandbox's tokens and a sandbox with
-// strict access. Where the client asks for a sandbox token it gets a word; where it sends
-// the word, the proxy sends a token that /oauth2/token gave out: for a signed assertion of
-// an application that is registered for it, with a signed id_token where the persona is a
-// user. What a gateway in front would have said of pointers is said in the client's own
-// headers and by permissions that are registered.
+// strictProxy lets a client written for sandbox tokens use a strict node. It responds to a sandbox token request with a
+// placeholder. When the client sends that placeholder, the proxy registers an application and substitutes a real token
+// from /oauth2/token, using a signed id_token for a user persona. It converts gateway headers for pointers to client
+// headers and registered permissions.
 type strictProxy struct {
 	target *url.URL
 	admin  string
 	key    *rsa.PrivateKey
 	proxy  *httputil.ReverseProxy
-	// people is what goes through that says who somebody is.
+	// people collects the identifying values in the traffic.
 	people identifying
 
 	mu sync.Mutex
-	// ahead is how much the sandbox's clock is moved.
+	// ahead is the offset of the sandbox's clock.
 	ahead  time.Duration
 	tokens map[string]heldToken
-	// registered are applications; seeded are the types of pointers of a case's permissions
-	// and granted those with what headers added.
+	// registered is the set of applications. seeded holds the pointer types that a case permits, and granted holds
+	// those together with the permissions from headers.
 	registered map[string]bool
 	seeded     map[string][]string
 	granted    map[string]string
 	signed     int
-	// exchanged counts tokens of users, asserted those of applications.
+	// exchanged counts user tokens, and asserted counts application tokens.
 	exchanged, asserted int
 }
 
@@ -58,14 +56,14 @@ type heldToken struct {
 	expires time.Time
 }
 
-// The identity providers of the proxy, and how its words for tokens begin.
+// The proxy's identity providers, and the prefix of its placeholder tokens.
 const (
 	strictWorkers  = "https://workers.example"
 	strictPatients = "https://patients.example"
 	strictWord     = "persona."
 )
 
-// startStrictProxy returns the proxy; serve has it serve a process.
+// startStrictProxy starts a proxy. Call serve to give it a target.
 func startStrictProxy(t *testing.T) (*strictProxy, *httptest.Server) {
 	t.Helper()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -105,7 +103,7 @@ func (p *strictProxy) jwk() json.RawMessage {
 	return fmt.Appendf(nil, `{"kty":"RSA","kid":"proxy","e":"AQAB","n":%q}`, base64.RawURLEncoding.EncodeToString(p.key.N.Bytes()))
 }
 
-// operate makes an operator's call.
+// operate sends an admin request.
 func (p *strictProxy) operate(path string, body any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -164,7 +162,7 @@ func (p *strictProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.proxy.ServeHTTP(w, r)
 }
 
-// readSeed notes the permissions of a seed: all others are gone with it.
+// readSeed records the permissions in a seed request, which replace all earlier ones.
 func (p *strictProxy) readSeed(body []byte) {
 	var request struct {
 		Seed struct {
@@ -175,7 +173,7 @@ func (p *strictProxy) readSeed(body []byte) {
 			} `json:"nrlPermissions"`
 		} `json:"seed"`
 	}
-	_ = json.Unmarshal(body, &request) // a wrong seed is the sandbox's to refuse
+	_ = json.Unmarshal(body, &request) // the sandbox rejects an invalid seed
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	clear(p.seeded)
@@ -185,7 +183,7 @@ func (p *strictProxy) readSeed(body []byte) {
 	}
 }
 
-// watch notes whom an answer is about, and how far the sandbox's clock is moved.
+// watch records the identifying values in a response, and any change to the sandbox's clock.
 func (p *strictProxy) watch(r *http.Response) error {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -206,8 +204,8 @@ func (p *strictProxy) watch(r *http.Response) error {
 	return nil
 }
 
-// asPersona replaces the word for a persona by a token, and nobody by the worker whom the
-// sandbox takes for one where it does.
+// asPersona replaces a placeholder with a real token. Where the sandbox would assume a healthcare worker, it adds that
+// worker's token.
 func (p *strictProxy) asPersona(r *http.Request) error {
 	authorization, sent := r.Header.Get("Authorization"), len(r.Header["Authorization"]) > 0
 	word := strings.TrimPrefix(authorization, "Bearer ")
@@ -230,7 +228,7 @@ func (p *strictProxy) asPersona(r *http.Request) error {
 		}
 	case demographics && (!sent || word != authorization && isSandboxWord(word)):
 	default:
-		return nil // it is as wrong here as there
+		return nil // invalid in both modes
 	}
 	caller, ok := access.PersonaCaller(persona.Persona)
 	if !ok {
@@ -246,22 +244,21 @@ func (p *strictProxy) asPersona(r *http.Request) error {
 		caller.Scopes = persona.Scopes
 	}
 	if where := r.Header.Get("NHSD-End-User-Organisation-ODS"); where != "" && caller.Mode == access.HealthcareWorker {
-		caller.Organisation = where // a user has a role there, or may not ask on its behalf
+		caller.Organisation = where // a user needs a role at the organisation
 	}
 	token, err := p.token(caller)
 	r.Header.Set("Authorization", "Bearer "+token)
 	return err
 }
 
-// isSandboxWord is the rule of the sandbox for tokens that it takes on trust.
+// isSandboxWord reports whether the sandbox would accept word as a token without checking it.
 func isSandboxWord(word string) bool {
 	first, second, two := strings.Cut(word, "_")
 	return first != "" && (!two || second != "") && strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == "" &&
 		!strings.Contains(second, "_") && strings.ContainsAny(word, "0123456789") && strings.Trim(word, "0123456789_") != ""
 }
 
-// asApplication turns what a gateway says of the caller of a pointer service into what the
-// application itself sends.
+// asApplication converts the gateway headers of a pointer request to the application's own credentials.
 func (p *strictProxy) asApplication(r *http.Request) error {
 	var said struct {
 		ODS         string   `json:"nrl.ods-code"`
@@ -270,7 +267,7 @@ func (p *strictProxy) asApplication(r *http.Request) error {
 		Permissions []string `json:"nrl.permissions"`
 	}
 	if json.Unmarshal([]byte(r.Header.Get("NHSD-Connection-Metadata")), &said) != nil || said.ODS == "" || said.Application == "" || r.Header.Get("NHSD-Client-RP-Details") == "" {
-		return nil // then nobody calls
+		return nil // leave the request unauthenticated
 	}
 	token, err := p.token(access.Caller{Mode: access.Application, Application: said.Application})
 	if err != nil {
@@ -289,7 +286,7 @@ func (p *strictProxy) asApplication(r *http.Request) error {
 	return p.grant(said.Application, organisation, said.Permissions)
 }
 
-// grant registers what the headers of a gateway would have allowed.
+// grant registers the permissions that gateway headers would have conveyed.
 func (p *strictProxy) grant(application, organisation string, flags []string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -301,7 +298,7 @@ func (p *strictProxy) grant(application, organisation string, flags []string) er
 	return p.operate("permissions", map[string]any{"appId": application, "odsCode": organisation, "pointerTypes": p.seeded[key], "permissions": flags})
 }
 
-// token is a token for a caller, made where none is kept that is good for a while.
+// token returns a cached token for a caller, or obtains one if that is about to expire.
 func (p *strictProxy) token(c access.Caller) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -315,7 +312,7 @@ func (p *strictProxy) token(c access.Caller) (string, error) {
 	return token, err
 }
 
-// obtain registers the application where that is to be done, and asks for a token.
+// obtain registers the application if necessary and requests a token.
 func (p *strictProxy) obtain(c access.Caller, now time.Time) (string, error) {
 	client := access.ClientChange{APIKey: c.Application, Organisation: new(c.Organisation), Privileged: new(c.Mode == access.PrivilegedApplication)}
 	scopes := slices.Concat(c.Scopes, api.ServiceScopes())
@@ -362,8 +359,7 @@ func (p *strictProxy) postForm(form url.Values, into any) error {
 	return p.post(p.target.String()+"/oauth2/token", "application/x-www-form-urlencoded", []byte(form.Encode()), into)
 }
 
-// userScopesOf are the scopes of an application for such a user: every service but what the
-// sandbox's persona lacks.
+// userScopesOf returns the scopes of every service that the sandbox's persona may use.
 func userScopesOf(c access.Caller) []string {
 	start := "urn:nhsd:apim:user-nhs-id:aal3:"
 	if c.Mode == access.Patient {
@@ -379,7 +375,7 @@ func userScopesOf(c access.Caller) []string {
 	return scopes
 }
 
-// claimsOf is what an identity provider says of the caller.
+// claimsOf returns the id_token claims for a caller.
 func claimsOf(c access.Caller, audience string, now time.Time) map[string]any {
 	if c.Mode == access.Patient {
 		return map[string]any{"iss": strictPatients, "sub": c.Patient, "aud": audience, "exp": now.Add(time.Hour).Unix(), "nhs_number": c.Patient,

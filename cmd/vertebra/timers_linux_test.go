@@ -12,8 +12,7 @@ import (
 	"vertebra/cmd/vertebra/machine"
 )
 
-// TestNodesEaseTimers: every thread of a node sleeps with the slack that was chosen for it, Go's monitor
-// included.
+// Every thread of a node has the configured timer slack, including Go's sysmon thread.
 func TestNodesEaseTimers(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")

@@ -22,7 +22,7 @@ import (
 	"vertebra/cluster"
 )
 
-// collected is a collector of traces that keeps what it is sent.
+// collected is a trace collector that stores the spans it receives.
 type collected struct {
 	collector.UnimplementedTraceServiceServer
 	mu       sync.Mutex
@@ -50,7 +50,7 @@ func (c *collected) Export(_ context.Context, r *collector.ExportTraceServiceReq
 	return &collector.ExportTraceServiceResponse{}, nil
 }
 
-// names are those of the spans, each behind its node.
+// names returns the span names, each prefixed with its node.
 func (c *collected) names() (names []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +72,7 @@ func (c *collected) names() (names []string) {
 	return names
 }
 
-// String is everything that was sent, as text.
+// String returns all received data as text.
 func (c *collected) String() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -83,8 +83,7 @@ func (c *collected) String() string {
 	return text.String()
 }
 
-// TestTracing: a client's sampled trace reaches the collector before the node ends,
-// one that the client does not want sampled does not.
+// A sampled trace reaches the collector before shutdown, and an unsampled one does not.
 func TestTracing(t *testing.T) {
 	spans, address := startCollector(t)
 	tracer, shutdown, err := tracing(t.Context(), settings{OTLP: address, NodeID: "n1"}, slog.New(slog.DiscardHandler))
@@ -104,7 +103,7 @@ func TestTracing(t *testing.T) {
 	}
 }
 
-// TestTracingIsOff: without a collector there is nothing that could make a span.
+// Without --otlp, there is no tracer.
 func TestTracingIsOff(t *testing.T) {
 	tracer, shutdown, err := tracing(t.Context(), settings{}, slog.New(slog.DiscardHandler))
 	if tracer != nil || shutdown != nil || err != nil {
@@ -112,8 +111,7 @@ func TestTracingIsOff(t *testing.T) {
 	}
 }
 
-// TestSampler: a pull of a shard is always traced, a call that nobody asked to trace
-// hardly ever.
+// A snapshot transfer is always traced. Other root spans follow the underlying sampler.
 func TestSampler(t *testing.T) {
 	provider := sdktrace.NewTracerProvider(sdktrace.WithSampler(sampler{sdktrace.NeverSample()}))
 	for name, want := range map[string]bool{cluster.SpanSnapshot: true, "demographics/ReadPatient": false} {
@@ -124,7 +122,7 @@ func TestSampler(t *testing.T) {
 	}
 }
 
-// TestANodeThatDoesNotStartEndsItsTracing: nothing is left that sends spans.
+// A failed start stops the span exporter.
 func TestANodeThatDoesNotStartEndsItsTracing(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	if err := os.WriteFile(data, nil, 0o600); err != nil {

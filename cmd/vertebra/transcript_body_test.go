@@ -13,7 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// edit does one line of a transcript that makes a body.
+// edit applies a transcript line that builds the request body.
 func (p *transcriptPlayer) edit(t *testing.T, line string) {
 	t.Helper()
 	path, rest, edits := strings.Cut(line, " ")
@@ -36,7 +36,7 @@ func (p *transcriptPlayer) edit(t *testing.T, line string) {
 	p.request.tree = placed(p.request.tree, strings.Split(path, "."), value, rest == "!")
 }
 
-// placed returns a tree that has value at a path, or nothing there.
+// placed returns tree with the value at path set, or removed if gone is true.
 func placed(tree any, path []string, value any, gone bool) any {
 	if len(path) == 0 {
 		return value
@@ -66,7 +66,7 @@ func placed(tree any, path []string, value any, gone bool) any {
 	return object
 }
 
-// name gives what an answer has, or its request had, a name.
+// name stores a value from the response or the request in a variable.
 func (p *transcriptPlayer) name(t *testing.T, line string) {
 	t.Helper()
 	name, path, _ := strings.Cut(line, " ")
@@ -81,7 +81,7 @@ func (p *transcriptPlayer) name(t *testing.T, line string) {
 	p.names[name] = value
 }
 
-// fill makes the bytes of the request's body.
+// fill encodes the request body and expands its variables.
 func (p *transcriptPlayer) fill(t *testing.T) {
 	t.Helper()
 	body := p.request.body.Bytes()
@@ -98,7 +98,7 @@ func (p *transcriptPlayer) fill(t *testing.T) {
 
 var transcriptName = regexp.MustCompile(`\{(now|today|[a-z]+)([+-]\d+)?(d)?\}`)
 
-// filled is a text with what its names stand for. What has no name stays.
+// filled expands the variables in text, leaving unknown ones unchanged.
 func (p *transcriptPlayer) filled(text string) string {
 	return transcriptName.ReplaceAllStringFunc(text, func(match string) string {
 		parts := transcriptName.FindStringSubmatch(match)

@@ -21,31 +21,31 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestTranscripts plays testdata/cases/*.txt against a sandbox. The form, line by line:
+// TestTranscripts runs the scripts in testdata/cases against a sandbox. Each line has one of these forms:
 //
-//	== 1.5 name            a case; the store is reset and seeded with testdata/cases/seed.json
-//	> GET /Patient/1       a request below the FHIR prefix, or //x for the path /x; //admin/x is an operator's;
-//	                       a whole URL from an earlier response is used as it is
-//	> Name: value          a header; a request has an X-Request-ID unless "Name: -" leaves it out;
-//	                       "Authorization: as PERSONA" sends a token of the sandbox for that persona,
-//	                       "Authorization: mailbox M" signs for a mailbox of the sandbox, "mailbox M 144h" at
-//	                       that much later a time
+//	== 1.5 name            start a case; the store is reset and seeded with testdata/cases/seed.json
+//	> GET /Patient/1       a request below the FHIR prefix; //x is the path /x, and //admin/x uses the admin port;
+//	                       a full URL from an earlier response is used unchanged
+//	> Name: value          a request header; X-Request-ID is added by default, and "Name: -" omits a header;
+//	                       "Authorization: as PERSONA" sends a sandbox token for that persona;
+//	                       "Authorization: mailbox M" signs as a sandbox mailbox, and "mailbox M 144h" signs
+//	                       with a timestamp that far ahead
 //	| {...}                the body; || adds a line ending after the text
-//	@ eps/order.json       the body is that file of testdata/cases
-//	@ path = JSON          and has that at a path, in place of what was there or behind it
-//	@ path !               and nothing there
-//	$ name path            what the answer has at a gjson path is {name} in later requests; so is what
-//	                       the request had, when the path begins with @. {uuid} is another in each
-//	                       request, {now} and {today+330d} are times
-//	< 200                  the status; the lines up to the next > are about this answer
-//	< Name: value          a header; - for absent, ~RE for a pattern
-//	path = JSON            a gjson path and its value
-//	path ~ RE              its text matches
-//	path !                 it is absent
+//	@ eps/order.json       use this file in testdata/cases as the body
+//	@ path = JSON          set or append a value in the body
+//	@ path !               remove a value from the body
+//	$ name path            store the response's value at a gjson path as {name} for later requests; a path that
+//	                       begins with @ reads the request. {uuid} is new in each request, and {now} and
+//	                       {today+330d} are times
+//	< 200                  the expected status; the lines up to the next > check this response
+//	< Name: value          an expected header; - means absent, and ~RE is a pattern
+//	path = JSON            the value at a gjson path
+//	path ~ RE              the value matches a pattern
+//	path !                 the value is absent
 //	body ~ RE              the whole body matches, whether or not it is JSON
-//	until CHECK            the request, a GET, is repeated until the check holds
-//	< Name > name          a header's value is {name}, as with $; {{name}} is it in checks too
-//	? CODE issue severity  the one issue of an OperationOutcome; "; diagnostics" or "; ~RE" behind it, or none
+//	until CHECK            repeat the GET request until the check passes
+//	< Name > name          store a header's value as {name}; {{name}} is also expanded in checks
+//	? CODE issue severity  the only issue of an OperationOutcome, optionally followed by "; diagnostics" or "; ~RE"
 //
 // Every FHIR resource in a response must also be valid; see invalidFHIR.
 func TestTranscripts(t *testing.T) {
@@ -85,7 +85,7 @@ type transcriptPlayer struct {
 	validates bool
 	// If reuseSeed is set, the player is the sandbox's only client, and seeded is true while it holds exactly the seed.
 	reuseSeed, seeded bool
-	// over sends requests in another way than HTTP; nil for HTTP.
+	// If set, over sends requests instead of the HTTP client.
 	over func(*http.Request) (status int, header http.Header, body []byte)
 
 	request transcriptRequest
@@ -93,7 +93,7 @@ type transcriptPlayer struct {
 	header  http.Header
 	body    []byte
 	status  int
-	// names are what {{name}} stands for in the lines of this case, and {name} in what is sent.
+	// names holds the case's variables.
 	names map[string]string
 }
 
@@ -103,9 +103,9 @@ type transcriptRequest struct {
 	body         bytes.Buffer
 	// If set, mailbox is the mailbox that signs the request.
 	mailbox string
-	// now is one time for all of the request.
+	// now is the time used for every variable in the request.
 	now time.Time
-	// tree is the body while it is edited; nil when it is not.
+	// tree is the parsed body while it is being edited, and nil otherwise.
 	tree any
 }
 
@@ -130,7 +130,7 @@ func (p *transcriptPlayer) reseed(t *testing.T) {
 	p.seeded = p.reuseSeed
 }
 
-// goOn plays the next steps of a case.
+// goOn runs further steps of the current case.
 func (p *transcriptPlayer) goOn(t *testing.T, steps string) {
 	t.Helper()
 	for line := range strings.Lines(steps) {
@@ -201,10 +201,10 @@ func (p *transcriptPlayer) setHeader(t *testing.T, line string) {
 	p.request.header.Set(name, p.filled(value))
 }
 
-// mailboxAuthorization is a request's authorization for one of the sandbox's mailboxes.
+// mailboxAuthorization returns an Authorization header for a sandbox mailbox.
 func mailboxAuthorization(mailbox string) string {
 	mailbox, ahead, _ := strings.Cut(mailbox, " ")
-	later, _ := time.ParseDuration(ahead) // none is none
+	later, _ := time.ParseDuration(ahead) // zero if absent
 	signed := strings.Join([]string{mailbox, uuid.NewString(), "1", "password", time.Now().Add(later).UTC().Format("200601021504")}, ":")
 	mac := hmac.New(sha256.New, []byte("TestKey"))
 	mac.Write([]byte(signed))
@@ -227,7 +227,7 @@ func (p *transcriptPlayer) token(t *testing.T, persona string) string {
 	return token
 }
 
-// send sends the request that was begun, once.
+// send sends the pending request, unless it has been sent already.
 func (p *transcriptPlayer) send(t *testing.T) {
 	t.Helper()
 	if p.sent {
@@ -275,7 +275,7 @@ func (p *transcriptPlayer) send(t *testing.T) {
 	}
 }
 
-// check returns what is wrong with the answer, "" when nothing is.
+// check applies one check to the response and returns a failure message, or "".
 func (p *transcriptPlayer) check(mark, rest string) string {
 	switch {
 	case mark == "<" && strings.Contains(rest, " > "):
@@ -324,7 +324,7 @@ func (p *transcriptPlayer) checkOutcome(want string) string {
 	return differs(shape, `OperationOutcome 1 1 "1" https://fhir.nhs.uk/R4/CodeSystem/Spine-ErrorOrWarningCode`)
 }
 
-// differs compares a text with what was wanted: "-" is nothing, ~RE a pattern.
+// differs compares got with want, in which "-" means empty and ~RE is a pattern.
 func differs(got, want string) string {
 	if want == "-" {
 		want = ""

@@ -22,15 +22,15 @@ import (
 
 var unread = flag.Duration("unread-log", 0, "the least time for which TestWritesGoOnWhileNobodyReadsTheLog leaves a leader's log unread")
 
-// The reader of a leader's log stands still, for minutes if asked to. Writes go on through all nodes, also when another one is
-// stopped. Then there is a reader again: all lines come but those that the node has counted as missing.
+// While the reader of the leader's log is blocked, writes succeed through every node, even with another node stopped.
+// When reading resumes, every line arrives except those counted as dropped.
 func TestWritesGoOnWhileNobodyReadsTheLog(t *testing.T) {
 	t.Parallel()
 	binary, nodes := builtBinary(t), threeNodes(t)
 	log := unreadLog(t, nodes[0])
 	shards := 1
 	if *unread >= time.Minute {
-		shards = 60 // so that there are lines enough for some to be missing
+		shards = 60 // log enough to overflow the queue
 	}
 	serveThree(t, binary, nodes, "--log-level", "debug", "--shards", strconv.Itoa(shards))
 	for shard := range shards + 1 {
@@ -66,7 +66,7 @@ func TestWritesGoOnWhileNobodyReadsTheLog(t *testing.T) {
 	}
 	missing := metricOf(t, nodes[0], "vertebra_log_dropped_lines_total")
 	lines, told := readLog(t, nodes[0], log)
-	if float64(told) < missing { // more may have been dropped since it was asked
+	if float64(told) < missing { // more may have been dropped since the scrape
 		t.Errorf("%v lines are missing, and the log says %d", missing, told)
 	}
 	t.Logf("%d writes in %v, %d times sent again, the longest took %v; %d lines came and %v are missing", written, time.Since(began).Round(time.Second), again, longest.Round(time.Millisecond), lines, missing)
@@ -84,7 +84,7 @@ func unreadLog(t *testing.T, n *secureNode) *os.File {
 	return read
 }
 
-// readLog stops the node and reads its log to the end: how many lines there are, and how many of them it says are missing.
+// readLog stops the node, reads its whole log, and returns the number of lines read and the number reported as dropped.
 func readLog(t *testing.T, n *secureNode, log *os.File) (lines, missing int) {
 	t.Helper()
 	done := make(chan struct{})
@@ -92,7 +92,7 @@ func readLog(t *testing.T, n *secureNode, log *os.File) (lines, missing int) {
 		defer close(done)
 		says := regexp.MustCompile(`msg="dropped log lines.* lines=(\d+)`)
 		for scanner := bufio.NewScanner(log); scanner.Scan(); {
-			if scanner.Text() == "" { // of fill
+			if scanner.Text() == "" { // padding from fill
 				continue
 			}
 			lines++
@@ -110,8 +110,8 @@ func readLog(t *testing.T, n *secureNode, log *os.File) (lines, missing int) {
 	return lines, missing
 }
 
-// A node whose log is stuck ends when it is told to, and when it crashes: the runtime writes what a process dies of past all
-// queues, and no service manager starts a process again that has not ended.
+// A node with blocked log output must exit both on a signal and on a crash, or its service manager cannot restart it.
+// The runtime's crash output bypasses the log queue.
 func TestANodeEndsWhileNobodyReadsItsLog(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
@@ -133,7 +133,7 @@ func TestANodeEndsWhileNobodyReadsItsLog(t *testing.T) {
 	}
 }
 
-// fill writes to a pipe until nothing fits in any more. It opens the pipe anew: how it waits is not the node's concern.
+// fill writes to a pipe until it is full. It reopens the pipe, so as not to change the node's blocking mode.
 func fill(t *testing.T, of *os.File) {
 	t.Helper()
 	pipe, err := syscall.Open(fmt.Sprint("/proc/self/fd/", of.Fd()), syscall.O_WRONLY|syscall.O_NONBLOCK, 0)

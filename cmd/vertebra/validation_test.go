@@ -11,7 +11,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// validatedWrites are the examples of /openapi3.json whose bodies are validated, with what their services tolerate.
+// validatedWrites maps the examples in /openapi3.json whose bodies are validated to their services' exceptions.
 var validatedWrites = map[string]fhirtest.Tolerance{
 	"order": {}, "prepare-order": {}, "validate-order": {}, "release": {}, "return": {}, "update-status": {}, "dispense": {},
 	"claim": {}, "upload-summary": {}, "raise-alert": {}, "create-consent": {}, "update-consent": {},

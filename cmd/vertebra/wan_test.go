@@ -9,8 +9,7 @@ import (
 	"vertebra/lab/wan"
 )
 
-// TestServeFollowsCuts: real processes are cut apart by writing a file, and heal when
-// it is written again.
+// Rewriting the --wan file partitions and reconnects running processes.
 func TestServeFollowsCuts(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
@@ -24,7 +23,7 @@ func TestServeFollowsCuts(t *testing.T) {
 		t.Fatal(err)
 	}
 	serveThree(t, binary, nodes, "--wan", path)
-	// 404 is an answer that took a majority; 503 is none.
+	// A 404 requires a quorum. Without one, the status is 503.
 	reads := func(k int) bool { return readStatus(t, nodes[k].base()) == http.StatusNotFound }
 	for k := range nodes {
 		awaitLong(t, nodes[k].id+" reads", func() bool { return reads(k) })

@@ -13,8 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// restrictedPerson is the load of a restricted person, whose hiddenDetails are told only to callers named in
-// docs/threat-model.md.
+// restrictedPerson is a restricted patient. Only the callers listed in docs/threat-model.md may see its hiddenDetails.
 const restrictedPerson = `{"resource":{"resourceType":"Patient","id":"9990000042","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000042"}],` +
 	`"meta":{"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"R"}]},"name":[{"id":"1","use":"usual","given":["Jane"],"family":"Quincey"}],"gender":"female","birthDate":"1984-03-02",` +
 	`"address":[{"id":"2","use":"home","line":["1 Secret Street","","Leeds"],"postalCode":"LS1 6AE"}],"telecom":[{"id":"3","system":"phone","use":"mobile","value":"01632960587"}],` +
@@ -32,13 +31,13 @@ func hiddenDetail(text string) string {
 	return ""
 }
 
-// printsWholeRecord reports whether a command prints all of a record, which docs/threat-model.md allows it by name.
+// printsWholeRecord reports whether docs/threat-model.md allows a command to print an unredacted record.
 func printsWholeRecord(command string) bool {
 	return command == "history" || command == "backup person"
 }
 
-// commandsTried is how each command is run that asks a node or reads its folder. One that begins with ! is refused here. Standard input
-// is an NHS number and another line.
+// commandsTried returns the arguments for each command that contacts a node or reads its data directory. A leading !
+// means that the command should fail. Standard input is an NHS number and one more line.
 func commandsTried(data, token, file string) map[string]string {
 	return map[string]string{
 		"access app":            "a --scope eps:dispensing",
@@ -108,8 +107,8 @@ func commandsTried(data, token, file string) map[string]string {
 	}
 }
 
-// eachCommand calls do with the commands below one that do something, by their words. Those that only run nodes or measure them, and
-// those that make people up or keys, have nothing of anybody's record.
+// eachCommand calls do with the name of each leaf command. It skips those that only run or benchmark nodes, or generate
+// patients or keys, because they cannot disclose a record.
 func eachCommand(of *cobra.Command, words string, do func(words string)) {
 	for _, command := range of.Commands() {
 		switch name := strings.TrimSpace(words + " " + command.Name()); {
@@ -122,7 +121,7 @@ func eachCommand(of *cobra.Command, words string, do func(words string)) {
 	}
 }
 
-// pages lists what is routed.
+// pages records the patterns that are registered with it.
 type pages []string
 
 func (p *pages) Handle(pattern string, _ http.Handler) { *p = append(*p, pattern) }
@@ -131,9 +130,8 @@ func (p *pages) HandleFunc(pattern string, _ func(http.ResponseWriter, *http.Req
 	*p = append(*p, pattern)
 }
 
-// TestOperatorsWaysOut runs every command and asks for every page and call of the admin port that is a node's own, while a restricted person
-// is held: nothing of where that person lives is printed, answered or logged. package api does the same with the services' calls
-// (TestWaysOut).
+// TestOperatorsWaysOut runs every command and requests every built-in admin route on a node with a restricted patient.
+// The patient's address must not appear in any output, response or log. TestWaysOut does the same for the services.
 func TestOperatorsWaysOut(t *testing.T) {
 	t.Parallel()
 	binary, dir := builtBinary(t), t.TempDir()
@@ -184,7 +182,7 @@ func TestOperatorsWaysOut(t *testing.T) {
 		}
 	}
 	eachCommand((&program{}).rootCommand(), "", func(words string) {
-		if words != "check" && words != "recover" { // these are for a node that is stopped
+		if words != "check" && words != "recover" { // these need a stopped node
 			run(words)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// askAt has a handler answer a request that came to port 8080 of an address.
+// askAt serves a request as if it had arrived on port 8080 of the address local.
 func askAt(t *testing.T, handler http.Handler, local, method, path, body string, headers map[string]string) int {
 	t.Helper()
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
@@ -24,8 +24,8 @@ func askAt(t *testing.T, handler http.Handler, local, method, path, body string,
 	return w.Code
 }
 
-// TestGatewayNodeIsAskedByName: a page whose own name leads to loopback is refused, whatever it may set. What a gateway in
-// front passes on is not, and needs no setting.
+// A DNS rebinding request is rejected whatever its headers. A host name forwarded by a gateway is accepted without
+// configuration.
 func TestGatewayNodeIsAskedByName(t *testing.T) {
 	s := settings{PublicURLs: []string{"https://Spine.example:8080/x"}}
 	handler := askedByName(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), s.leadsHere)
@@ -43,12 +43,12 @@ func TestGatewayNodeIsAskedByName(t *testing.T) {
 		{"127.0.0.1", "localhost:8080", "http://localhost:8080", 200},
 		{"127.0.0.1", "n1.localhost:8080", "", 200},
 		{"127.0.0.1", "", "", 200},
-		{"127.0.0.1", "api.example", "", 200}, // as a gateway's clients asked for it
+		{"127.0.0.1", "api.example", "", 200}, // forwarded by a gateway
 		{"127.0.0.1", "api.example", "https://ward.example", 200},
 		{"127.0.0.1", "api.example", "https://api.example", 200},
 		{"127.0.0.1", "api.example:8443", "", 200},
 		{"127.0.0.1", "spine.example:8080", "http://spine.example:8080", 200},
-		{"192.0.2.1", "n1.example:8080", "", 200}, // over certificates
+		{"192.0.2.1", "n1.example:8080", "", 200}, // protected by certificates
 	} {
 		if got := askAt(t, handler, c.local, "GET", "/", "", map[string]string{"Host": c.host, "Origin": c.origin}); got != c.want {
 			t.Errorf("%s, Host %q, Origin %q: %d, want %d", c.local, c.host, c.origin, got, c.want)
@@ -56,7 +56,7 @@ func TestGatewayNodeIsAskedByName(t *testing.T) {
 	}
 }
 
-// TestSandboxAndPagesOfElsewhere: they neither seed nor get a token, nor move the clock; all others do.
+// The sandbox API rejects cross-origin browser requests and accepts all others.
 func TestSandboxAndPagesOfElsewhere(t *testing.T) {
 	handler := sandboxHandler(nil, nil, nil, nil, rand.Reader, settings{}, http.NotFoundHandler())
 	for _, call := range []string{"seed", "token", "clock", "applications", "fault"} {

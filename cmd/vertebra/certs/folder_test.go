@@ -123,14 +123,13 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// TestAMountedSecret: keys may be links to files that a group can read, and not to such as everybody can. One rule
-// holds for all of them.
+// Every kind of key may be a symlink to a group-readable file, but not to a world-readable one.
 func TestAMountedSecret(t *testing.T) {
 	made := options("n1")
 	made.Operators = true
 	dir := makeFolder(t, made)
 	private := []string{"n1.key", "n1-server.key", "gossip.keys", Operator + ".key", Gateway + ".key"}
-	for _, name := range private { // Kubernetes has each file be a link into a folder that it replaces
+	for _, name := range private { // Kubernetes mounts each file as a symlink
 		behind := filepath.Join(dir, "data-"+name)
 		if err := errors.Join(os.Rename(filepath.Join(dir, name), behind), os.Symlink(behind, filepath.Join(dir, name)), os.Chmod(behind, 0o440)); err != nil {
 			t.Fatal(err)
@@ -159,8 +158,7 @@ func TestAMountedSecret(t *testing.T) {
 	}
 }
 
-// TestChangedFiles: what belongs together is taken, what does not is not, and the old
-// certificate is shown as long.
+// A changed certificate is loaded only once its key matches. Until then, the old one is presented.
 func TestChangedFiles(t *testing.T) {
 	dir := makeFolder(t, options("n1"))
 	var log bytes.Buffer
@@ -201,8 +199,8 @@ func TestChangedFiles(t *testing.T) {
 	}
 }
 
-// TestCertificateBeforeItsAuthority: what a node cannot show yet, since its authority comes later or its time has not come,
-// is shown when it can be, and is reported once.
+// A certificate that arrives before its CA or its validity period is reported once, and is used as soon as it becomes
+// valid.
 func TestCertificateBeforeItsAuthority(t *testing.T) {
 	dir, other := makeFolder(t, options("n1")), options("n1")
 	other.Now = time.Now().Add(2 * time.Hour)
@@ -232,7 +230,7 @@ func TestCertificateBeforeItsAuthority(t *testing.T) {
 	old := shows()
 	replace(t, dir, "n1.pem", contents(next+"/n1.pem"))
 	replace(t, dir, "n1.key", contents(next+"/n1.key"))
-	for range 2 { // what was refused once is not taken for what is shown
+	for range 2 { // a rejected certificate must stay rejected
 		if shows() != old {
 			t.Error("a certificate is shown that nobody believes")
 		}
@@ -258,7 +256,7 @@ func replace(t *testing.T, dir, name string, data []byte) {
 	}
 }
 
-// renew issues a node's certificate again, by the authority of the folder.
+// renew issues a new node certificate from the directory's CA.
 func renew(t *testing.T, dir, node string) []file {
 	t.Helper()
 	by, err := tls.LoadX509KeyPair(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-ca.key"))
@@ -274,7 +272,7 @@ func renew(t *testing.T, dir, node string) []file {
 	return made.files()
 }
 
-// Clients need a certificate of their authority, and are shown one for the host.
+// Clients need a certificate from the client CA, and receive one that is valid for the host.
 func TestServer(t *testing.T) {
 	dir := makeFolder(t, options("n1"))
 	f, err := open(dir, "n1")
@@ -322,7 +320,7 @@ func TestServer(t *testing.T) {
 	}
 }
 
-// shake reports what either end says of a handshake.
+// shake performs a handshake and returns the errors of both sides.
 func shake(t *testing.T, server, client *tls.Config) error {
 	t.Helper()
 	near, far := net.Pipe()
@@ -336,7 +334,7 @@ func shake(t *testing.T, server, client *tls.Config) error {
 	err := c.Handshake()
 	if err == nil {
 		if _, read := c.Read(make([]byte, 1)); !errors.Is(read, io.EOF) {
-			err = read // with TLS 1.3 a refusal comes after the client's end
+			err = read // TLS 1.3 reports a rejection after the client's handshake completes
 		}
 	}
 	_ = near.Close()

@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// TestRevokedSigner: a list that was asked for has to be there, a newer one counts at once, and
-// one that goes missing lets nobody sign again.
+// A configured CRL must exist, a newer one applies immediately, and deleting it does not undo a revocation.
 func TestRevokedSigner(t *testing.T) {
 	dir := makeFolder(t, options("n1"))
 	authority, list := filepath.Join(dir, "clients-ca.pem"), filepath.Join(dir, "clients-crl.pem")

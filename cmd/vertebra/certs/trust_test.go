@@ -18,9 +18,8 @@ import (
 	"vertebra/cluster/membership"
 )
 
-// TestRevoked: a certificate that the list names is believed no longer as soon as the list is
-// there, and no other; a list of somebody else changes nothing; a node whose own is on it does
-// not start.
+// A CRL immediately revokes exactly the certificates that it lists. A CRL from another CA is ignored, and a node whose
+// own certificate is revoked does not start.
 func TestRevoked(t *testing.T) {
 	dir := makeFolder(t, options("n1", "n2"))
 	f, err := open(dir, "n1")
@@ -71,8 +70,7 @@ func TestRevoked(t *testing.T) {
 	}
 }
 
-// TestAuthoritiesFollowEachOther: with both in the file both are believed, with one only it is;
-// half a file changes nothing.
+// During a CA rotation, exactly the CAs in the file are trusted. A truncated file is ignored.
 func TestAuthoritiesFollowEachOther(t *testing.T) {
 	dir, next := makeFolder(t, options("n1")), makeFolder(t, options("n1"))
 	f, err := open(dir, "n1")
@@ -108,9 +106,8 @@ func TestAuthoritiesFollowEachOther(t *testing.T) {
 	is("with the new one", second)
 }
 
-// TestClientIsCutOff: a client whose certificate is revoked is cut off in the middle of its
-// connection, and not let in again. So is an operator at the admin port; neither gets in
-// where the other does.
+// Revoking a client or operator certificate closes its connections and prevents new ones. Neither kind of certificate
+// works on the other's port.
 func TestClientIsCutOff(t *testing.T) {
 	for _, c := range []struct {
 		name, authority, other string
@@ -190,7 +187,7 @@ func isCutOff(t *testing.T, name, authority, other string, serve func(*http.Serv
 	}
 }
 
-// TestKeys: a key is added, used and removed by its fingerprint, and never two steps at once.
+// A gossip key is added, made primary and removed in separate steps, none of which can be skipped.
 func TestKeys(t *testing.T) {
 	dir := makeFolder(t, options("n1"))
 	before, err := Keys(dir)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// What all shards have to say is a few lines, however many shards there are and however often they say it; nothing else is
-// left out, and later the same is news again.
+// A message repeated by many shards produces only a few lines. Other messages are unaffected, and the message is logged
+// in full again after a quiet period.
 func TestLinesOfShardsAreSummedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out reader

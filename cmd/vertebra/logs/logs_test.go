@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Whatever says by its type that it may be about a person leaves no trace of it.
+// Values whose type may hold patient data never reach the log.
 func TestLogsAreRedacted(t *testing.T) {
 	const number = "9000000009"
 	target := &url.URL{Scheme: "http", Host: "n1:8080", Path: "/Patient/" + number}

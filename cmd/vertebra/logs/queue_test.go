@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// reader is what lines are written to: it takes them, stands still, or is gone.
+// reader is a log destination that can block or fail.
 type reader struct {
 	mu   sync.Mutex
 	read bytes.Buffer
 
-	stands chan struct{} // closed when it goes on; nil: it reads
+	stands chan struct{} // if set, writes block until it is closed
 	gone   atomic.Bool
 }
 
@@ -27,7 +27,7 @@ func (r *reader) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.gone.Load() {
-		return r.read.Write(p[:len(p)/2]) // and no more: as a disk that fills up
+		return r.read.Write(p[:len(p)/2]) // a short write, as on a full disk
 	}
 	return r.read.Write(p)
 }
@@ -38,8 +38,8 @@ func (r *reader) String() string {
 	return r.read.String()
 }
 
-// Lines do not wait for their reader. What the queue has no room for is missing, counted, and said once when the reader goes on;
-// all other lines come, whole and in order.
+// Write never blocks. Lines that do not fit are counted and reported once when output resumes, and the rest arrive
+// complete and in order.
 func TestLinesDoNotWaitForTheirReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{stands: make(chan struct{})}
@@ -53,7 +53,7 @@ func TestLinesDoNotWaitForTheirReader(t *testing.T) {
 			if _, err := q.Write(line(i)); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait() // the writer takes the first line and stands
+			synctest.Wait() // the writer blocks on the first line
 		}
 		if waited := time.Since(began); waited != 0 {
 			t.Errorf("lines waited for %v", waited)
@@ -78,7 +78,7 @@ func TestLinesDoNotWaitForTheirReader(t *testing.T) {
 	})
 }
 
-// The log goes on where it was cut off when its reader, or room on the disk, comes back.
+// After a failed write, output resumes at the first unwritten byte.
 func TestLinesWaitForANewReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{}
@@ -96,7 +96,7 @@ func TestLinesWaitForANewReader(t *testing.T) {
 	})
 }
 
-// The end of a process brings out what was logged before it, and waits for a reader that stands still only briefly.
+// Close flushes queued lines, but waits only briefly for a blocked reader.
 func TestTheLastLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Little is warned of with the number wanted, too little is an error, and what a
-// machine does not tell is not judged.
+// A low resource causes a warning with the recommended value, one below the minimum is an error, and an unknown one is
+// ignored.
 func TestCheckMachine(t *testing.T) {
 	now := time.Date(2026, 11, 20, 0, 0, 0, 0, time.UTC)
 	for name, test := range map[string]struct {
@@ -42,7 +42,7 @@ func TestCheckMachine(t *testing.T) {
 	}
 }
 
-// What this machine says is read, also of a folder that is still to be made.
+// The host's resources can be read before the data directory exists.
 func TestReadMachine(t *testing.T) {
 	m := read(filepath.Join(t.TempDir(), "not", "there"), time.Now())
 	if m.OpenFiles == 0 || m.FreeBytes < 1<<10 {

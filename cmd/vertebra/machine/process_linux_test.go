@@ -11,9 +11,8 @@ import (
 	"unsafe"
 )
 
-// TestHugeHeap: what the heap grows into is advised, and it is memory only once it is used. That
-// holds for a heap that has not grown yet, so a process of its own looks. (The race detector keeps
-// notes of all that is given out, and so uses memory for it.)
+// New heap memory is advised for huge pages and is not resident until used. The test needs a fresh heap, so it runs in
+// a child process. It excludes the race detector, whose shadow memory would be resident.
 func TestHugeHeap(t *testing.T) {
 	enabled, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled")
 	if err != nil || !strings.Contains(string(enabled), "[madvise]") {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestEncoding: a table from Excel's plain CSV is refused whole, also where its first accent comes late; damage costs its row alone.
+// A Windows-1252 table is rejected as a whole, even if its first accent comes late. Corruption affects only its own
+// row.
 func TestEncoding(t *testing.T) {
 	const header, plain = "NHS number,Surname,DOB\n", "9990000018,Hart,1980-05-06\n"
 	late := strings.Repeat(plain, sampleBytes/len(plain)+1)

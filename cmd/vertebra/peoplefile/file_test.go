@@ -13,14 +13,14 @@ import (
 	"vertebra/bench/load"
 )
 
-// tester is a test, or one run of a property.
+// tester is the part of testing.T that rapid.T also implements.
 type tester interface {
 	Helper()
 	Fatal(args ...any)
 	Fatalf(format string, args ...any)
 }
 
-// person is one whose text has brackets, quotes and escapes in it.
+// person returns a Patient with brackets, quotes and escapes in its strings.
 func person(i int) string {
 	return fmt.Sprintf(`{"resourceType":"Patient","id":"999000000%d","name":[{"family":"a \"]}, {[ \\","given":["b",  "c"]}],"active":true,"n":1.50}`, i)
 }
@@ -47,7 +47,7 @@ func gzipped(t tester, text string) string {
 	return b.String()
 }
 
-// records opens a file and reads it to its end: texts, and the faults by line.
+// records reads a whole file and returns its records and per-line errors.
 func records(t tester, input string, o Options) (texts, faults []string, f *File, err error) {
 	t.Helper()
 	if f, err = Open(strings.NewReader(input), o); err != nil {
@@ -78,7 +78,7 @@ func records(t tester, input string, o Options) (texts, faults []string, f *File
 	}
 }
 
-// TestFormsOfResources: the same people come out of a file however they stand in it.
+// Every JSON layout yields the same patients.
 func TestFormsOfResources(t *testing.T) {
 	first, second := person(1), person(2)
 	entry := func(text string) string {
@@ -126,7 +126,7 @@ func TestFormsOfResources(t *testing.T) {
 	}
 }
 
-// TestWholeResources: what is loaded as one stays one.
+// A resource that is loaded as a unit, such as a document Bundle, is not split.
 func TestWholeResources(t *testing.T) {
 	document := `{"resourceType":"Bundle","type":"document","entry":[{"resource":{"resourceType":"Composition"}},{"resource":` + person(1) + `}]}`
 	behind := `{"entry":[{"resource":{"resourceType":"Composition"}},{"resource":` + person(1) + `}],"type":"document","resourceType":"Bundle"}`
@@ -140,8 +140,8 @@ func TestWholeResources(t *testing.T) {
 	}
 }
 
-// TestDamagedResources: one that is too long or damaged does not take the others with it; where the end cannot be told, the
-// line that it begins in is named.
+// An oversized or malformed resource does not affect the others. If its end cannot be found, the error gives its first
+// line.
 func TestDamagedResources(t *testing.T) {
 	long := `{"resourceType":"Patient","text":"` + strings.Repeat("x", maxRecordBytes) + `"}`
 	binary := `{"resourceType":"Binary","data":"` + strings.Repeat("x", maxRecordBytes) + `"}`
@@ -165,7 +165,7 @@ func TestDamagedResources(t *testing.T) {
 	}
 }
 
-// TestKinds: a file without people is named once, with what to do.
+// An unsupported file gets a single error that identifies it and suggests a remedy.
 func TestKinds(t *testing.T) {
 	for input, says := range map[string]string{
 		"": "an empty file", "\ufeff\r\n": "an empty file", "[]": "without people", `{"resourceType":"Bundle","type":"searchset","total":0}`: "without people",
@@ -183,7 +183,7 @@ func TestKinds(t *testing.T) {
 			t.Errorf("%q: %v, want %q", input, err, says)
 		}
 	}
-	// A damaged line is none of the file's.
+	// One malformed line does not reject the whole file.
 	for _, input := range []string{"{\n" + person(1) + "\n", `{"id":"9990000026"` + "\n" + person(1) + "\n", person(1), `"9990000018"` + "\n"} {
 		if _, _, f, err := records(t, input, Options{}); err != nil || f.Form != "NDJSON" {
 			t.Errorf("%q: %v", input, err)

@@ -16,8 +16,8 @@ import (
 	"vertebra/bench/people"
 )
 
-// TestEveryFormIsTheSamePeople: made-up people are the same from NDJSON, Bundles, lists, pretty-printed JSON, gzip and tables,
-// as far as the columns of a table reach.
+// Synthetic patients are read identically from NDJSON, Bundles, arrays, pretty-printed JSON and gzip, and from tables
+// for the fields that those support.
 func TestEveryFormIsTheSamePeople(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		generator := people.New(rapid.Uint64().Draw(t, "seed"))
@@ -57,7 +57,7 @@ func TestEveryFormIsTheSamePeople(t *testing.T) {
 	})
 }
 
-// readPeople reads a file, and has every person checked as a node does.
+// readPeople reads a file and validates each patient as a node would.
 func readPeople(t *rapid.T, input string, count int) []string {
 	texts, faults, _, err := records(t, input, Options{})
 	if err != nil || len(faults) > 0 || len(texts) != count {
@@ -86,7 +86,7 @@ func indented(t *rapid.T, text string) string {
 	return b.String()
 }
 
-// cellsOf are the columns of a table, and where a Patient has what they hold.
+// cellsOf maps table columns to paths in a Patient.
 var cellsOf = []struct{ column, path string }{
 	{"NHS number", "id"}, {"Title", `name.#(use=="usual").prefix.0`}, {"Surname", `name.#(use=="usual").family`},
 	{"Date of birth", "birthDate"}, {"Sex", "gender"}, {"Postcode", `address.#(use=="home").postalCode`},
@@ -127,7 +127,7 @@ func joined(patient, path, by string) string {
 	return strings.Join(all, by)
 }
 
-// reached is what of a Patient a table has.
+// reached returns the fields of a Patient that a table can represent.
 func reached(t *rapid.T, resource string) any {
 	p := patient{ResourceType: "Patient", ID: gjson.Get(resource, "id").String(), Gender: gjson.Get(resource, "gender").String(), BirthDate: gjson.Get(resource, "birthDate").String()}
 	p.DeceasedDate, _, _ = strings.Cut(gjson.Get(resource, "deceasedDateTime").String(), "T")

@@ -16,7 +16,7 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// However JSON is broken, its resources come in order and end. Where it is a list of people, each of them comes, as it is.
+// For any input, reading terminates and returns resources in order. A valid array of patients is returned unchanged.
 func FuzzResources(f *testing.F) {
 	bundle := `{"resourceType":"Bundle","entry":[{"resource":` + person(1) + `},{}],"type":"searchset"}`
 	for _, seed := range []string{
@@ -59,8 +59,7 @@ func sameJSON(a, b string) bool {
 	return json.Compact(&x, []byte(a)) == nil && json.Compact(&y, []byte(b)) == nil && x.String() == y.String()
 }
 
-// However a table is broken, no byte of it is lost and its lines are counted. Where it is as it should be, the rows are those
-// that encoding/csv reads from the whole.
+// For any input, the rows account for every byte and line. For valid CSV, they match those of encoding/csv.
 func FuzzTable(f *testing.F) {
 	for _, seed := range []string{tableOfTwo, "a,b\r\n\"c\nd\",e\r", "a;b\n\"c", "\"a\"b\",c\nd", "a,5\" pipe\n", "\n\n", "\"a\"\"b\",\"\"\n", "sep=;\na;b", "a,3/4/1975\n"} {
 		f.Add([]byte(seed))

@@ -19,7 +19,7 @@ const (
 		`"address":[{"use":"home","line":["1, High Street"],"postalCode":"ZE1 1AA"}],"telecom":[{"system":"phone","value":"01632960001","use":"home"}]}`
 )
 
-// TestFormsOfTables: one table is the same people however spreadsheets and people write it.
+// Common variations in the format of a table yield the same patients.
 func TestFormsOfTables(t *testing.T) {
 	all := func(old, written string) string { return strings.ReplaceAll(tableOfTwo, old, written) }
 	semicolons := strings.ReplaceAll(all("1, High", "1# High"), ",", ";")
@@ -58,7 +58,7 @@ func TestFormsOfTables(t *testing.T) {
 	}
 }
 
-// TestColumns: every line of an address and every way to reach a person has its place, wherever its column is.
+// Address lines and contact details are mapped correctly in any column order.
 func TestColumns(t *testing.T) {
 	const table = "Postcode;Town;House number;Street;Email;Mobile;Work phone;GP practice code;Date of death;Confidentiality;Middle names;Patient's surname;First name;DOB;NHS no;Ward\n" +
 		"ze11aa;Leeds;7;High Street;a@example.org;7700900123;;a81001;2020-01-02;r;Rose Ann;O'Hara;Jo;1930-01-01;9990000018;4\n"
@@ -77,7 +77,7 @@ func TestColumns(t *testing.T) {
 	}
 }
 
-// TestDamagedRows: what is wrong with a row is named with its column, never with what is in it, and costs no other row.
+// An error in a row names the column, omits the value, and affects no other row.
 func TestDamagedRows(t *testing.T) {
 	const head, good = "NHS Number,Surname,First name,DOB,Sex,Address,Phone\n", "9990000018,Fernsby,Jo,1980-05-06,F,x,\n"
 	for row, says := range map[string]string{
@@ -118,8 +118,7 @@ func TestDamagedRows(t *testing.T) {
 	}
 }
 
-// TestTablesThatAreRefused: a table that can be read in two ways, or that would take from people what they have, is refused
-// before anybody is loaded, with what settles it.
+// A table that is ambiguous, or would erase required fields, is rejected with advice before any row is loaded.
 func TestTablesThatAreRefused(t *testing.T) {
 	const head = "NHS no,Surname,DOB\n"
 	for input, says := range map[string]string{
@@ -156,7 +155,7 @@ func TestTablesThatAreRefused(t *testing.T) {
 	}
 }
 
-// TestNamesAreOfOneField: no name of a column stands for two things.
+// No column name maps to two fields.
 func TestNamesAreOfOneField(t *testing.T) {
 	of := map[string]field{}
 	for f, list := range names {

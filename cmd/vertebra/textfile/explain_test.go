@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestExplain: an error names the line, and what nobody sees in it.
+// Explain adds the line number and identifies look-alike characters.
 func TestExplain(t *testing.T) {
 	for text, want := range map[string]string{
 		"{\n\"a\": 1,\n}": "line 3: invalid character '}'", "{\n\"a\":\u00a01}": "line 2 has a no-break space", "{\n\n“a”: 1}": "line 3 has curly quotation marks",

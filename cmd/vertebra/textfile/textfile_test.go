@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// encoded writes a text as an editor does that was asked for an encoding.
+// encoded returns text in UTF-16, optionally with a byte order mark.
 func encoded(t testing.TB, order unicode.Endianness, marked bool, text string) string {
 	t.Helper()
 	if marked {
@@ -28,7 +28,7 @@ func encoded(t testing.TB, order unicode.Endianness, marked bool, text string) s
 	return wide
 }
 
-// One text is the same however it was saved, whole and as a stream.
+// Every supported encoding decodes to the same text, whether read whole or streamed.
 func TestEveryEncodingIsTheSameText(t *testing.T) {
 	const text = "Müller 💉\r\nsecond \n"
 	for name, saved := range map[string]string{
@@ -93,7 +93,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// What is read whole is text, and a stream of it says the same.
+// ReadAll returns only valid text, and agrees with NewReader.
 func FuzzReadAll(f *testing.F) {
 	for _, saved := range []string{"", "a\r\nb", mark + "{}", "\xff\xfe{\x00}\x00", "\xfe\xff\x00{\x00}", "{\x00}\x00", "\x00{\x00}", "M\xfcller"} {
 		f.Add([]byte(saved))
