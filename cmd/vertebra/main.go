@@ -21,7 +21,7 @@ func main() {
 		machine.RestartTuned() // client commands measure latency and need precise timers
 		machine.HugeHeap()
 	}
-	machine.LimitGarbage()
+	machine.NewBudget(0).LimitGarbage()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	// Restore the default handlers after the first signal, so that a second one kills a process that hangs.
 	context.AfterFunc(ctx, stop)
@@ -30,7 +30,7 @@ func main() {
 		stderr:    os.Stderr,
 		stdin:     os.Stdin,
 		environ:   os.Environ(),
-		startNode: startNode,
+		startNode: startSoleNode,
 		people:    madeUpPeople,
 		check:     checkData,
 	}

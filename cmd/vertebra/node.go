@@ -22,6 +22,8 @@ import (
 	"vertebra/api/server/quota"
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
+	"vertebra/cluster/folder"
+	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
 
@@ -59,6 +61,8 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 		ElectionTimeout: s.ElectionTimeout, Logger: with.log, Network: network,
 		ReadLeases: s.ReadLeases == leasesAlways, AutoLeases: s.ReadLeases.chosen() == "",
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Telling: telling(ports.quotas),
+		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
+		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
 		Keys: keys, EncryptExisting: s.EncryptExisting, Beside: []string{accessFolder}, Notices: s.certificates().notices,
 	}))
 	if err != nil {
@@ -266,6 +270,9 @@ func (p *ports) failed(ctx context.Context) <-chan error {
 // without its ports, so that the logs are replayed as they would be before it serves
 // anybody.
 func checkData(ctx context.Context, data string, keys *sealed.Keyring) (_ checkReport, err error) {
+	if err := folder.CheckOwner(storage.MachineFS(), data); err != nil {
+		return checkReport{}, err
+	}
 	belongs, err := cluster.ReadIdentity(data, keys)
 	if err != nil {
 		return checkReport{}, err

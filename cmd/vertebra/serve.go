@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"vertebra/cluster/background"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/logs"
 	"vertebra/cmd/vertebra/machine"
@@ -140,8 +141,9 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("access", access, "how callers are identified: "+access+" or "+other)
 	flags.String("link-url", "", "URL that links to this service begin with (default the first --public-url, or where the node listens)")
 	flags.Duration("election-timeout", 600*time.Millisecond, "silence after which a shard elects another leader")
-	flags.Float64("bulk-share", 0.25, "part of the cores that extracts and indexing may take together")
-	flags.Int("copy-rate", 32, "MiB a second at most for copies of shards that move; a busy node does a 32nd of it")
+	flags.Float64("bulk-share", background.DefaultShare, "part of the cores that background work gets while requests arrive")
+	flags.Int("copy-rate", 32, "limit in MiB per second for snapshot transfers, backups, splits and backfills together")
+	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
 	addLeaseFlag(flags, "answer linearizable reads without asking other nodes, while writes wait for every replica that does: "+
 		"true, false, or auto for where reads outweigh writes in a cluster of several data centres")
 	flags.Bool("audit", true, "write down every access; false is for measurements only")

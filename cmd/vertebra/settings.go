@@ -69,6 +69,8 @@ type settings struct {
 	BulkShare float64 `koanf:"bulk-share"`
 	// CopyRate is in MiB per second; see cluster.Config.CopyBytesPerSecond.
 	CopyRate int `koanf:"copy-rate"`
+	// Memory is the node's memory budget, such as 8GiB. If it is empty, the budget is detected.
+	Memory string `koanf:"memory"`
 	// ReadLeases should be the same on every node; see cluster.Config.
 	ReadLeases leaseMode `koanf:"read-leases"`
 	// EncryptionKeyFile and EncryptionKeyCommand name the source of the encryption keys. EncryptExisting allows an
@@ -119,6 +121,8 @@ type settings struct {
 	Patients int    `koanf:"patients"`
 	Seed     uint64 `koanf:"seed"`
 	Load     string `koanf:"load"`
+	// resources is set by startSoleNode.
+	resources resources
 }
 
 // setLogLevel applies LogLevel, which must have been validated.
@@ -196,6 +200,8 @@ func (s *settings) checkCommon(f *faults) {
 	f.check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
 	f.check(s.BulkShare >= 0.01 && s.BulkShare <= 1, "bulk-share", "%v is not between 0.01 and 1", s.BulkShare)
 	f.check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
+	_, badMemory := parseMemory(s.Memory)
+	f.check(badMemory == nil, "memory", "%v", badMemory)
 	f.check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)
 	f.check(s.OTLP == "" || checkAddress(s.OTLP) == nil, "otlp", "%q is not host:port", s.OTLP)
 	f.check(s.EncryptionKeyFile == "" || s.EncryptionKeyCommand == "", keyCommandFlag, "there is --%s too: say one", keyFileFlag)

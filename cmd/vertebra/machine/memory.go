@@ -8,30 +8,67 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// gcPercent is the default GOGC. The block cache is outside the Go heap, so the live heap is only about 100 MB. At
-// GOGC=100, a node under read load collects twice a second, which accounts for a third of a trace's p99 latency.
+// gcPercent is how much the heap may grow between two collections. A node's live heap is small and its garbage is not,
+// so with the default of 100 it would collect twice a second, which shows in the p99 of searches.
 const gcPercent = 400
 
-// LimitGarbage sets the garbage collector's target percentage and derives a memory limit from the available memory.
-// GOGC and GOMEMLIMIT take precedence.
-func LimitGarbage() {
+const (
+	// MinMemory is the smallest memory budget.
+	MinMemory = 256 << 20
+	// assumedMemory is the budget on a machine that does not report its memory.
+	assumedMemory = 4 << 30
+	// logMemTables is the most that the memtables of the raft log take.
+	logMemTables = 32 << 20
+)
+
+// Budget divides a node's memory. All sizes are in bytes.
+type Budget struct {
+	Total int64
+	// Cache is for the store's blocks and records. MemTable is the size of each of its four memtables.
+	Cache, MemTable int64
+	// Go is the soft limit of the Go runtime.
+	Go int64
+}
+
+// NewBudget divides total bytes. If total is 0, it uses nine tenths of the cgroup's limit or of the machine's memory,
+// whichever is less.
+func NewBudget(total int64) Budget {
+	if total == 0 {
+		total = detectMemory(memlimit.FromCgroup, memlimit.FromSystem)
+	}
+	return divide(total, storeOutsideHeap)
+}
+
+// detectMemory returns nine tenths of the smallest limit that a source reports. The rest is for the kernel.
+func detectMemory(sources ...memlimit.Provider) int64 {
+	least := uint64(math.MaxInt64)
+	for _, source := range sources {
+		if limit, err := source(); err == nil && limit > 0 {
+			least = min(least, limit)
+		}
+	}
+	if least == math.MaxInt64 {
+		return assumedMemory
+	}
+	return max(int64(least/10*9), MinMemory)
+}
+
+// divide gives the cache a quarter of a small budget, and an eighth of a large one: the kernel caches the same blocks
+// in compressed form in whatever memory stays unused.
+func divide(total int64, storeOutsideHeap bool) Budget {
+	b := Budget{Total: total, Cache: max(min(total/4, 1<<30), total/8), MemTable: min(total/32, 64<<20), Go: total}
+	if storeOutsideHeap {
+		b.Go -= b.Cache + 4*b.MemTable + logMemTables
+	}
+	return b
+}
+
+// LimitGarbage configures the garbage collector for the budget. It leaves GOGC and GOMEMLIMIT alone if they are set.
+func (b Budget) LimitGarbage() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	if os.Getenv("GOMEMLIMIT") != "" {
-		return
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(b.Go)
 	}
-	if all, err := memlimit.ApplyFallback(memlimit.FromCgroup, memlimit.FromSystem)(); err == nil {
-		debug.SetMemoryLimit(goMemory(all))
-	}
-}
-
-// outsideGo is the allowance for memory outside the Go heap: the stores' caches and memtables.
-const outsideGo = 256 << 20
-
-// goMemory returns the Go memory limit for a process that may use all bytes. It reserves a tenth for the kernel and for
-// growth between collections.
-func goMemory(all uint64) int64 {
-	all = min(all, math.MaxInt64)
-	return max(int64(all/10*9)-outsideGo, int64(all/2))
 }

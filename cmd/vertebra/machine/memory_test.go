@@ -1,21 +1,74 @@
 package machine
 
 import (
-	"math"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	_ "unsafe" // for go:linkname
 )
 
-// TestGoMemory: Go's limit leaves room for what is not Go's, and a small machine half of its memory for Go.
-func TestGoMemory(t *testing.T) {
-	const mib = 1 << 20
-	for all, want := range map[uint64]int64{
-		512 * mib:      256 * mib,
-		2000 * mib:     1544 * mib,
-		24_000 * mib:   21_344 * mib,
-		math.MaxUint64: math.MaxInt64/10*9 - 256*mib,
+const mib = 1 << 20
+
+// fromCgroup is memlimit.FromCgroup with the paths of /proc/self/mountinfo and /proc/self/cgroup as parameters.
+//
+//go:linkname fromCgroup github.com/KimMachineGun/automemlimit/memlimit.fromCgroup
+func fromCgroup(mountInfoPath, cgroupPath string) (uint64, error)
+
+func TestDetectMemory(t *testing.T) {
+	const (
+		v1, inV1 = "36 25 0:31 / ROOT rw - cgroup cgroup rw,memory\n", "4:memory:/pod/node\n"
+		v2, inV2 = "30 23 0:26 / ROOT rw - cgroup2 cgroup2 rw\n", "0::/pod/node\n"
+		limit    = "1048576000\n" // 1000 MiB
+	)
+	for _, test := range []struct {
+		name, mounts, cgroup, file, content string
+		machine, want                       int64 // MiB
+	}{
+		{"v2", v2, inV2, "pod/node/memory.max", limit, 8000, 900},
+		{"v2, limit on the parent", v2, inV2, "pod/memory.max", limit, 8000, 900},
+		{"v2, unlimited", v2, inV2, "pod/node/memory.max", "max\n", 8000, 7200},
+		{"v1", v1, inV1, "pod/node/memory.limit_in_bytes", limit, 8000, 900},
+		{"v1, unlimited", v1, inV1, "pod/node/memory.limit_in_bytes", "9223372036854771712\n", 8000, 7200},
+		{"limit above the machine's memory", v2, inV2, "pod/node/memory.max", limit, 500, 450},
+		{"malformed limit", v2, inV2, "pod/node/memory.max", "much\n", 8000, 7200},
+		{"tiny limit", v2, inV2, "pod/node/memory.max", "4096\n", 8000, 256},
+		{"nothing known", "", "", "other", "", 0, 4096},
 	} {
-		if got := goMemory(all); got != want {
-			t.Errorf("%d MiB: %d, want %d", all/mib, got/mib, want/mib)
+		root := t.TempDir()
+		if err := os.MkdirAll(filepath.Join(root, "pod", "node"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		for name, content := range map[string]string{
+			"mountinfo": strings.ReplaceAll(test.mounts, "ROOT", root), "cgroup": test.cgroup, test.file: test.content,
+		} {
+			if err := os.WriteFile(filepath.Join(root, name), []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got := detectMemory(
+			func() (uint64, error) {
+				return fromCgroup(filepath.Join(root, "mountinfo"), filepath.Join(root, "cgroup"))
+			},
+			func() (uint64, error) { return uint64(test.machine * mib), nil })
+		if got != test.want*mib {
+			t.Errorf("%s: %d MiB, want %d", test.name, got/mib, test.want)
+		}
+	}
+}
+
+func TestDivide(t *testing.T) {
+	for _, want := range []Budget{
+		{Total: 256 * mib, Cache: 64 * mib, MemTable: 8 * mib, Go: 128 * mib},
+		{Total: 2048 * mib, Cache: 512 * mib, MemTable: 64 * mib, Go: 1248 * mib},
+		{Total: 6144 * mib, Cache: 1024 * mib, MemTable: 64 * mib, Go: 4832 * mib},
+		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 64 * mib, Go: 57056 * mib},
+	} {
+		if got := divide(want.Total, true); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		if got := divide(want.Total, false); got.Go != want.Total {
+			t.Errorf("with the store on the heap, Go gets %d of %d bytes", got.Go, want.Total)
 		}
 	}
 }

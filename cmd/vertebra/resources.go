@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"vertebra/api/server/edge"
+	"vertebra/cmd/vertebra/machine"
+)
+
+// resources describes what a node may use of its machine. The zero value selects the defaults of package cluster.
+type resources struct {
+	memory   machine.Budget
+	cores    int
+	coreWait func() time.Duration
+}
+
+// startSoleNode starts a node that has the process to itself, after configuring the Go runtime for it.
+func startSoleNode(ctx context.Context, s settings, with parts) (*running, error) {
+	total, err := parseMemory(s.Memory)
+	if err != nil {
+		return nil, &settingError{"memory", err.Error()}
+	}
+	budget := machine.NewBudget(total)
+	budget.LimitGarbage()
+	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait()}
+	if !s.Sandbox {
+		with.log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
+			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
+	}
+	return startNode(ctx, s, with)
+}
+
+// parseMemory returns the bytes of a --memory setting, or 0 if it is empty.
+func parseMemory(setting string) (int64, error) {
+	if setting == "" {
+		return 0, nil
+	}
+	bytes, err := humanize.ParseBytes(setting)
+	if err != nil || bytes < machine.MinMemory || bytes > 16<<40 {
+		return 0, fmt.Errorf("%q is not a size between 256MiB and 16TiB", setting)
+	}
+	return int64(bytes), nil
+}
