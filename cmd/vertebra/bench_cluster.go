@@ -59,6 +59,7 @@ type scenarioSettings struct {
 	OldBinary     string        `koanf:"old-binary"`
 	File          string        `koanf:"file"`
 	Mix           string        `koanf:"mix"`
+	Beside        []string      `koanf:"beside"`
 	How           string        `koanf:"how"`
 	People        int           `koanf:"people"`
 	Sample        int           `koanf:"sample"`

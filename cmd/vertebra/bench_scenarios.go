@@ -106,6 +106,7 @@ Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 				return faultlab.Extracts(ctx, c, faultlab.ExtractRun{People: s.People, Writes: s.Writes, Steady: s.For})
 			},
 		},
+		isolationScenario(atLeastASecond, oldBinary),
 		{
 			name: "failover", short: "Lose the leader of real processes and measure until its shards take writes again", nodes: 3, voters: 3,
 			long: `A cluster of 'vertebra serve' processes is started on loopback, and the node that leads
