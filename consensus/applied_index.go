@@ -6,10 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// appliedIndex is the index of the last command that the state machine has
-// applied. It only rises. Raft's own AppliedIndex means handed over, and its
-// commit index counts no-ops that no state machine ever sees, so waiting for either
-// is wrong.
+// appliedIndex tracks the last command that the state machine has applied. It never decreases. Raft's own indexes
+// cannot serve this purpose: its AppliedIndex counts entries that are merely dispatched, and its commit index includes
+// no-ops that the state machine never sees.
 type appliedIndex struct {
 	value atomic.Uint64
 
@@ -45,8 +44,7 @@ func (a *appliedIndex) raise(index, term uint64) {
 	}
 }
 
-// wait returns when index is applied, or with the context's error, or with
-// ErrClosed when closed is.
+// wait blocks until index is applied. It returns the context's error, or ErrClosed if the channel is closed first.
 func (a *appliedIndex) wait(ctx context.Context, index uint64, closed <-chan struct{}) (err error) {
 	a.mu.Lock()
 	if a.value.Load() >= index {

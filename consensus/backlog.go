@@ -6,21 +6,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// backlog bounds what a follower holds in memory of the entries that are committed and not yet applied. Raft's main loop
-// reads them out of the log and hands them on, 64 at a time, into a channel with room for 128 times as many: after a start, or
-// while the state's disk stands still, that may be the whole log. With a full backlog the loop waits, as it does
-// at the end of that channel.
+// backlog limits the memory that a follower uses for committed but unapplied entries. Raft's main loop reads them into
+// a channel that holds 128 batches of 64, which could be the whole log after a restart or while the state's disk is
+// stalled. When the backlog is full the loop blocks, as it would on a full channel.
 //
-// The last few entries (Limits.AppendEntries) are spared: raft gathers as many before it hands them on. Until then they
-// cannot be applied, and must not be waited for.
+// The newest Limits.AppendEntries entries are exempt. Raft gathers that many before dispatching them, so waiting for
+// them to be applied would deadlock.
 type backlog struct {
 	*core
 
 	mu      sync.Mutex
 	entries []handedOver
-	older   int // the bytes of all entries but those that are spared
+	older   int // bytes in the entries that are not exempt
 	last    uint64
-	less    chan struct{} // has room for one; there is less than there was
+	less    chan struct{} // capacity 1; signalled when the backlog shrinks
 }
 
 type handedOver struct {
@@ -28,8 +27,8 @@ type handedOver struct {
 	bytes int
 }
 
-// handOver is called with each entry that raft has read, and returns when there is room for it. A leader has in memory
-// what its proposers wait for, and is bounded by them; what its followers lack it reads too, and must not wait.
+// handOver accounts for an entry that raft has read, and blocks while the backlog is full. It ignores leaders: their
+// backlog is bounded by their proposers, and their reads for replication must not block.
 func (b *backlog) handOver(l *raft.Log) {
 	if r := b.running.Load(); r == nil || l.Type != raft.LogCommand || r.State() != raft.Follower || l.Index > r.CommitIndex() {
 		return
@@ -53,7 +52,7 @@ func (b *backlog) handOver(l *raft.Log) {
 	}
 }
 
-// applied is told up to where the state machine is through.
+// applied releases the entries up to index.
 func (b *backlog) applied(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

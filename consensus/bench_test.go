@@ -12,8 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fileLog is a memoryLog whose appends are also written to a file and synced, so
-// that a benchmark pays for what a disk does.
+// fileLog is a memoryLog that also writes and syncs a file, so that benchmarks include disk latency.
 type fileLog struct {
 	*memoryLog
 	file *os.File
@@ -135,7 +134,7 @@ func BenchmarkLogStoreAppend(b *testing.B) {
 	}
 }
 
-// nullLog takes everything and keeps nothing.
+// nullLog discards all appends.
 type nullLog struct{ Log }
 
 func (nullLog) Append(uint64, [][]byte) error { return nil }

@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// TestClosingWhileApplyIsSlowLeavesNothing: a bubble does not end before all of its goroutines have. Raft answers no
-// entry that waits for the state machine when it stops, so they have to be answered before. The leader is alone, or
-// one of three, with the others or without them.
+// Raft abandons futures that are waiting for the state machine at shutdown, so Close must complete them first. synctest
+// detects any leaked goroutine.
 func TestClosingWhileApplyIsSlowLeavesNothing(t *testing.T) {
 	for name, names := range map[string][]string{"alone": {"a"}, "of three": {"a", "b", "c"}, "cut off": {"a", "b", "c"}} {
 		t.Run(name, func(t *testing.T) {
-			for range 6 { // what is left depends on what raft sees first, its end or another entry
+			for range 6 { // raft may see the shutdown or the next entry first
 				synctest.Test(t, func(t *testing.T) { closeWhileApplyIsSlow(t, names, name == "cut off") })
 			}
 		})
@@ -50,9 +49,9 @@ func closeWhileApplyIsSlow(t *testing.T, names []string, cutOff bool) {
 	proposing.Wait()
 }
 
-// A transfer of leadership waits in a channel of raft while the loop is in an append, and the group is closed.
+// The group closes while a leadership transfer is queued behind an append in raft's main loop.
 func TestClosingDuringATransferLeavesNothing(t *testing.T) {
-	for range 20 { // raft sees its end or the transfer first
+	for range 20 { // raft may see the shutdown or the transfer first
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t, Limits{}, "a", "b", "c")
 			a := n.lead("a")
@@ -72,7 +71,7 @@ func TestClosingDuringATransferLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestAFollowerHoldsAFewEntriesToApply: what it has not applied yet is in its log, and not in memory.
+// A follower's unapplied entries stay on disk rather than in memory.
 func TestAFollowerHoldsAFewEntriesToApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 10_000

@@ -61,7 +61,7 @@ func TestEntryRoundTrip(t *testing.T) {
 	})
 }
 
-// What travels together has much in common, and is compressed; what has nothing is left as it is.
+// Entries with similar payloads are compressed, and incompressible ones are left unchanged.
 func TestEntriesAreCompressedWhereItSaves(t *testing.T) {
 	people, noise, random := make([]Proposal, 50), make([]Proposal, 50), rand.NewChaCha8([32]byte{7})
 	for i := range people {
@@ -85,10 +85,10 @@ func TestEntriesAreCompressedWhereItSaves(t *testing.T) {
 	}
 }
 
-// An older build that is started on a newer log says what may be the matter.
+// The error for an unknown flag suggests that a newer release wrote the entry.
 func TestAnEntryOfANewerBuild(t *testing.T) {
 	data := appendEntry(nil, []Proposal{{Payload: []byte("payload")}})
-	data[1] |= 1 << 7 // a flag to come
+	data[1] |= 1 << 7 // a future flag
 	if _, err := EntryPayloads(nil, data); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "newer build") {
 		t.Errorf("read with %v", err)
 	}
@@ -135,8 +135,7 @@ func TestLogEntryRoundTrip(t *testing.T) {
 	})
 }
 
-// FuzzEntry: whatever comes over the wire is decoded or refused, never more, and
-// what is decoded is the same when it is encoded again.
+// FuzzEntry checks that decoding never panics and that accepted entries round-trip.
 func FuzzEntry(f *testing.F) {
 	f.Add(appendEntry(nil, nil))
 	f.Add(appendEntry(nil, []Proposal{{Payload: []byte("x")}}))
@@ -167,7 +166,7 @@ func FuzzEntry(f *testing.F) {
 	})
 }
 
-// FuzzLogEntry: what a disk gives back is decoded or refused.
+// FuzzLogEntry checks that decoding a stored entry never panics.
 func FuzzLogEntry(f *testing.F) {
 	f.Add(appendLogEntry(nil, &raft.Log{Index: 1, Term: 1, Data: []byte("x")}), uint64(1))
 	f.Add(appendLogEntry(nil, &raft.Log{Index: 2, Extensions: []byte("e"), AppendedAt: time.Unix(1, 2)}), uint64(2))

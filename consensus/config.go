@@ -10,76 +10,71 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Log keeps the entries and the few stable values of one group as bytes. Append
-// and DeleteRange are called one at a time, everything else beside them. When a
-// writing method returns nil its effect survives a loss of power.
+// Log stores one group's entries and stable values. Append and DeleteRange are never called concurrently with each
+// other; the other methods may be called at any time. Unless noted otherwise, a write is durable when it returns nil.
 type Log interface {
-	// Append writes entries at consecutive indexes from first, with one sync, replacing
-	// what is there. It keeps nothing of entries after it returned.
+	// Append writes entries at consecutive indexes from first with one sync, overwriting any existing ones. It must not
+	// retain entries.
 	Append(first uint64, entries [][]byte) error
-	// Get returns the entry at an index, nil when there is none. The bytes are the caller's.
+	// Get returns a copy of the entry at index, or nil if there is none.
 	Get(index uint64) ([]byte, error)
 	// Bounds returns the lowest and the highest index present, 0 and 0 when empty.
 	Bounds() (first, last uint64, err error)
-	// DeleteRange deletes first to last, both included.
+	// DeleteRange deletes the entries from first to last inclusive.
 	DeleteRange(first, last uint64) error
-	// SetStable sets a value, synced. Those without a slash in their key outlive the replica: see Leave.
+	// SetStable stores a value. Keys without a slash must survive the replica's removal; see Leave.
 	SetStable(key string, value []byte) error
-	// SetStables sets several values with one sync: after a loss of power all of them are there, or none.
+	// SetStables stores several values atomically.
 	SetStables(values map[string][]byte) error
-	// SetStableSoon is SetStable for a value that may wait for a sync: it is durable when the next write is.
+	// SetStableSoon is like SetStable, but the value need not be durable until the next synced write.
 	SetStableSoon(key string, value []byte) error
-	// Stable returns a value, nil when it was never set. The bytes are the caller's.
+	// Stable returns a copy of a value, or nil if it was never set.
 	Stable(key string) ([]byte, error)
 }
 
-// Entry is one committed entry of the log with the payloads that travelled in
-// it, in order. An entry without payloads is the marker with which a leader
-// establishes its term: it changes nothing but the applied index. The slice Payloads
-// is used again after Apply has returned; the bytes in it are not, and may be kept, but
-// they are shared with the log's cache and must never be written to.
+// Entry is a committed log entry with its payloads in order. An entry with no payloads is a new leader's marker, and
+// only advances the applied index.
+//
+// The Payloads slice is reused after Apply returns. The payloads themselves may be retained, but are shared with the
+// log cache and must not be modified.
 type Entry struct {
 	Index, Term uint64
 	Payloads    [][]byte
 }
 
-// StateMachine is what the log is applied to. Apply, SnapshotMeta and Restore are
-// called from one goroutine, from before Open returns; Flush runs beside Apply.
+// StateMachine applies committed entries. Apply, SnapshotMeta and Restore are called from one goroutine, possibly
+// before Open returns. Flush may run concurrently with Apply.
 type StateMachine interface {
 	// Apply applies entries in log order, each once, and returns one result for each
 	// payload of each entry. An error stops the group: nothing is applied after it.
 	Apply(entries []Entry) ([][]any, error)
-	// AppliedIndex is the index of the last entry applied; after a restart, of the last
-	// that survived. What is at or below it is never applied again.
+	// AppliedIndex returns the index of the last applied entry, or after a restart the last that survived. Entries at
+	// or below it are never applied again.
 	AppliedIndex() uint64
-	// AppliedTerm is the term of that entry. It is asked for only while nothing is applied.
+	// AppliedTerm returns the term of that entry. It is not called concurrently with Apply.
 	AppliedTerm() uint64
 	// Flush makes everything applied before the call durable.
 	Flush() error
 	// SnapshotMeta describes the present state to another node, in at most 1 MiB. The
 	// state itself never goes through raft.
 	SnapshotMeta() ([]byte, error)
-	// Restore replaces the state by the one that another node's meta describes, or by a
-	// later committed one of that node, and makes it durable. AppliedIndex is then the one
-	// of that state. When it fails the state is as it was.
+	// Restore durably replaces the state with the one that meta describes, or a later committed state, and updates
+	// AppliedIndex to match. On failure it must leave the state unchanged.
 	//
-	// It may wait for other nodes for as long as it takes, and raft waits with it. Open
-	// calls it too, to finish one that a crash interrupted; there is no Group to close
-	// yet then. So whoever owns the state machine must be able to make Restore return an
-	// error, and does so before it waits for Open or Close to return.
+	// Restore may wait indefinitely for other nodes, and blocks raft while it does. Open also calls it to finish an
+	// interrupted restore, before there is a Group to close. The owner must therefore be able to make Restore fail, and
+	// must do so before waiting for Open or Close to return.
 	Restore(meta []byte) error
 }
 
 // TermPeers asks other nodes which term they are in.
 type TermPeers interface {
-	// CurrentTerm returns the term of the group at a node. The node must have looked it
-	// up after the call began: an answer to an earlier question proves nothing. It
-	// returns soon after the context ends. Called from many goroutines.
+	// CurrentTerm returns the group's term on another node. The node must read it after the call began, since an
+	// earlier reading cannot confirm leadership. It is called concurrently, and must return promptly when ctx is done.
 	CurrentTerm(ctx context.Context, group uint32, id, address string) (uint64, error)
 }
 
-// Clock tells the time and makes timers for what this package itself measures
-// and waits for. Raft's own timers are the machine's (in a test, the bubble's).
+// Clock is this package's source of time. Raft's own timers always use package time.
 type Clock interface {
 	Now() time.Time
 	// After is time.After.
@@ -91,59 +86,54 @@ type systemClock struct{}
 func (systemClock) Now() time.Time                         { return time.Now() }
 func (systemClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
-// LogHooks are told what happens to this node's log; each may be nil. They run on
-// raft's goroutines, in the order of what happens, and must return at once and not
-// call the group. Together they are enough to keep a table of what is in the log and
-// not yet applied.
+// LogHooks are optional callbacks for changes to the local log, sufficient to track the entries that are stored but not
+// applied. They are called in order on raft's goroutines, and must not block or call the group.
 type LogHooks struct {
-	// OnOpen is called once, before all others, with the newest command that this replica
-	// has: in its state, or in its log and perhaps never to be committed.
+	// OnOpen is called first, with the index of the newest command in the state or the log. That command may be
+	// uncommitted.
 	OnOpen func(last uint64)
-	// OnStore is called for each command before it is stored, so before anybody can
-	// learn that this replica has it. If storing it fails the group ends.
+	// OnStore is called for each command before it is stored, and therefore before it is acknowledged. If storing it
+	// fails, the group stops.
 	OnStore func(index uint64, footprint Footprint)
-	// OnTruncate is called before a conflicting suffix is deleted: what was stored at or
-	// above from will never be committed there.
+	// OnTruncate is called before a conflicting suffix is deleted. The entries at or above from will never be
+	// committed.
 	OnTruncate func(from uint64)
-	// OnCompact is called after a prefix was deleted whose state is durable: nothing is
-	// taken back.
+	// OnCompact is called after a prefix that is durably applied has been deleted.
 	OnCompact func(to uint64)
 }
 
-// Observers take measurements; each may be nil. They must return at once.
+// Observers are optional callbacks for metrics. They must not block.
 type Observers struct {
-	// Fsync is how long a durable append of some entries took.
+	// Fsync reports the duration of a synced append.
 	Fsync func(d time.Duration, entries, bytes int)
-	// Apply is how long the state machine took for some entries.
+	// Apply reports the duration of a call to StateMachine.Apply.
 	Apply func(d time.Duration, entries, payloads int)
-	// Pack is how many payloads and bytes travelled in one entry and how long it took
-	// from proposing it to its result.
+	// Pack reports the size of a proposed entry and the time until its result.
 	Pack func(d time.Duration, payloads, bytes int)
-	// Proof is how long one round of asking for terms took, and whether it proved
-	// leadership.
+	// Proof reports the duration and result of a round of leadership confirmation.
 	Proof func(d time.Duration, proved bool)
 }
 
-// Limits bound everything that could grow. A zero field takes the default.
+// Limits bounds a group's resource use. A zero field selects the default shown in its comment.
 type Limits struct {
 	PackPayloads    int           // payloads in one entry; 256
 	EntryBytes      int           // bytes of one entry; 1 MiB
 	QueuePayloads   int           // proposals waiting; 8192
 	QueueBytes      int           // bytes of proposals waiting; 64 MiB
-	DeepQueue       int           // proposals waiting at which a second entry goes out; half of PackPayloads
+	DeepQueue       int           // queued proposals that trigger a second entry in flight; 128
 	AppendEntries   int           // entries in one message to a follower and in one Apply; 64
 	CacheEntries    int           // recent entries kept in memory; 1024
-	CacheBytes      int           // bytes of them; 8 MiB
+	CacheBytes      int           // size of that cache; 8 MiB
 	SnapshotEntries uint64        // entries after which the log is compacted; 16384
 	SnapshotBytes   uint64        // bytes after which the log is compacted; 256 MiB
-	TrailingEntries uint64        // entries left for slow followers when the log is compacted; 4096
-	TrailingBytes   uint64        // bytes of them, about; 64 MiB
-	HeldEntries     uint64        // entries kept for a member that is being filled, more than that for none; 262144
-	HeldBytes       uint64        // bytes of them, about; 512 MiB
-	UnappliedBytes  int           // bytes that a follower holds of entries to apply, beside AppendEntries of them; 16 MiB
-	ProofRounds     int           // rounds of asking for terms under way at once; 2
+	TrailingEntries uint64        // entries kept for slow followers after compaction; 4096
+	TrailingBytes   uint64        // their approximate size; 64 MiB
+	HeldEntries     uint64        // most entries retained for KeepFrom or KeepForArchive; 262144
+	HeldBytes       uint64        // their approximate size; 512 MiB
+	UnappliedBytes  int           // a follower's unapplied entries in memory, plus one batch; 16 MiB
+	ProofRounds     int           // leadership confirmation rounds in flight; 2
 	TransferWait    time.Duration // how long a proposal waits for a transfer of leadership to end; 2 s
-	RetryAfter      time.Duration // what an OverloadedError advises; 1 s
+	RetryAfter      time.Duration // delay suggested by OverloadedError; 1 s
 }
 
 func setDefault[T comparable](field *T, value T) {
@@ -153,52 +143,50 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-// Config says what a group is made of.
+// Config configures a [Group].
 type Config struct {
 	// Group is the group's number, the same on all nodes.
 	Group uint32
-	// ServerID names this node for ever; Address is where the others reach it.
+	// ServerID is this node's permanent identity, and Address is its advertised address.
 	ServerID, Address string
 
 	Log     Log
 	Machine StateMachine
-	// Transport carries raft's messages. Raft closes it when the group is closed, so a
-	// transport shared between groups hands out one whose Close does nothing to each. Nil:
-	// this node stands alone, and as the only voter it is leader at once.
+	// Transport carries raft's messages. It is closed with the group, so a shared transport must give each group its
+	// own handle. If it is nil, the node runs standalone and becomes leader immediately.
 	//
-	// Where a snapshot is refused with raft.ErrNothingNewToSnapshot, the leader must hear that it was
-	// installed: it would send the same for ever.
+	// When raft rejects a snapshot with raft.ErrNothingNewToSnapshot, the transport must report success to the leader,
+	// which would otherwise resend it forever.
 	//
-	// An append must arrive with no commit index behind its last entry, or behind the one before it where it has none:
-	// raft may send it with one, and takes that for a word on its own entries.
+	// The transport must also cap an append's commit index at its last entry, or at PrevLogEntry if it is empty. Raft
+	// may send a higher one, which the follower would apply to its own, possibly conflicting, entries.
 	Transport raft.Transport
-	// Bootstrap are the first servers of a new group, the same on each of them. It is
-	// ignored when there is a log. Nil: wait to be added by a leader.
+	// Bootstrap lists the initial servers of a new group, and must be the same on all of them. It is ignored if a log
+	// exists. If it is nil, the replica waits for a leader to add it.
 	Bootstrap []raft.Server
 	// Peers is needed as soon as there is more than one voter.
 	Peers TermPeers
 
-	// A candidacy lasts ElectionTimeout (600 ms), and a round of asking for terms at most;
-	// a follower that hears nothing for HeartbeatTimeout (as ElectionTimeout) to twice that
-	// stands for election; a leader that reaches no majority for LeaseTimeout (two thirds
-	// of that) steps down; a lone entry's commit is told to followers after CommitTimeout
-	// (500 ms), unless something else tells them sooner: transport.Group.Nudge.
+	// ElectionTimeout (default 600 ms) limits a candidacy and a round of leadership confirmation. A follower starts an
+	// election after one to two times HeartbeatTimeout (default ElectionTimeout) without contact. A leader steps down
+	// after LeaseTimeout (default two thirds of HeartbeatTimeout) without a majority. An idle leader sends its commit
+	// index after CommitTimeout (default 500 ms); see also transport.Group.Nudge.
 	ElectionTimeout, HeartbeatTimeout, LeaseTimeout, CommitTimeout time.Duration
 
-	// OnAppended is called, as LogHooks are, when the log is durable through an entry.
+	// OnAppended is called when the log is durable through an entry. The rules for LogHooks apply.
 	OnAppended func(index, term uint64)
-	// KeepFrom is asked when the log is compacted: the lowest index that a member which is
-	// being filled needs, the one of its snapshot at first, 0 for none. The log is kept from there, within
-	// Limits.HeldEntries and HeldBytes. It must return at once and not call the group's
-	// methods that change anything. Nil: none is ever.
+	// KeepFrom, if set, is called at each compaction. It returns the lowest index needed by a member that is receiving
+	// a snapshot, or 0. The log is retained from there, within Limits.HeldEntries and HeldBytes. It must not block or
+	// modify the group.
 	KeepFrom func() uint64
-	// KeepForArchive is KeepFrom for the log that backups have not copied yet. Each of the two is bounded by itself.
+	// KeepForArchive is like KeepFrom, for entries not yet copied to the backup archive. The limits apply to each
+	// separately.
 	KeepForArchive func() uint64
-	// Compresses is asked before each entry: whether all who get the log, and all who will, can read
-	// compressed entries. Builds from before there were any cannot. Nil: nobody knows.
+	// Compresses is called for each entry, and reports whether all current and future replicas can read compressed
+	// entries. Older releases cannot. If it is nil, entries are not compressed.
 	Compresses func() bool
-	// FirstState, unless it is nil, says that the state machine cannot apply the log from its beginning. While it is empty it is
-	// given no entry before a Restore of this meta.
+	// FirstState, if set, declares that the state cannot be built from the log alone. An empty state machine is
+	// restored from this metadata before it receives any entry.
 	FirstState []byte
 	// OnLeadership is called with true when this node has established its term, before
 	// any ProveLeader in that term returns, and with false when that has ended. It is
@@ -211,8 +199,8 @@ type Config struct {
 	LogHooks  LogHooks
 	Limits    Limits
 	Observers Observers
-	Clock     Clock        // nil: the machine's
-	Logger    *slog.Logger // nil: silent; raft's own chatter comes at debug
+	Clock     Clock        // if nil, the system clock
+	Logger    *slog.Logger // if nil, nothing is logged
 }
 
 func (c Config) withDefaults() Config {
@@ -266,10 +254,9 @@ func (c Config) validate() error {
 	return nil
 }
 
-// raftConfig never sets RestoreCommittedLogs: NewRaft then blocks for ever when
-// there are more committed entries than its channel to the state machine holds. Nor BatchApplyCh:
-// what is in that channel when raft stops is never answered, and keeps the whole group in memory.
-// Few send at once, and raft takes entries together also from those who wait to send.
+// raftConfig returns raft's configuration. Two options must stay off. RestoreCommittedLogs deadlocks NewRaft when the
+// committed entries overflow its channel to the state machine. With BatchApplyCh, futures still in the channel at
+// shutdown never complete and leak the whole group; raft batches blocked senders even without it.
 func (c Config) raftConfig() *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = raft.ServerID(c.ServerID)
@@ -280,7 +267,7 @@ func (c Config) raftConfig() *raft.Config {
 	r.MaxAppendEntries = c.Limits.AppendEntries
 	r.NoSnapshotRestoreOnStart = true
 	r.NoLegacyTelemetry = true
-	// A group removed from its shard is closed by its owner, not behind its back.
+	// The owner closes a removed replica.
 	r.ShutdownOnRemove = false
 	// The group decides itself when to compact (log_compaction.go): raft counts entries
 	// only, and an entry may be 20 bytes or a mebibyte.

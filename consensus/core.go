@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// core is what the parts of a Group share: raft with what it works on, and whether it still does. Open sets the fields
-// above the lock before anything reads them, and nothing changes them after.
+// core holds the raft instance, its stores and the lifecycle state shared by the parts of a Group. The fields above the
+// mutex are set by Open and are immutable afterwards.
 type core struct {
 	config    Config
 	servers   latestConfiguration
@@ -17,22 +17,22 @@ type core struct {
 	snapshots *snapshotStore
 	feed      *machineFeed
 	raft      *raft.Raft
-	// running is raft for its own goroutines: they run before NewRaft returns.
+	// running is the raft instance for use by raft's own goroutines, which start before NewRaft returns.
 	running atomic.Pointer[raft.Raft]
 
-	ctx    context.Context // ends when the group begins to close: nothing new is begun
+	ctx    context.Context // cancelled when the group starts to close
 	cancel context.CancelFunc
-	dead   chan struct{}  // closed when raft has stopped: nothing more is answered
-	lanes  sync.WaitGroup // goroutines that wait for raft to answer an entry or a change of the group
-	tasks  sync.WaitGroup // the others
+	dead   chan struct{}  // closed when raft has stopped
+	lanes  sync.WaitGroup // goroutines that wait on raft futures
+	tasks  sync.WaitGroup // all other goroutines
 
 	ending  sync.Mutex
-	failure error           // the first
-	closer  chan struct{}   // closed when the first Close is through; nil before
-	stop    func(why error) // ends the group after a failure; nil until there is something to end
+	failure error           // first failure
+	closer  chan struct{}   // created by the first Close, and closed when it finishes
+	stop    func(why error) // stops the group after a failure; nil until it has started
 }
 
-// over returns why the group takes nothing more, nil while it does.
+// over returns an error if the group has failed or is closing.
 func (c *core) over() error {
 	c.ending.Lock()
 	defer c.ending.Unlock()
@@ -45,8 +45,8 @@ func (c *core) over() error {
 	return nil
 }
 
-// beginLane runs something that waits for an answer of raft, and reports false if the group takes nothing more. Raft is
-// not stopped before it has returned: it would never answer.
+// beginLane starts a goroutine that waits on a raft future, or returns false if the group has failed or is closing.
+// Raft keeps running until the goroutine returns, because the future might otherwise never complete.
 func (c *core) beginLane(wait func()) bool {
 	c.ending.Lock()
 	defer c.ending.Unlock()
@@ -57,8 +57,8 @@ func (c *core) beginLane(wait func()) bool {
 	return true
 }
 
-// fail ends the group's work for good, once: see the package's contract. Called
-// on raft's goroutines, so it only begins.
+// fail records the first failure and stops the group. It stops it asynchronously, because it is called on raft's
+// goroutines.
 func (c *core) fail(err error) {
 	c.ending.Lock()
 	defer c.ending.Unlock()
@@ -71,7 +71,7 @@ func (c *core) fail(err error) {
 	}
 }
 
-// refusal says why nothing can be proposed here now.
+// refusal returns the error for a request that this node cannot serve as leader.
 func (c *core) refusal() error {
 	if err := c.over(); err != nil {
 		return err
@@ -80,18 +80,16 @@ func (c *core) refusal() error {
 	return &NotLeaderError{LeaderID: id, LeaderAddress: address}
 }
 
-// IsLeader tells whether this node believes that it leads. It proves nothing.
+// IsLeader reports whether this node believes that it is the leader. The result may be stale.
 func (c *core) IsLeader() bool { return c.raft.State() == raft.Leader }
 
-// Leader returns the leader that this node knows of; both are empty when it knows
-// none. It proves nothing.
+// Leader returns the last known leader, or empty strings if there is none. The result may be stale.
 func (c *core) Leader() (id, address string) {
 	a, i := c.raft.LeaderWithID()
 	return string(i), string(a)
 }
 
-// Term returns this node's current term. It is durable before it is returned, and
-// it is what TermPeers asks for: an atomic read.
+// Term returns this node's current durable term. It is an atomic read, suitable for serving [TermPeers] queries.
 func (c *core) Term() uint64 { return c.raft.CurrentTerm() }
 
 // AppliedIndex returns the index of the last entry that the state machine has
@@ -109,12 +107,12 @@ func (c *core) WaitApplied(ctx context.Context, index uint64) error {
 	return c.feed.applied.wait(ctx, index, c.ctx.Done())
 }
 
-// AskLoop asks raft's main loop for a sign of life and calls back when that came, or when the group is closed. All that a
-// replica agrees on goes through this loop; heartbeats do not. So a leader whose loop stands still, for whatever reason,
-// takes no writes and keeps its followers from electing another.
+// AskLoop probes raft's main loop, and calls the function when the loop responds or the group closes. Heartbeats bypass
+// that loop, so a leader whose loop is stalled accepts no writes and yet prevents an election.
 //
-// A bootstrap is the one question that the loop answers in each state. Nothing can come of it: a follower refuses a
-// configuration in which it has no vote before it looks at anything else (raft.liveBootstrap), and others refuse all.
+// The probe is a bootstrap request, the only one that the loop handles in every state. It has no effect: a follower
+// immediately rejects a configuration in which it has no vote (see raft.liveBootstrap), and other states reject any
+// bootstrap.
 func (c *core) AskLoop(answered func()) {
 	go func() {
 		_ = c.raft.BootstrapCluster(raft.Configuration{}).Error()

@@ -14,9 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// crashRun starts a lone voter, loses power at random moments under load, and
-// returns what was wrong after a restart: an acknowledged payload gone or there
-// twice, or a start refused because the log lost something.
+// crashRun subjects a sole voter to random power losses under load. It returns an error if an acknowledged payload is
+// lost or duplicated, or if a restart fails.
 func crashRun(t *testing.T, seed uint64, plant func(*memoryLog, *ledger)) (found error) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	log, machine := newMemoryLog(), &ledger{alone: true}
@@ -50,8 +49,7 @@ func crashRun(t *testing.T, seed uint64, plant func(*memoryLog, *ledger)) (found
 			})
 		}
 		<-time.After(time.Duration(1+random.IntN(8)) * time.Millisecond)
-		// What the disk has now is what the next life finds; what this life acknowledged
-		// until now must be there. The lock orders the two: nothing is acknowledged between.
+		// Capture the acknowledged payloads and the disk under one lock, so that nothing is acknowledged in between.
 		mu.Lock()
 		promised := slices.Clone(acknowledged)
 		nextLog, nextMachine := crashTogether(log, machine)
@@ -63,8 +61,8 @@ func crashRun(t *testing.T, seed uint64, plant func(*memoryLog, *ledger)) (found
 	return nil
 }
 
-// crashTogether loses power for both at one moment. One after the other would make
-// up what cannot be: a snapshot in the log whose state was not yet flushed.
+// crashTogether crashes the log and state atomically. Doing so separately could produce an impossible image, with a
+// snapshot whose state was never flushed.
 func crashTogether(log *memoryLog, machine *ledger) (*memoryLog, *ledger) {
 	log.mu.Lock()
 	defer log.mu.Unlock()

@@ -1,21 +1,17 @@
-// Package consensus lets the replicas of one shard agree on one log: a raft group
-// (hashicorp/raft) over a log of bytes and a state machine, both brought by the caller.
+// Package consensus replicates a shard's log using hashicorp/raft. The caller supplies the log storage and the state
+// machine.
 //
-// The contract:
+// The package guarantees the following:
 //
-//   - Propose answers after the payload was committed and applied here, exactly once and in
-//     log order. Its error says whether the payload can have been applied: only
-//     ErrOutcomeUnknown means perhaps, every other one means no.
-//   - ProveLeader returns after a moment at which this node certainly led the term it
-//     names. DESIGN.md says what a read must do then. Raft's own lease and VerifyLeader
-//     prove less and are not used.
-//   - The log is synced before it is acknowledged, and truncated only when the state it
-//     made is durable. After a crash the state machine continues from its own applied
-//     index.
-//   - The state machine sees commands only, in log order, each once.
-//   - Everything is bounded: the queue, an entry, a pack, the cache, the log.
-//   - A failed write of the log or a failed apply ends the group. What is on disk is then
-//     unknown, and a restart finds out.
+//   - Propose returns once the payload is committed and applied locally. After [ErrOutcomeUnknown] the payload may or
+//     may not be applied; after any other error it will not be.
+//   - ProveLeader confirms that this node was the leader at some instant during the call. DESIGN.md explains how reads
+//     use it. Raft's lease and VerifyLeader give weaker guarantees and are not used.
+//   - Entries are synced before they are acknowledged, and compacted only once the resulting state is durable. After a
+//     crash, the state machine resumes from its own applied index.
+//   - The state machine receives only commands, in log order, exactly once.
+//   - The proposal queue, entries, the cache and the log are all bounded.
+//   - A failed log write or apply stops the group, because the contents of the disk are unknown until a restart.
 //
-// It knows nothing of storage or shards, nor what a payload means, and never logs one.
+// Payloads are opaque to the package and are never logged.
 package consensus

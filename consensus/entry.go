@@ -8,45 +8,45 @@ import (
 	"github.com/minio/minlz"
 )
 
-// An entry's data, as it travels and is stored:
+// An entry's data is sent and stored in this format:
 //
-//	format byte | flags byte | uvarint hashes | hashes, 8 bytes each, little endian
-//	| uvarint payloads | for each: uvarint length, bytes
+//	format byte | flags byte | uvarint hash count | hashes, 8 bytes each, little-endian
+//	| uvarint payload count | for each: uvarint length, bytes
 //
-// The footprint comes first so that it is read without looking at a payload.
+// The footprint comes first, so that it can be read without decoding the payloads.
 const (
 	entryFormat = 1
-	// flagWhole: the entry may touch anything in the group.
+	// flagWhole marks an entry that may affect anything in the group.
 	flagWhole = 1
-	// flagCompressed: what comes behind the hashes is a block of MinLZ.
+	// flagCompressed marks an entry in which everything after the hashes is a MinLZ block.
 	flagCompressed = 2
-	// maxPayloads bounds what a decoder allocates for, not what a pack holds.
+	// maxPayloads limits the decoder's allocation. Limits.PackPayloads limits actual entries.
 	maxPayloads = 1 << 14
-	// maxFootprint is how many hashes one proposal may name; one with more touches the
-	// whole group. A false conflict only delays a reader.
+	// maxFootprint is the most hashes that a proposal can list. One with more is treated as affecting the whole group,
+	// which only delays readers.
 	maxFootprint = 256
 )
 
-// Footprint is what an entry touches: the hashes of the subjects, or everything.
-// A marker touches nothing. Different subjects may share a hash.
+// Footprint identifies the data that an entry may modify: a list of subject hashes, or the whole group. A marker's
+// footprint is empty. Different subjects may share a hash.
 type Footprint struct {
 	Whole  bool
 	Hashes []uint64
 }
 
-// Proposal is one payload to be agreed on. Footprint hashes what it touches; none,
-// or more than 256, stands for the whole group. Neither is copied before it is
-// sent: leave both alone until Propose has returned nil or a definite error.
+// Proposal is a payload to replicate, with hashes of the data that it modifies. An empty Footprint, or one with more
+// than 256 hashes, means the whole group. Neither slice is copied, so do not modify them until Propose has returned nil
+// or an error other than [ErrOutcomeUnknown].
 type Proposal struct {
 	Footprint []uint64
 	Payload   []byte
 	// Measure asks for Applied.Stages.
 	Measure bool
 
-	came time.Time // set while Measure is
+	came time.Time // arrival time, if Measure is set
 }
 
-// whole tells whether the proposal must be taken to touch the whole group.
+// whole reports whether the proposal is treated as affecting the whole group.
 func (p Proposal) whole() bool { return len(p.Footprint) == 0 || len(p.Footprint) > maxFootprint }
 
 // size bounds the bytes that the proposal adds to an entry.
@@ -58,10 +58,10 @@ func (p Proposal) size() int {
 	return n
 }
 
-// entryHeaderSize bounds what an entry has beside its proposals.
+// entryHeaderSize is an upper bound on an entry's size, excluding its proposals.
 const entryHeaderSize = 2 + 2*binary.MaxVarintLen32
 
-// appendEntry packs proposals into one entry. None makes a marker.
+// appendEntry encodes proposals as one entry. With no proposals, the entry is a marker.
 func appendEntry(dst []byte, proposals []Proposal) []byte {
 	hashes, flags := 0, byte(0)
 	for _, p := range proposals {
@@ -89,15 +89,14 @@ func appendEntry(dst []byte, proposals []Proposal) []byte {
 	return dst
 }
 
-// worthCompressing is from how many bytes on an entry is compressed: in less there is little that
-// is said twice.
+// worthCompressing is the minimum size of an entry to compress. Smaller ones have little redundancy.
 const worthCompressing = 2 << 10
 
-// compressed returns an entry with its payloads compressed, or as it is where that saves less than a
-// quarter. Payloads that travel together have most of their text in common: of 100 people over half the
-// bytes go, for some two microseconds of CPU each. What is sent, synced, cached and flushed on each replica, and
-// goes between data centres, is that much less. Each payload by itself would hardly get shorter, and a
-// database that compresses its tables does so when most of that is over.
+// compressed returns the entry with its payloads compressed, or unchanged if that would save less than a quarter.
+//
+// Payloads in one entry are very similar: 100 patient updates shrink by more than half for about 2 µs each, whereas a
+// single one barely shrinks. Compressing here reduces network traffic, syncs and caching on every replica, all of which
+// happen before the database's own compression.
 func compressed(data []byte) []byte {
 	if len(data) < worthCompressing {
 		return data
@@ -116,8 +115,8 @@ func compressed(data []byte) []byte {
 	return append(out, block...)
 }
 
-// EntryFootprint reads what an entry touches without decoding its payloads. It
-// returns ErrCorrupt for bytes that are not an entry.
+// EntryFootprint returns an entry's footprint without decoding its payloads. It returns [ErrCorrupt] for malformed
+// data.
 func EntryFootprint(data []byte) (Footprint, error) {
 	flags, hashes, _, err := splitEntry(data)
 	if err != nil {
@@ -133,8 +132,8 @@ func EntryFootprint(data []byte) (Footprint, error) {
 	return f, nil
 }
 
-// EntryPayloads returns the payloads of an entry, appended to dst; they share
-// memory with data, or with each other. It returns ErrCorrupt for bytes that are not an entry.
+// EntryPayloads appends an entry's payloads to dst. They may alias data or share one buffer. It returns [ErrCorrupt]
+// for malformed data.
 func EntryPayloads(dst [][]byte, data []byte) ([][]byte, error) {
 	flags, _, rest, err := splitEntry(data)
 	if err != nil {
@@ -169,10 +168,10 @@ func EntryPayloads(dst [][]byte, data []byte) ([][]byte, error) {
 	return dst, nil
 }
 
-// splitEntry takes an entry's header apart.
+// splitEntry decodes an entry's header.
 func splitEntry(data []byte) (flags byte, hashes, rest []byte, err error) {
 	if len(data) < 2 || data[0] != entryFormat || data[1]&^(flagWhole|flagCompressed) != 0 {
-		// Who went back to an older build must not take the disk for damaged, and empty it.
+		// After a downgrade, the operator must not mistake this for corruption and erase the disk.
 		return 0, nil, nil, fmt.Errorf("%w: unknown format: a newer build may have written it", ErrCorrupt)
 	}
 	count, rest, err := takeCount(data[2:], 8)
@@ -182,7 +181,7 @@ func splitEntry(data []byte) (flags byte, hashes, rest []byte, err error) {
 	return data[1], rest[:8*count], rest[8*count:], nil
 }
 
-// takeCount reads a count of things of some size each that must follow in data.
+// takeCount reads an element count, and checks that the remaining data can hold that many elements of the given size.
 func takeCount(data []byte, size int) (int, []byte, error) {
 	n, width := binary.Uvarint(data)
 	if width <= 0 {

@@ -6,35 +6,34 @@ import (
 	"time"
 )
 
-// The errors of this package. After every one but ErrOutcomeUnknown nothing was
-// changed and nothing will be.
+// Errors returned by this package. All except ErrOutcomeUnknown mean that the operation had, and will have, no effect.
 var (
-	// ErrOutcomeUnknown: the payload was proposed and nobody can say yet whether it was
-	// or will be committed. Ask again under the same request id.
+	// ErrOutcomeUnknown indicates that the payload was proposed and may or may not be committed. Retry with the same
+	// request ID.
 	ErrOutcomeUnknown = errors.New("consensus: outcome unknown")
-	// ErrOverloaded: the queue of proposals is full. It comes as an *OverloadedError.
+	// ErrOverloaded indicates that the proposal queue is full. See [OverloadedError].
 	ErrOverloaded = errors.New("consensus: overloaded")
-	// ErrTooLarge: a payload that does not fit into one entry.
+	// ErrTooLarge indicates that a payload does not fit in one entry.
 	ErrTooLarge = errors.New("consensus: payload too large")
-	// ErrNotLeader: this node does not lead the group. It comes as a *NotLeaderError.
+	// ErrNotLeader indicates that this node is not the leader. See [NotLeaderError].
 	ErrNotLeader = errors.New("consensus: not the leader")
-	// ErrNotProved: this node may be the leader, but no majority confirmed it in time.
+	// ErrNotProved indicates that a majority did not confirm this node's leadership in time.
 	ErrNotProved = errors.New("consensus: leadership not proved")
-	// ErrClosed: the group was closed.
+	// ErrClosed indicates that the group is closed.
 	ErrClosed = errors.New("consensus: group closed")
-	// ErrFailed: the log or the state machine failed and the group stopped itself.
+	// ErrFailed indicates that the group stopped because its log or state machine failed.
 	ErrFailed = errors.New("consensus: group failed")
-	// ErrCorrupt: bytes that this package did not write.
+	// ErrCorrupt indicates that an entry or stored value cannot be decoded.
 	ErrCorrupt = errors.New("consensus: corrupt entry")
-	// ErrNotRestored: StateMachine.Restore failed, and may succeed when it is tried again.
+	// ErrNotRestored indicates that StateMachine.Restore failed. A retry may succeed.
 	ErrNotRestored = errors.New("consensus: state not restored")
-	// ErrLogLost: the log does not hold what the state or a snapshot says was committed.
+	// ErrLogLost indicates that the log lacks entries that the state or a snapshot shows to be committed.
 	ErrLogLost = errors.New("consensus: log lost entries")
 )
 
-// DivergedError: the group's leader has other entries where this replica knows its own to be committed, or uses a term for a second
-// time. No sound group does that: disks have gone back to an earlier state, and acknowledged writes may be lost. Nothing
-// was taken back here. It comes with ErrFailed.
+// DivergedError reports that the leader's log conflicts with entries that this replica knows to be committed, or that
+// the group has reused a term. This happens only if disks were rolled back, and acknowledged writes may have been lost.
+// The local log and state are left intact. The error is wrapped together with [ErrFailed].
 type DivergedError struct {
 	// Committed is the last entry that is known to be committed here.
 	Committed uint64
@@ -45,8 +44,7 @@ func (e *DivergedError) Error() string {
 	return fmt.Sprintf("consensus: the group has another history than this replica, which has committed entries up to %d", e.Committed)
 }
 
-// NotLeaderError says who leads, as far as this node knows; both fields are empty
-// when it does not know. It wraps ErrNotLeader.
+// NotLeaderError identifies the last known leader. Its fields are empty if none is known. It wraps [ErrNotLeader].
 type NotLeaderError struct {
 	LeaderID, LeaderAddress string
 }
@@ -62,7 +60,7 @@ func (e *NotLeaderError) Error() string {
 // Unwrap returns ErrNotLeader.
 func (e *NotLeaderError) Unwrap() error { return ErrNotLeader }
 
-// OverloadedError says how long to wait before another try. It wraps ErrOverloaded.
+// OverloadedError suggests a delay before retrying. It wraps [ErrOverloaded].
 type OverloadedError struct{ RetryAfter time.Duration }
 
 // Error implements error.

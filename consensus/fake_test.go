@@ -10,12 +10,11 @@ import (
 	"time"
 )
 
-// memoryLog is a Log in memory that models a disk: what was not synced is gone
-// after crash. skipSync plants the bug that the crash tests must find.
+// memoryLog is an in-memory Log that loses unsynced data in a crash. Its first three fields inject bugs.
 type memoryLog struct {
 	skipSync bool          // Append claims to have synced
 	tears    bool          // SetStables writes one value after the other
-	forgets  string        // values whose name begins like this are claimed to be durable
+	forgets  string        // values with this key prefix are never synced
 	fsync    time.Duration // how long a write takes
 
 	mu       sync.Mutex
@@ -25,7 +24,7 @@ type memoryLog struct {
 	settled  map[string][]byte
 	soon     map[string][]byte // durable with the next write
 	failNext error
-	wrote    func() // when not nil it is called after each write that is durable
+	wrote    func() // if set, called after each durable write
 }
 
 func newMemoryLog() *memoryLog {
@@ -93,7 +92,7 @@ func (l *memoryLog) SetStable(key string, value []byte) error {
 
 func (l *memoryLog) SetStables(values map[string][]byte) error {
 	if l.tears {
-		for _, key := range slices.Backward(slices.Sorted(maps.Keys(values))) { // the term of a vote first, as raft has it
+		for _, key := range slices.Backward(slices.Sorted(maps.Keys(values))) { // a vote's term first, as in raft
 			if err := l.SetStable(key, values[key]); err != nil {
 				return err
 			}
@@ -123,7 +122,7 @@ func (l *memoryLog) settleLocked() {
 }
 
 func (l *memoryLog) setLocked(key string, value []byte) {
-	l.stable[key] = append([]byte{}, value...) // an empty value is one, and read as such
+	l.stable[key] = append([]byte{}, value...) // an empty value is distinct from nil
 	l.settleLocked()
 	if l.forgets == "" || !strings.HasPrefix(key, l.forgets) {
 		l.settled[key] = l.stable[key]
@@ -136,7 +135,7 @@ func (l *memoryLog) Stable(key string) ([]byte, error) {
 	return bytes.Clone(l.stable[key]), nil
 }
 
-// erase returns what is left when the replica is erased.
+// erase returns the log as it is after the replica's removal.
 func (l *memoryLog) erase() *memoryLog {
 	after := l.crash()
 	for _, m := range []map[string][]byte{after.stable, after.settled} {
@@ -147,7 +146,7 @@ func (l *memoryLog) erase() *memoryLog {
 	return after
 }
 
-// crash returns what a loss of power now would leave.
+// crash returns the log as it would be after a power loss.
 func (l *memoryLog) crash() *memoryLog {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -197,9 +196,8 @@ func (l *memoryLog) failAppend(err error) {
 	l.failNext = err
 }
 
-// ledger is a StateMachine that keeps every payload, in order. Its result for a
-// payload is how many there were before it. Like a store without a WAL it loses what
-// was not flushed.
+// ledger is a StateMachine that records every payload in order and returns its position. Like a store without a WAL, it
+// loses unflushed data in a crash.
 type ledger struct {
 	mu      sync.Mutex
 	lines   []string
@@ -212,13 +210,13 @@ type ledger struct {
 	flushedApplied uint64
 	flushedTerm    uint64
 	skipFlush      bool // Flush claims to have flushed
-	alone          bool // there is nobody to restore from
+	alone          bool // Restore fails for lack of a source
 
-	pull     func(meta []byte) []byte // when not nil Restore takes what this makes of the meta
-	restored func()                   // when not nil it is called when Restore is durable
+	pull     func(meta []byte) []byte // if set, replaces the meta passed to Restore
+	restored func()                   // if set, called once Restore is durable
 
 	failNext error
-	gate     chan struct{} // when not nil Apply waits for it
+	gate     chan struct{} // if set, Apply waits on it
 }
 
 var errOrder = errors.New("applied out of order or twice")
@@ -308,7 +306,7 @@ func (m *ledger) Restore(meta []byte) error {
 	return nil
 }
 
-// byNow has who restores take what this one has by now.
+// byNow is a pull function that returns this ledger's current state.
 func (m *ledger) byNow([]byte) []byte {
 	meta, _ := m.SnapshotMeta()
 	return meta
@@ -320,7 +318,7 @@ func (m *ledger) setAlone(alone bool) {
 	m.alone = alone
 }
 
-// crash returns what a loss of power now would leave.
+// crash returns the ledger as it would be after a power loss.
 func (m *ledger) crash() *ledger {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,14 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ownTerm is the term that raft has written down. Raft's main loop alone goes on to a later one.
+// ownTerm tracks the term that raft has persisted. Only raft's main loop advances it.
 type ownTerm struct {
-	// turn holds one: who raises the term, or whom it has to stay for.
+	// turn is a lock, held while the term is being raised or must not change.
 	turn    chan struct{}
 	written atomic.Uint64
 }
 
-// raise has a term written down, unless it is: raft also writes the one that it is in.
+// raise persists a new term. Raft also rewrites its current term, which is skipped.
 func (t *ownTerm) raise(term uint64, write func() error) error {
 	if term == t.written.Load() {
 		return nil
@@ -27,9 +27,11 @@ func (t *ownTerm) raise(term uint64, write func() error) error {
 	return err
 }
 
-// WhileFollowing does something at once if this node is a follower in a term, and goes on to no later term meanwhile. It
-// returns false, and has done nothing, if it is none. It is for heartbeats that are given to raft beside its main loop: who
-// has become a candidate takes on the heartbeat's term, and would take back one in which it has voted since.
+// WhileFollowing calls do if this node is a follower in term, and prevents the term from advancing during the call.
+// Otherwise it returns false, without blocking.
+//
+// It protects heartbeats handled outside raft's main loop. A node that has just become a candidate adopts the
+// heartbeat's term, which could roll back a later term in which it has voted.
 func (g *Group) WhileFollowing(term uint64, do func()) bool {
 	select {
 	case g.term.turn <- struct{}{}:

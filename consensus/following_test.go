@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowTerm is a disk that takes until it is let go to write one term.
+// slowTerm is a log that blocks the write of one term until it is released.
 type slowTerm struct {
 	*memoryLog
 	term  atomic.Uint32
@@ -24,7 +24,7 @@ func (l *slowTerm) SetStable(key string, value []byte) error {
 	return l.memoryLog.SetStable(key, value)
 }
 
-// beating is a Transport that gives away raft's handler of heartbeats.
+// beating is a Transport that exposes raft's heartbeat handler.
 type beating struct {
 	*raft.InmemTransport
 	handler func(raft.RPC)
@@ -32,9 +32,8 @@ type beating struct {
 
 func (b *beating) SetHeartbeatHandler(handler func(raft.RPC)) { b.handler = handler }
 
-// TestAHeartbeatThatIsHeldUpTakesNoTermBack: a was a follower when it took the heartbeat up. Before raft has it, a stands for
-// election, and votes for another. If it then was in the old term, it would help the old leader to commit what the new one
-// does not have.
+// Node a accepts a heartbeat as a follower, but becomes a candidate and votes in a later term before raft handles it.
+// If that rolled its term back, a would help the old leader commit entries that the new one lacks.
 func TestAHeartbeatThatIsHeldUpTakesNoTermBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const old, next = 5, 6

@@ -8,18 +8,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Group is this node's replica of one raft group. All methods are safe for
-// concurrent use.
+// Group is the local replica of a raft group. It is safe for concurrent use.
 //
-// It has a part for each subject. They share the core; what else a part has is its own, under its own lock:
+// Its parts share the core, and each guards its own additional state:
 //
-//	proposer    packs proposals into entries, has those agreed on, and answers
-//	leadership  the term that this node has established, and proofs that it leads in it
-//	membership  the group's servers
-//	history     what is committed here, and whether the group still goes on from that
-//	compactor   when the log is cut, and where
-//	backlog     what a follower has read of its log and not applied
-//	term        the term that raft has written down
+//	proposer    batches proposals into entries and returns their results
+//	leadership  establishes and confirms this node's leadership
+//	membership  reads and changes the set of servers
+//	history     detects divergence from the rest of the group
+//	compactor   decides when and how far to compact the log
+//	backlog     bounds a follower's unapplied entries in memory
+//	term        tracks the persisted term
 type Group struct {
 	*core
 	*proposer
@@ -31,10 +30,9 @@ type Group struct {
 	term    ownTerm
 }
 
-// Open starts a replica. It returns ErrLogLost when the log does not reach back
-// to, or up to, what the state machine holds: then something that was acknowledged
-// is gone, and only another replica can help. Where a Restore is Unfinished it comes first: Open
-// takes as long, and returns ErrNotRestored when it fails.
+// Open starts a replica. It returns [ErrLogLost] if the log does not connect to the state, which means that
+// acknowledged entries are missing and the replica must be rebuilt from another. If a restore was interrupted (see
+// [Unfinished]), Open blocks to complete it, and returns [ErrNotRestored] on failure.
 func Open(c Config) (*Group, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -52,7 +50,7 @@ func newGroup(c Config) *Group {
 	shared := &core{config: c, dead: make(chan struct{}), servers: latestConfiguration{self: c.ServerID, clock: c.Clock}}
 	shared.ctx, shared.cancel = context.WithCancel(context.Background())
 	proposals := &proposer{core: shared, queue: newProposalQueue(c.Limits, c.Clock), watch: stopwatch{now: c.Clock.Now}}
-	proposals.queue.beside = func() { shared.lanes.Go(proposals.runBeside) } // closing waits for the lanes only after it closed the queue
+	proposals.queue.beside = func() { shared.lanes.Go(proposals.runBeside) } // safe: shutDown closes the queue before it waits
 	g := &Group{
 		core:       shared,
 		proposer:   proposals,
@@ -82,7 +80,7 @@ func (g *Group) start() error {
 		tell(max(last, g.feed.applied.load()))
 	}
 	transport := g.config.Transport
-	var alone *raft.InmemTransport // reaches nobody but this node
+	var alone *raft.InmemTransport // connected only to itself
 	if transport == nil {
 		var address raft.ServerAddress
 		address, alone = raft.NewInmemTransport(raft.ServerAddress(g.config.Address))
@@ -114,7 +112,7 @@ func (g *Group) start() error {
 	return nil
 }
 
-// openStores opens what raft works on, and has each part hear of what it needs.
+// openStores opens raft's stores and wires up their callbacks.
 func (g *Group) openStores() (err error) {
 	c := &g.config
 	if g.snapshots, err = openSnapshotStore(c.Log, &g.servers); err != nil {
@@ -148,9 +146,8 @@ func (g *Group) openStores() (err error) {
 	return nil
 }
 
-// startRaft makes the group's raft. The library panics where it cannot read an entry of its log;
-// nothing of it runs then, and a disk with a damaged file is no reason to end a process
-// before it could write down which.
+// startRaft creates the raft instance. NewRaft panics if it cannot read a log entry, before it starts any goroutine.
+// The panic is converted to an error, so that the caller can record which file is corrupt.
 func (g *Group) startRaft(conf *raft.Config, transport raft.Transport) (err error) {
 	defer func() {
 		if panicked := recover(); panicked != nil {
@@ -158,7 +155,7 @@ func (g *Group) startRaft(conf *raft.Config, transport raft.Transport) (err erro
 			if !ok {
 				cause = fmt.Errorf("%v", panicked)
 			}
-			if errors.Is(cause, raft.ErrLogNotFound) { // between the first entry and the last
+			if errors.Is(cause, raft.ErrLogNotFound) { // a gap in the log
 				cause = fmt.Errorf("%w: %w", ErrLogLost, cause)
 			}
 			err = fmt.Errorf("reading the log: %w", cause)
@@ -211,10 +208,9 @@ func (g *Group) followSnapshot() error {
 	return g.logs.follow(index, term)
 }
 
-// bootstrap writes the first configuration into an empty log. Raft sets the term
-// to 1 first and appends second, and calls a log with a term but no entry one that
-// needs no bootstrap: a crash in between would leave a group that never starts. The
-// first vote of a group is cast in term 2, so term 1 and an empty log is just that.
+// bootstrap writes the initial configuration to an empty log. Raft sets the term to 1 before appending it, and treats
+// any nonzero term as already bootstrapped, so a crash in between would leave a group that never starts. The first vote
+// is cast in term 2, so term 1 with an empty log identifies that case and is safe to reset.
 func (g *Group) bootstrap(conf *raft.Config, transport raft.Transport) error {
 	if g.config.Bootstrap == nil {
 		return nil
@@ -236,9 +232,8 @@ func (g *Group) bootstrap(conf *raft.Config, transport raft.Transport) error {
 	return nil
 }
 
-// standAtOnce lets a lone voter stand for election now, as a leader that hands
-// over would tell it to, instead of after one or two heartbeat timeouts of waiting
-// for a leader that cannot exist.
+// standAtOnce makes a sole voter start an election immediately, by sending itself TimeoutNow, instead of waiting for a
+// heartbeat timeout.
 func (g *Group) standAtOnce(t *raft.InmemTransport) {
 	if !g.IsAlone() {
 		return
@@ -250,10 +245,9 @@ func (g *Group) standAtOnce(t *raft.InmemTransport) {
 	}
 }
 
-// Close stops the replica: what was proposed is answered, what is waiting gets
-// ErrClosed. It returns the context's error when raft did not stop in time. Log,
-// state machine and the rest of the Config can be closed when it returned nil.
-// Further calls wait for the first.
+// Close stops the replica. Proposals in flight complete, and queued ones fail with [ErrClosed]. It returns the
+// context's error if raft does not stop in time. Once it returns nil, the log and state machine may be closed. Later
+// calls wait for the first.
 func (g *Group) Close(ctx context.Context) error {
 	g.ending.Lock()
 	first := g.closer == nil
@@ -273,14 +267,14 @@ func (g *Group) Close(ctx context.Context) error {
 	}
 }
 
-// shutDown lets entries under way land before it stops raft, which forgets to answer what it has in its channels at that
-// moment. For two election timeouts it goes on as ever. Then the transport is closed, so that without a majority
-// the leader steps down and answers, and what is committed is answered without being applied.
+// shutDown waits for entries in flight before stopping raft, which abandons any futures left in its channels. After two
+// election timeouts it forces them to complete: it closes the transport, so that the leader loses its majority and
+// steps down, and it fails committed entries without applying them.
 func (g *Group) shutDown(done chan struct{}) {
 	g.queue.close(ErrClosed)
 	g.cancel()
 	g.proofs.mu.Lock()
-	g.proofs.closed = true // no round begins but the one that callers already wait for
+	g.proofs.closed = true // only a round that already has waiters may still start
 	g.proofs.mu.Unlock()
 	landed := make(chan struct{})
 	go func() { g.lanes.Wait(); close(landed) }()
@@ -289,7 +283,7 @@ func (g *Group) shutDown(done chan struct{}) {
 	case <-g.config.Clock.After(2 * g.config.ElectionTimeout):
 		g.feed.over.Store(true)
 	}
-	// Before raft, which waits for what it is sending, and would to a peer that is away.
+	// Close the transport first, because raft waits for its requests, even to unreachable peers.
 	if t, ok := g.config.Transport.(raft.WithClose); ok {
 		_ = t.Close()
 	}

@@ -9,44 +9,43 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A replica notices when its group goes on from an earlier state: when disks came back as they had been, from the
-// snapshot of a machine or a backup, a majority may lead on without what it had agreed to. It shows in one of two ways:
+// This file detects a group that has continued from an earlier state. If disks are rolled back, for example from a
+// machine snapshot or a backup, a majority can proceed without entries that it had committed. There are two symptoms:
 //
-//	other terms   the leader replaces entries that are committed here. The log store refuses that.
-//	the same      the group has used a term for a second time, so that index and term say that two entries are the
-//	              same which are not, and raft leaves the one that is there. So a follower compares the contents of
-//	              its last entries with the leader's: see Meet.
+//   - The leader tries to overwrite locally committed entries with entries of another term. The log store rejects this.
+//   - The group reuses a term, so that different entries have the same index and term, and raft does not notice. A
+//     follower therefore compares its latest entries' contents with the leader's; see [Meet].
 //
-// Either way the group ends here with a DivergedError, and nothing in log or state has been taken back.
+// In both cases the replica stops with a DivergedError, and its log and state are left intact.
 
-// history is what this replica knows of its log's past: up to where it is committed, and how to compare it with another's.
+// history tracks how much of the local log is committed, and compares it with other replicas' logs.
 type history struct {
 	*core
-	// committedBefore is up to where the log was known to be committed when the group was opened, and before
-	// how far it was then. Neither changes after that.
+	// committedBefore and before are the known commit index and the log's extent at Open. They are immutable
+	// afterwards.
 	committedBefore uint64
 	before          Extent
-	noted           uint64 // the commit index in the last note; written while the log store appends
+	noted           uint64 // last persisted commit index; guarded by the log store's write lock
 }
 
-// stableCommittedKey has up to where the log was known to be committed. State is made durable later than the log, so
-// after a loss of power the applied index says less.
+// stableCommittedKey stores the last known commit index. The applied index is a weaker bound after a power loss,
+// because state becomes durable later than the log.
 const stableCommittedKey = "consensus/committed"
 
-// recallCommitted reads the note of an earlier run.
+// recallCommitted loads the persisted commit index.
 func (h *history) recallCommitted() error {
 	note, err := h.config.Log.Stable(stableCommittedKey)
 	if err != nil {
 		return fmt.Errorf("consensus: reading the commit index: %w", err)
 	}
-	if len(note) == 8 { // one of another length says nothing, and nothing depends on it but what is noticed
+	if len(note) == 8 { // ignoring a malformed value only weakens detection
 		h.committedBefore = binary.LittleEndian.Uint64(note)
 	}
 	h.before, err = h.Extent(false)
 	return err
 }
 
-// noteCommitted is called before each append, and durable with it.
+// noteCommitted persists the commit index. It is called before each append and shares its sync.
 func (h *history) noteCommitted() error {
 	r := h.running.Load()
 	if r == nil {
@@ -60,7 +59,7 @@ func (h *history) noteCommitted() error {
 	return h.config.Log.SetStableSoon(stableCommittedKey, binary.LittleEndian.AppendUint64(nil, committed))
 }
 
-// committed returns up to where this replica's log is known to be committed.
+// committed returns the index through which the local log is known to be committed.
 func (h *history) committed() uint64 {
 	known := max(h.snapshots.index(), h.committedBefore)
 	if r := h.running.Load(); r != nil {
@@ -70,42 +69,43 @@ func (h *history) committed() uint64 {
 	if applied.index <= known {
 		return known
 	}
-	// A state that came from another replica may be ahead of the log, where entries can stand that were never committed.
+	// A restored state may be ahead of the log, which may then still hold uncommitted entries.
 	if has, err := h.logs.has(applied.index, applied.term); err != nil || !has {
 		return known
 	}
 	return applied.index
 }
 
-// Extent is how far a replica was at a moment.
+// Extent records a replica's applied index and the end of its log.
 type Extent struct {
 	Applied uint64
 	// Last is the index of the last entry of the log, and LastTerm its term.
 	Last, LastTerm uint64
 }
 
-// Tail is the end of a leader's log, or what stands there below a follower's end.
+// Tail summarises a leader's latest entries, up to the end of a follower's log.
 type Tail struct {
-	// Term is the one that the leader leads in, Last where its log ends.
+	// Term is the leader's term, and Last is its last log index.
 	Term, Last uint64
 	// First is the index of the first of Entries.
 	First   uint64
 	Entries []EntrySum
 }
 
-// EntrySum is an entry's term, and a checksum over all that replicas agree on in it.
+// EntrySum holds an entry's term and a checksum of its type and data.
 type EntrySum struct{ Term, Sum uint64 }
 
 const (
-	// tailEntries and tailBytes bound the entries of a Tail. Two histories differ in all that they have after they
-	// parted, but for entries without payloads.
+	// tailEntries and tailBytes limit a Tail. A short one suffices, because diverged logs differ in every later entry
+	// that has a payload.
 	tailEntries = 64
 	tailBytes   = 1 << 20
 )
 
 var tailTable = crc64.MakeTable(crc64.ECMA)
 
-// Extent returns how far this replica is, or, with atStart, was when it was opened: no leader of this run has sent that.
+// Extent returns the replica's current extent or, if atStart is set, its extent at Open, before it received any
+// entries.
 func (h *history) Extent(atStart bool) (e Extent, err error) {
 	if atStart {
 		return h.before, nil
@@ -115,9 +115,11 @@ func (h *history) Extent(atStart bool) (e Extent, err error) {
 	return e, err
 }
 
-// Tail is for a follower whose log ends at upTo. It has no entries where the log begins later: a leader keeps thousands of
-// entries that it has compacted (Limits.TrailingEntries), and is met within a second, and a follower that lacks more gets
-// another state. The caller knows that this node leads in the term, and has established it. Voters ask candidates for it, too.
+// Tail summarises this log for comparison by a follower whose log ends at upTo. The caller must have established term
+// as leader, unless it is a candidate responding to a voter.
+//
+// The result has no entries if upTo has been compacted. That is harmless: a leader retains thousands of entries
+// (Limits.TrailingEntries), followers compare within a second, and one that is further behind receives a snapshot.
 func (h *history) Tail(term, upTo uint64) (t Tail, err error) {
 	t.Term = term
 	t.Last, _ = h.logs.LastIndex()
@@ -135,8 +137,8 @@ func (h *history) Tail(term, upTo uint64) (t Tail, err error) {
 	return t, nil
 }
 
-// sum is not found where the log does not have the entry, or may have no more of it than the term: an empty entry at the
-// beginning stands for a snapshot's last one.
+// sum returns an entry's checksum. It reports not found for a missing entry, and for a no-op at the start of the log,
+// which may be the placeholder for a snapshot's last entry.
 func (h *history) sum(index uint64) (sum EntrySum, bytes int, found bool, err error) {
 	var l raft.Log
 	if found, err = h.logs.read(index, &l); err != nil || !found {
@@ -148,14 +150,14 @@ func (h *history) sum(index uint64) (sum EntrySum, bytes int, found bool, err er
 	return EntrySum{l.Term, crc64.Update(crc64.Checksum([]byte{byte(l.Type)}, tailTable), tailTable, l.Data)}, len(l.Data), true, nil
 }
 
-// Meet compares this replica with the log of a leader whose term is not below this node's. own is from before the leader was
-// asked. Where the two have different histories it ends the group, and returns a DivergedError.
+// Meet compares this replica with a leader whose term is at least this node's. The extent must have been read before
+// the tail was requested. If the logs have diverged, Meet stops the group and returns a [DivergedError].
 //
-// Each of these holds in a sound group:
+// It checks three properties of a healthy group:
 //
-//   - A leader has all that is committed, so all that was applied anywhere.
-//   - It has all entries of its own term that others have: it made them.
-//   - Entries of one index and term are the same.
+//   - The leader has every committed entry, and so every entry applied anywhere.
+//   - The leader has every entry of its own term, because it created them.
+//   - Entries with the same index and term are identical.
 func (h *history) Meet(own Extent, leader Tail) error {
 	sound := leader.Last >= own.Applied && (leader.Last >= own.Last || own.LastTerm < leader.Term)
 	committed := h.committed()
@@ -171,7 +173,7 @@ func (h *history) Meet(own Extent, leader Tail) error {
 	return err
 }
 
-// differs reports whether another replica has something else where this log is committed, or for an entry of the same term.
+// differs reports whether other conflicts with a local entry that is committed or has the same term.
 func (h *history) differs(other Tail, committed uint64) (bool, error) {
 	for i, want := range other.Entries {
 		index := other.First + uint64(i)

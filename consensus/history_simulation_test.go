@@ -15,15 +15,15 @@ import (
 
 var historySeeds = flag.Uint64("history-seeds", 10, "how many seeds TestReplicasNeverDifferInSilence runs")
 
-// oldDisk is what a node had when a backup was taken of it.
+// oldDisk is a backup of one node's disk.
 type oldDisk struct {
 	log     *memoryLog
 	machine *ledger
 }
 
-// historyRun takes backups of three nodes one after the other while they are written to, has all go back to them at once,
-// and goes on. Each node is looked after as package cluster does. It returns how many replicas had to begin anew, and
-// whether the nodes differ in the end.
+// historyRun backs up three nodes at different times under load, rolls them all back at once, and continues,
+// supervising each as package cluster does. It returns the number of rebuilt replicas, and an error if the nodes end up
+// different.
 func historyRun(t *testing.T, seed uint64, blind bool) (replaced int, wrong error) {
 	random := rand.New(rand.NewPCG(seed, 7))
 	n := newNetwork(t, Limits{SnapshotEntries: 30, TrailingEntries: uint64(30 + random.IntN(40))}, "a", "b", "c")
@@ -43,7 +43,7 @@ func historyRun(t *testing.T, seed uint64, blind bool) (replaced int, wrong erro
 			must(t, r.machine.Flush())
 			disks[r.name] = oldDisk{r.log.crash(), r.machine.crash()}
 		})
-		if random.IntN(2) == 0 { // which may be in no backup
+		if random.IntN(2) == 0 { // these writes may be in no backup
 			name := n.names[random.IntN(3)]
 			n.setCut(name, true)
 			write(fmt.Sprint("without ", name, round))
@@ -91,7 +91,7 @@ func historyRun(t *testing.T, seed uint64, blind bool) (replaced int, wrong erro
 	return replaced, wrong
 }
 
-// mind compares a replica with each new leader, and has it begin anew when it has diverged.
+// mind compares a replica with each new leader and rebuilds it if it has diverged.
 func (r *replica) mind(over <-chan struct{}, blind bool) (replaced int) {
 	met := ""
 	for {
@@ -127,7 +127,7 @@ func (r *replica) mind(over <-chan struct{}, blind bool) (replaced int) {
 	}
 }
 
-// TestReplicasNeverDifferInSilence: whatever their disks went back to, they become the same.
+// Replicas converge after any disk rollback.
 func TestReplicasNeverDifferInSilence(t *testing.T) {
 	replaced := 0
 	for seed := range *historySeeds {
@@ -145,7 +145,7 @@ func TestReplicasNeverDifferInSilence(t *testing.T) {
 	t.Logf("%d replicas began anew", replaced)
 }
 
-// TestHistoryRunFindsAPlantedBug shows that the test above can fail: here no replica compares contents, and terms are used twice.
+// The test above fails if terms are reused and replicas do not compare entry contents.
 func TestHistoryRunFindsAPlantedBug(t *testing.T) {
 	findsPlantedBug(t, 200, func(t *testing.T, seed uint64) error {
 		_, found := historyRun(t, seed, true)

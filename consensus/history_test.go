@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// wentBack has three nodes whose majority goes on from an earlier state: c comes back with its disk as it was before some
-// writes that b has missed. a has them, in a term so many above the majority's, was stopped or lost power, and comes back last.
+// wentBack returns three nodes whose majority has lost committed writes: b missed them and c was rolled back. Node a
+// has them, the given number of terms ahead, and returns last after a stop or a power loss.
 func wentBack(t *testing.T, powerLost bool, terms int) (n *network, lost Applied) {
 	n = newNetwork(t, Limits{}, "a", "b", "c")
 	a, c := n.lead("a"), n.nodes["c"]
@@ -25,7 +25,7 @@ func wentBack(t *testing.T, powerLost bool, terms int) (n *network, lost Applied
 		n.lead("a")
 	}
 	propose(t, a.group, "lost")
-	lost = propose(t, a.group, "lost, too") // which tells c, and a's own log, that the first is committed
+	lost = propose(t, a.group, "lost, too") // so that a and c record the first as committed
 	n.setCut("a", true)
 	c.restart(func() { c.log, c.machine = log, machine })
 	n.setCut("b", false)
@@ -52,8 +52,8 @@ func diverged(t *testing.T, g *Group) *DivergedError {
 	return nil
 }
 
-// TestNothingCommittedIsTakenBack: a replica does not follow a group that has lost what it had committed, whether its
-// state says so or, after a loss of power, no more than a note in its log. What it had stays.
+// A replica stops with its data intact rather than follow a group that lost committed entries. After a power loss, it
+// relies on the persisted commit index.
 func TestNothingCommittedIsTakenBack(t *testing.T) {
 	for _, powerLost := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -72,14 +72,14 @@ func TestNothingCommittedIsTakenBack(t *testing.T) {
 	}
 }
 
-// TestAMajorityThatWentOnStays: a has the newest log, but a voter that went on without it does not elect it. As a leader it would have both
-// others begin anew, which then wait for a leader, and a would have no vote but its own.
+// Voters that continued without a do not elect it, although it has the newest log. As leader it would force both to
+// rebuild, leaving no majority.
 func TestAMajorityThatWentOnStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := wentBack(t, false, 2)
 		defer n.close()
 		leader := n.leader()
-		<-time.After(time.Second) // until the other one knows what is committed
+		<-time.After(time.Second) // until the follower learns the commit index
 		n.setCut(leader.name, true)
 		n.setCut("a", false)
 		<-time.After(10 * time.Second)
@@ -92,7 +92,7 @@ func TestAMajorityThatWentOnStays(t *testing.T) {
 	})
 }
 
-// beginAnew has a diverged replica replaced as package cluster does.
+// beginAnew rebuilds a diverged replica as package cluster does.
 func (r *replica) beginAnew() {
 	r.close()
 	end := LogEnd{}
@@ -107,7 +107,7 @@ func (r *replica) beginAnew() {
 	})
 }
 
-// TestADivergedReplicaBeginsAnew: it gets what the group has, and votes again.
+// A rebuilt replica receives the group's state and votes again.
 func TestADivergedReplicaBeginsAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _ := wentBack(t, false, 0)
@@ -120,12 +120,12 @@ func TestADivergedReplicaBeginsAnew(t *testing.T) {
 		if got := a.machine.all(); !slices.Equal(got, []string{"before", "since"}) {
 			t.Errorf("it has %q", got)
 		}
-		n.setCut(n.leader().name, true) // of the two that are left both have to vote
+		n.setCut(n.leader().name, true) // both remaining nodes must vote
 		propose(t, n.leader().group, "last")
 	})
 }
 
-// TestADivergedReplicaPromisesWhatItCanHaveAgain: a leader of the term that the replica's log ended in may have less than that.
+// A leader that reused the replica's last term may have a shorter log, so the saved position must be lowered.
 func TestADivergedReplicaPromisesWhatItCanHaveAgain(t *testing.T) {
 	log := newMemoryLog()
 	g := openLone(t, loneConfig(log, &ledger{}))
@@ -148,8 +148,8 @@ func TestADivergedReplicaPromisesWhatItCanHaveAgain(t *testing.T) {
 	}
 }
 
-// TestMeetingALeader: raft takes entries of one index and term to be the same. Here they are not, as in a group that went back and
-// elected a leader in a term that it had had before.
+// Entries with equal index and term but different contents are detected. They arise when a rolled-back group reuses a
+// term.
 func TestMeetingALeader(t *testing.T) {
 	open := func(log *memoryLog, lines ...string) *Group {
 		g := openLone(t, loneConfig(log, &ledger{}))
@@ -161,7 +161,7 @@ func TestMeetingALeader(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		follower, leader []string
-		later            bool // the leader is in a later term, and so is what it has beyond "one"
+		later            bool // the leader's entries after "one" have a later term
 		sound            bool
 	}{
 		{"the same", []string{"one", "two"}, []string{"one", "two"}, false, true},
@@ -195,7 +195,7 @@ func TestMeetingALeader(t *testing.T) {
 	}
 }
 
-// TestWhatWasThereAtTheStart is compared first: what a leader has sent since is the same on both.
+// The log as it was at Open is compared first, because entries received since then always match.
 func TestWhatWasThereAtTheStart(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{}
 	g := openLone(t, loneConfig(log, machine))

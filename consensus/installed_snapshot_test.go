@@ -29,7 +29,7 @@ func (n *network) setCutAll(cut bool, names ...string) {
 	}
 }
 
-// until waits for a replica to apply what another has.
+// until waits for r to reach the other replica's applied index.
 func (r *replica) until(other *replica) {
 	r.net.t.Helper()
 	for range 1000 {
@@ -41,8 +41,8 @@ func (r *replica) until(other *replica) {
 	r.net.t.Fatalf("%s has applied %d, %s %d", r.name, r.group.AppliedIndex(), other.name, other.group.AppliedIndex())
 }
 
-// TestASnapshotEndsWhatWasNeverCommitted: a was cut off with an entry that nobody else has, got a
-// snapshot, and leads. e, who was away since before, must not get that entry from it.
+// Node a holds an uncommitted entry, installs a snapshot past it and becomes leader. It must not replicate that entry
+// to the lagging node e.
 func TestASnapshotEndsWhatWasNeverCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 200}, "a", "b", "c", "d", "e")
@@ -51,7 +51,7 @@ func TestASnapshotEndsWhatWasNeverCommitted(t *testing.T) {
 		propose(t, a.group, "begin")
 		n.settle()
 		n.setCut("e", true)
-		// Raft sends 64 entries at a time: the last that e is sent with the first is the one in question.
+		// Raft sends 64 entries at a time. Make the uncommitted entry the last of e's first batch.
 		for last := e.group.LastIndex(); a.group.LastIndex() < last+63; {
 			propose(t, a.group, fmt.Sprint("missed ", a.group.LastIndex()))
 		}
@@ -65,7 +65,7 @@ func TestASnapshotEndsWhatWasNeverCommitted(t *testing.T) {
 		n.setCut("a", false)
 		n.settle()
 		n.lead("a")
-		e.machine.setAlone(true) // the copy that a snapshot asks for takes long
+		e.machine.setAlone(true) // simulate a slow snapshot transfer
 		n.setCut("e", false)
 		<-time.After(2 * time.Second)
 		if slices.Contains(e.machine.all(), "never committed") {
@@ -80,8 +80,8 @@ func TestASnapshotEndsWhatWasNeverCommitted(t *testing.T) {
 	})
 }
 
-// TestAReplicaGoesOnFromASnapshot: c came by a snapshot and has entries behind it that the next
-// leader takes back. old says whether its log still had some of before that nobody else has.
+// Node c installs a snapshot, and the next leader truncates the entries after it. If old is set, c also has uncommitted
+// entries from before the snapshot.
 func TestAReplicaGoesOnFromASnapshot(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprintf("old entries %v", old), func(t *testing.T) {
@@ -119,8 +119,7 @@ func TestAReplicaGoesOnFromASnapshot(t *testing.T) {
 	}
 }
 
-// TestALateSnapshotBringsNoFormerServersBack: raft would count its majorities by the servers that a snapshot names,
-// whatever the log says that came since.
+// Installing a delayed snapshot would revert raft to the snapshot's configuration, despite later changes in the log.
 func TestALateSnapshotBringsNoFormerServersBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
@@ -153,8 +152,8 @@ func TestALateSnapshotBringsNoFormerServersBack(t *testing.T) {
 	})
 }
 
-// TestALeaderGoesOnFromASnapshotThatIsNotNeeded: c got entries and its answer was lost, and the leader's log no longer
-// has them. It offers its snapshot until it hears that c has all that is in it.
+// Node c's acknowledgement is lost and the leader compacts those entries. The leader must learn from its snapshot offer
+// that c already has them.
 func TestALeaderGoesOnFromASnapshotThatIsNotNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
@@ -174,7 +173,7 @@ func TestALeaderGoesOnFromASnapshotThatIsNotNeeded(t *testing.T) {
 	})
 }
 
-// hear gives a replica what is behind an entry in a leader's log, and the leader hears no answer.
+// hear delivers the leader's entries above the given index to r, and drops the response.
 func (r *replica) hear(leader *replica, after uint64) error {
 	_, oneWay := raft.NewInmemTransport("")
 	oneWay.Connect(raft.ServerAddress(r.name), r.transport)
@@ -198,8 +197,7 @@ func (r *replica) hear(leader *replica, after uint64) error {
 	return nil
 }
 
-// TestAnInterruptedRestoreIsTriedAgain: a replica whose restore was interrupted says so, and opens as soon as
-// there is somebody to restore from.
+// An interrupted restore is reported, and the replica opens once a source is available.
 func TestAnInterruptedRestoreIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")

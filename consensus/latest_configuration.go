@@ -9,8 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// configuration is one set of servers that an entry of the log or a snapshot names.
-// It is never changed, so readers share it.
+// configuration is the set of servers from a log entry or snapshot. It is immutable.
 type configuration struct {
 	index    uint64
 	removed  time.Time // see Members
@@ -20,8 +19,7 @@ type configuration struct {
 	self     bool // this node is a voter
 }
 
-// make makes a configuration that follows another; nil is that there may have been others in
-// between.
+// make builds the configuration that follows was. If was is nil, the predecessor is unknown.
 func (l *latestConfiguration) make(was *configuration, servers []raft.Server, index uint64) *configuration {
 	c := &configuration{index: index, servers: servers}
 	isGone := func(s raft.Server) bool {
@@ -30,7 +28,7 @@ func (l *latestConfiguration) make(was *configuration, servers []raft.Server, in
 	switch {
 	case was != nil && !slices.ContainsFunc(was.servers, isGone):
 		c.removed = was.removed
-	case index > 1: // nobody was removed before the first
+	case index > 1: // the first configuration removes no server
 		c.removed = l.clock.Now()
 	}
 	for _, s := range servers {
@@ -44,18 +42,16 @@ func (l *latestConfiguration) make(was *configuration, servers []raft.Server, in
 	return c
 }
 
-// latestConfiguration follows the newest configuration in the log, committed or not:
-// the one that raft counts its majorities by. Raft keeps the same for itself and does
-// not tell where it stands: the future of GetConfiguration says index 0, always, and
-// costs a copy of the servers each time.
+// latestConfiguration tracks the newest configuration in the log, committed or not, which is the one that raft uses for
+// quorums. Raft's GetConfiguration is unsuitable, because it always reports index 0 and copies the servers.
 type latestConfiguration struct {
 	self    string
 	clock   Clock
-	current atomic.Pointer[configuration] // nil: the log names none
+	current atomic.Pointer[configuration] // nil if there is none
 
 	mu sync.Mutex
-	// before is what counts when the current one is truncated. One is enough: a leader
-	// begins no change before the last one is committed, and what is committed stays.
+	// before takes effect if current is truncated. One predecessor suffices, because a leader starts a change only
+	// after the previous one is committed.
 	before    *configuration
 	truncated bool
 }
@@ -67,7 +63,7 @@ func (l *latestConfiguration) load() *configuration {
 	return &configuration{}
 }
 
-// appended takes an entry that is in the log now.
+// appended observes a newly stored entry.
 func (l *latestConfiguration) appended(entry *raft.Log) {
 	if entry.Type != raft.LogConfiguration {
 		return
@@ -77,9 +73,8 @@ func (l *latestConfiguration) appended(entry *raft.Log) {
 	l.take(entry)
 }
 
-// read takes an entry that was found in the log. Raft reads all of it behind the
-// snapshot when it starts, which saves reading it a second time for this. After the
-// first truncation an entry that was read may be gone already, and none is needed.
+// read observes an entry read from disk. At startup raft reads every entry after the snapshot, so no separate scan is
+// needed. Reads after the first truncation are ignored, because the entry may already be gone.
 func (l *latestConfiguration) read(entry *raft.Log) {
 	if entry.Type != raft.LogConfiguration {
 		return
@@ -91,8 +86,8 @@ func (l *latestConfiguration) read(entry *raft.Log) {
 	}
 }
 
-// take takes an entry of the log. Raft reads the last entry first when it starts: those
-// before it are what would count without it.
+// take records a configuration entry. Entries may arrive out of order, because raft reads the last one first at
+// startup.
 func (l *latestConfiguration) take(entry *raft.Log) {
 	now := l.current.Load()
 	switch {
@@ -104,7 +99,7 @@ func (l *latestConfiguration) take(entry *raft.Log) {
 	}
 }
 
-// truncate forgets what was in the log at or above from.
+// truncate discards a configuration at or above from.
 func (l *latestConfiguration) truncate(from uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,8 +110,8 @@ func (l *latestConfiguration) truncate(from uint64) {
 	}
 }
 
-// snapshot takes the configuration of a snapshot, which is the committed one at the
-// snapshot's index: an earlier entry of this log that says otherwise was never committed.
+// snapshot records a snapshot's configuration. It is committed, so it overrides any conflicting entry at or below the
+// snapshot's index.
 func (l *latestConfiguration) snapshot(meta raft.SnapshotMeta) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,19 +9,19 @@ import (
 	"sync/atomic"
 )
 
-// leadership is what this node knows of its own leadership, which raft says too early and too long:
+// leadership determines when this node may serve reads as leader. Raft's own state becomes Leader too early for that,
+// and stays so too long. The steps are:
 //
-//  1. raft says that it has won a term
-//  2. a marker, a command without payloads, is committed and applied here. Everything that any earlier leader
-//     acknowledged is then applied here too, and the term is established
-//  3. OnLeadership is told, and after that readers are let in
-//  4. each proof asks a majority of the voters for their term
+//  1. Raft reports that it has won an election.
+//  2. A marker, a command with no payloads, is committed and applied locally. Every write acknowledged by an earlier
+//     leader is now applied, and the term is established.
+//  3. OnLeadership is called, after which reads are admitted.
+//  4. Each read confirms leadership by asking a majority of voters for their term.
 //
-// The marker is a command and not a raft barrier, because the state machine never
-// sees a barrier and so could never report its index.
+// The marker is not a raft barrier, because the state machine never sees barriers and could not report its index.
 type leadership struct {
 	*proposer
-	notify chan bool // raft tells of every change, in order, and waits when the channel is full
+	notify chan bool // leadership changes, in order; raft blocks if it is full
 	tenure tenure    // written by followLeadership alone
 	proofs proofs
 }
@@ -29,15 +29,15 @@ type leadership struct {
 // tenure is the term that this node has established. Every read asks for it, so reading it takes no lock.
 type tenure struct{ state atomic.Pointer[tenureState] }
 
-// tenureState is never changed.
+// tenureState is an immutable value of a tenure.
 type tenureState struct {
 	term      uint64 // 0: none
-	marker    uint64 // its index
-	announced bool   // OnLeadership knows: readers may be let in
+	marker    uint64 // log index of the term's marker
+	announced bool   // OnLeadership has returned, so reads are admitted
 	changed   chan struct{}
 }
 
-// set returns the term that was established until now, 0 for none. The first call comes before the tenure is read.
+// set replaces the state and returns the previous term, or 0. It must be called once before any read.
 func (t *tenure) set(term, marker uint64, announced bool) (before uint64) {
 	was := t.state.Swap(&tenureState{term, marker, announced, make(chan struct{})})
 	if was == nil {
@@ -47,8 +47,7 @@ func (t *tenure) set(term, marker uint64, announced bool) (before uint64) {
 	return was.term
 }
 
-// announcement returns the term that readers may be let in to, 0 for none, and
-// what is closed when that changes.
+// announcement returns the term in which reads are admitted, or 0, and a channel that is closed when that changes.
 func (t *tenure) announcement() (term uint64, changed <-chan struct{}) {
 	now := t.state.Load()
 	if !now.announced {
@@ -57,7 +56,7 @@ func (t *tenure) announcement() (term uint64, changed <-chan struct{}) {
 	return now.term, now.changed
 }
 
-// followLeadership establishes each term that raft says was won.
+// followLeadership establishes each term that this node wins.
 func (l *leadership) followLeadership() {
 	for {
 		select {
@@ -79,8 +78,8 @@ func (l *leadership) resign() {
 	}
 }
 
-// establish commits a marker for as long as this node leads. The term that counts
-// is the one in which the marker was committed, whatever has happened since.
+// establish commits a marker, retrying while this node is the leader. It establishes the marker's term, even if the
+// current term has since changed.
 func (l *leadership) establish() {
 	for l.IsLeader() && l.over() == nil {
 		entry, err := l.agree(appendEntry(nil, nil))
@@ -102,27 +101,25 @@ func (l *leadership) establish() {
 	}
 }
 
-// Established tells whether this node has established the term that it is in now.
-// The term is read in the call: to use the answer for something applied, look that
-// up before.
+// Established reports whether this node has established its current term. To validate a value read from the state, read
+// the value first.
 func (l *leadership) Established() bool {
 	_, _, ok := l.Tenure()
 	return ok
 }
 
-// Tenure returns the term that this node has established and the index of its
-// marker there; ok is false when it has none or is in another term by now.
+// Tenure returns the established term and the index of its marker. The result ok is false unless that is the current
+// term.
 //
-// What a read needs of it: everything acknowledged in earlier terms lies below the
-// marker, so a reader after ProveLeader must read at or above it. A caller that raises what is
-// visible to AppliedIndex in OnLeadership has done that.
+// All writes acknowledged in earlier terms precede the marker, so a read after ProveLeader must use an index at or
+// above it. Raising the visible index to AppliedIndex in OnLeadership ensures this.
 func (l *leadership) Tenure() (term, marker uint64, ok bool) {
 	t := l.tenure.state.Load()
 	return t.term, t.marker, t.term != 0 && t.term == l.raft.CurrentTerm()
 }
 
-// AwaitLeadership returns when this node has established a term: soon after the
-// start for a lone voter. It returns the context's error, ErrClosed or ErrFailed.
+// AwaitLeadership blocks until this node has established a term, which a sole voter does soon after Open. It may return
+// the context's error, [ErrClosed] or [ErrFailed].
 func (l *leadership) AwaitLeadership(ctx context.Context) error {
 	for {
 		if err := l.over(); err != nil {
@@ -161,17 +158,14 @@ func (l *leadership) awaitTenure(ctx context.Context) (uint64, error) {
 	}
 }
 
-// ProveLeader returns the term of which this node was certainly the leader at a
-// moment after the call began. Two things make it certain: the node has established
-// the term (see Tenure), and a majority of the voters, itself included, was in
-// exactly that term when asked after the call began. A later leader would have
-// needed a majority to make a higher term durable first.
+// ProveLeader confirms that this node was the leader at some instant after the call began, and returns the term. It
+// requires that the term is established (see [Tenure]), and that a majority of voters, including this node, reported
+// exactly that term after the call began. A later leader would first have needed a majority to persist a higher term.
 //
-// With one voter it asks nobody. Otherwise callers share rounds: one that arrives
-// when Limits.ProofRounds are under way joins the next.
+// A sole voter sends no messages. Otherwise concurrent callers share rounds, and one that arrives while the maximum
+// number of rounds is in flight joins the next.
 //
-// It returns ErrNotLeader, ErrNotProved when no majority answered in time, or
-// ErrClosed.
+// It may return [ErrNotLeader], [ErrNotProved] or [ErrClosed].
 func (l *leadership) ProveLeader(ctx context.Context) (uint64, error) {
 	term, err := l.awaitTenure(ctx)
 	if err != nil {
@@ -192,8 +186,7 @@ func (l *leadership) ProveLeader(ctx context.Context) (uint64, error) {
 	}
 }
 
-// IsAlone reports whether this node is the group's only voter: a proof of its
-// leadership waits for no other.
+// IsAlone reports whether this node is the only voter, in which case ProveLeader needs no round trip.
 func (l *leadership) IsAlone() bool {
 	now := l.servers.load()
 	return now.self && len(now.voters) == 1
@@ -201,8 +194,8 @@ func (l *leadership) IsAlone() bool {
 
 func notProved(cause error) error { return fmt.Errorf("%w: %w", ErrNotProved, cause) }
 
-// stillIn tells whether this node is in a term that it has established. It may have
-// stepped down in it without a successor: then nobody else leads that term.
+// stillIn returns an error if the current term is no longer term. Having stepped down is harmless, because no other
+// node can lead in the same term.
 func (l *leadership) stillIn(term uint64) error {
 	if l.raft.CurrentTerm() != term {
 		return l.refusal()
@@ -210,19 +203,18 @@ func (l *leadership) stillIn(term uint64) error {
 	return nil
 }
 
-// proofs lets concurrent callers share rounds. Nobody may use an answer to a
-// question that was asked before it came, so a caller never joins a round that has
-// begun to ask.
+// proofs batches concurrent ProveLeader calls into rounds. A caller never joins a round that has sent its queries,
+// because the responses could predate the call.
 type proofs struct {
 	mu      sync.Mutex
-	next    *proofRound // gathers callers; nil when nobody waits
-	begun   bool        // next has a sender, and callers that come before it is sent join it
+	next    *proofRound // the round that callers join, or nil
+	begun   bool        // next has a goroutine but has not sent its queries
 	running int
-	took    quickest // a round
+	took    quickest // duration of a round
 	closed  bool
 }
 
-// proofRound is one round of asking; its results stand when done is closed.
+// proofRound is one round of leadership confirmation. Its results are valid once done is closed.
 type proofRound struct {
 	done chan struct{}
 	term uint64
@@ -241,8 +233,8 @@ func (l *leadership) nextRound() *proofRound {
 	if p.next == nil {
 		p.next = &proofRound{done: make(chan struct{})}
 	}
-	// More than one round spares callers a wait where nodes are far; where they are near one round for all waiting callers
-	// costs less, and is soon over.
+	// Overlapping rounds hide the latency of distant nodes. For nearby nodes, one round at a time is cheaper and nearly
+	// as fast.
 	most := 1
 	if p.took == 0 || p.took.isFar() {
 		most = l.config.Limits.ProofRounds
@@ -261,8 +253,7 @@ func (l *leadership) beginRound() {
 }
 
 func (l *leadership) runRound() {
-	// Every goroutine that is ready runs before the round asks, so that calls that came together share it: a round costs
-	// each node more than a read does.
+	// Yield, so that other runnable callers can join. A round costs each node more than a read does.
 	runtime.Gosched()
 	p := &l.proofs
 	p.mu.Lock()

@@ -2,12 +2,11 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// logCache keeps the last entries of the log, without a gap, so that the leader's
-// replication and the state machine's feed do not read back what was just
-// written. It is bounded by entries and by bytes. Not safe for concurrent use.
+// logCache holds a contiguous suffix of the log, so that replication and apply need not read recent entries from disk.
+// It is bounded by count and by size, and is not safe for concurrent use.
 //
-// raft.LogCache is not used: it is bounded by entries only, which at a mebibyte each
-// is no bound, and it keeps the proposer's whole future alive.
+// raft.LogCache is unsuitable: it limits only the count, although an entry can be 1 MiB, and it keeps each proposer's
+// future alive.
 type logCache struct {
 	maxEntries, maxBytes int
 
@@ -23,9 +22,8 @@ func (c *logCache) get(index uint64, l *raft.Log) bool {
 	return true
 }
 
-// add takes the log's new last entries, after what they replace was truncated, and drops
-// the oldest over the bounds. What those leave in front of the slice goes when append next
-// outgrows its array.
+// add appends entries and evicts the oldest ones that exceed the limits. Any entries that they replace must already be
+// truncated. Evicted slots are freed when the slice is next reallocated.
 func (c *logCache) add(logs []*raft.Log) {
 	if n := len(c.logs); n > 0 && c.logs[n-1].Index+1 != logs[0].Index {
 		c.logs, c.bytes = nil, 0

@@ -8,16 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// compactor counts what was appended since the log was last compacted, and compacts it
-// when it is time again. Raft can count entries only; a bulk load would let the log
-// grow by gigabytes before sixteen thousand of its entries have gone by.
+// compactor compacts the log when it has grown by enough entries or bytes. Raft's own trigger counts only entries, and
+// during a bulk load 16,000 of them are gigabytes.
 type compactor struct {
 	*core
-	due chan struct{} // room for one
+	due chan struct{} // capacity 1
 
 	mu             sync.Mutex
 	entries, bytes uint64
-	average        uint64 // bytes of an entry, between the last two compactions; 0 when not known
+	average        uint64 // mean entry size between the last two compactions, or 0
 }
 
 func (c *compactor) count(entries, bytes int) {
@@ -42,7 +41,7 @@ func (c *compactor) compactWhenDue() {
 			return
 		}
 		if err := c.Snapshot(); err != nil {
-			c.mu.Lock() // the next try comes after half of the usual growth
+			c.mu.Lock() // retry after half the usual growth
 			c.entries += c.config.Limits.SnapshotEntries / 2
 			c.bytes += c.config.Limits.SnapshotBytes / 2
 			c.mu.Unlock()
@@ -51,10 +50,8 @@ func (c *compactor) compactWhenDue() {
 	}
 }
 
-// Snapshot makes the state durable and deletes the log that it no longer needs,
-// but for what slow followers may still ask for. It is called by itself when the log
-// has grown by Limits.SnapshotEntries or SnapshotBytes. Nothing new to snapshot is
-// no error.
+// Snapshot flushes the state and compacts the log, keeping a tail for slow followers. It runs automatically when the
+// log has grown by Limits.SnapshotEntries or SnapshotBytes. It returns nil if there is nothing new.
 func (c *compactor) Snapshot() error {
 	if err := c.over(); err != nil {
 		return err
@@ -77,12 +74,10 @@ func (c *compactor) Snapshot() error {
 	return nil
 }
 
-// spare returns through where the log may be deleted that raft would delete up to an
-// index. What a member that is being filled asks for next stays: else a copy that takes
-// longer than the log is kept for would be too old when it is there, and would begin
-// again, for ever. It is bounded, since a copy that does not get on must not fill the
-// disk; what would go beyond the bound is not kept in part, which would help nobody.
-// The same holds for what a backup has still to copy.
+// spare lowers raft's compaction point to retain the entries needed by the backup archive or by a member that is
+// receiving a snapshot. Otherwise a slow transfer would be out of date on arrival and restart forever. Retention is
+// bounded, so that a stalled transfer cannot fill the disk. Beyond the bound nothing extra is kept, because a partial
+// range is useless.
 func (c *compactor) spare(to, last uint64) uint64 {
 	c.mu.Lock()
 	average := c.average

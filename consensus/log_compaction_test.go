@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What a member that is being filled will ask for stays in the log, within bounds.
+// Entries needed by a member that is receiving a snapshot are retained, within limits.
 func TestTheLogIsKeptForWhoIsBeingFilled(t *testing.T) {
 	for name, c := range map[string]struct {
 		limits Limits
@@ -18,7 +18,7 @@ func TestTheLogIsKeptForWhoIsBeingFilled(t *testing.T) {
 		"too many entries behind":  {Limits{HeldEntries: 79}, 80, false},
 		"too many bytes behind":    {Limits{HeldBytes: 80 * 500}, 80, false},
 		"fewer bytes than allowed": {Limits{HeldBytes: 80 * 2000}, 80, true},
-		"nearly at the end":        {Limits{}, 2, false}, // as much as that is left anyway
+		"nearly at the end":        {Limits{}, 2, false}, // within the normal trailing entries
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := newMemoryLog()

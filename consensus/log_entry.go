@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A raft.Log as the byte-level log keeps it:
+// A raft.Log is stored in this format:
 //
-//	version byte | type byte | index, term, appended-at in Unix nanoseconds (0: none),
-//	8 bytes each | uvarint length of the extensions | extensions | data
+//	version byte | type byte | index, term, append time in Unix nanoseconds or 0 (8 bytes each)
+//	| uvarint length of the extensions | extensions | data
 const (
 	logEntryVersion    = 1
 	logEntryHeaderSize = 2 + 3*8
@@ -35,8 +35,8 @@ func appendLogEntry(dst []byte, l *raft.Log) []byte {
 	return append(dst, l.Data...)
 }
 
-// decodeLogEntry fills l, which then shares memory with data. index is where the
-// entry was found: one that says otherwise is corrupt.
+// decodeLogEntry decodes data into l, which then aliases it. It returns ErrCorrupt if the encoded index differs from
+// index.
 func decodeLogEntry(data []byte, index uint64, l *raft.Log) error {
 	if len(data) < logEntryHeaderSize || data[0] != logEntryVersion {
 		return fmt.Errorf("%w: log entry %d has an unknown format", ErrCorrupt, index)

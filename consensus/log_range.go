@@ -8,29 +8,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Mark names one entry of a group's history. By raft's log matching a log that has the entry has the same entries before it
-// as every other such log.
+// Mark identifies a log entry. By raft's log matching property, all logs that contain the entry agree on the preceding
+// ones.
 type Mark struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	// Sum is a checksum of the entry, 0 where it is not known. It tells two histories apart that have used one term twice, as
-	// groups do whose disks went back.
+	// Sum is the entry's checksum, or 0 if unknown. It distinguishes histories that reused a term after a disk
+	// rollback.
 	Sum uint64 `json:"sum,omitempty,string"`
 }
 
-// Is reports whether two marks may be of the same entry.
+// Is reports whether two marks may identify the same entry.
 func (m Mark) Is(other Mark) bool {
 	return m.Index == other.Index && m.Term == other.Term && (m.Sum == other.Sum || m.Sum == 0 || other.Sum == 0)
 }
 
-// Logged is an entry as a log has it.
+// Logged is an entry read from a log, with its payloads still encoded.
 type Logged struct {
 	Index, Term uint64
-	// Data is what EntryPayloads reads. Raft's own entries, which no state machine sees, have none.
+	// Data is the input for EntryPayloads. It is empty for raft's internal entries.
 	Data []byte
 }
 
-// Mark names the entry.
+// Mark returns the entry's identity.
 func (l Logged) Mark() Mark {
 	if len(l.Data) == 0 {
 		return Mark{Index: l.Index, Term: l.Term}
@@ -40,9 +40,9 @@ func (l Logged) Mark() Mark {
 
 // The errors of ReadRange.
 var (
-	// ErrCompacted: the log begins later, or is of another history.
+	// ErrCompacted indicates that the start of the range has been compacted or belongs to another history.
 	ErrCompacted = errors.New("consensus: the log does not reach back so far")
-	// ErrBehind: the log has not come so far yet.
+	// ErrBehind indicates that the log does not yet contain the end of the range.
 	ErrBehind = errors.New("consensus: the log does not reach so far yet")
 )
 
@@ -63,9 +63,9 @@ func ReadLogged(log Log, index uint64) (l Logged, found bool, err error) {
 	return l, true, nil
 }
 
-// ReadRange returns the entries that follow one committed entry, up to another or until they exceed a number of bytes. It may
-// be called beside the group that writes the log, on a leader or a follower: a log that has the last entry has only committed
-// ones before it.
+// ReadRange returns the entries in (after, through], stopping early once they reach maxBytes. Both marks must be
+// committed. It may run concurrently with the group, on any replica: in a log that contains through, all earlier
+// entries are committed.
 func ReadRange(log Log, after, through Mark, maxBytes int) (entries []Logged, err error) {
 	has := func(m Mark, otherwise error) error {
 		l, found, err := ReadLogged(log, m.Index)
@@ -90,16 +90,16 @@ func ReadRange(log Log, after, through Mark, maxBytes int) (entries []Logged, er
 		}
 		entries, size = append(entries, l), size+logEntryHeaderSize+len(l.Data)
 	}
-	// Checked last: a snapshot that was installed meanwhile leaves an empty entry in the place of one that was read, and removes
-	// all before it.
+	// Check this last. A concurrent snapshot installation could have replaced an entry that was read with a
+	// placeholder, and would also have removed everything before it.
 	if err := has(after, ErrCompacted); err != nil {
 		return nil, err
 	}
 	return entries, nil
 }
 
-// FoundOnState makes a state that has no log the beginning of a group with this server alone, at the log index first. See
-// Refound, which does that for a replica with a log. It may be repeated until the group is opened for the first time.
+// FoundOnState creates a single-server group from a state that has no log, starting at log index first. [Refound] does
+// the same for a replica with a log. The call may be repeated until the group is first opened.
 func FoundOnState(c Config, first uint64) error {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A log has the entries 3 to 6 of term 1. A range is read only if the log has both of its ends: behind the entry 4 the group
-// may have gone on in term 2, and what this log has there was then never committed.
+// The log holds entries 3 to 6 of term 1. A range is read only if both its ends match, because the group may have
+// replaced the entries after 4 in term 2.
 func TestReadRange(t *testing.T) {
 	log := newMemoryLog()
 	for index := uint64(3); index <= 6; index++ {

@@ -9,29 +9,29 @@ import (
 	"vertebra/consensus/condlock"
 )
 
-// logStore is raft's LogStore over a Log. Raft appends and truncates from its main
-// goroutine, compacts from another, and reads from many.
+// logStore implements raft.LogStore on a Log. Raft appends and truncates on its main goroutine, compacts on another,
+// and reads on many.
 //
-// It does not claim to be a raft.MonotonicLogStore: then raft would delete all of
-// the log when a snapshot is installed, entries behind the snapshot included that
-// this replica has acknowledged. It sees to an installed snapshot itself, see follow.
+// It deliberately does not implement raft.MonotonicLogStore. Raft would then delete the whole log when it installs a
+// snapshot, including later entries that this replica has acknowledged. The method [follow] handles installed snapshots
+// instead.
 //
-// A log with a snapshot always has the snapshot's last entry: raft compares logs by the entry
-// before those that it sends, and a follower without it takes nothing that a leader sends.
+// The log always contains the snapshot's last entry. Raft matches logs by the entry that precedes an append, so a
+// follower without it would reject every append.
 type logStore struct {
 	log        Log
 	hooks      LogHooks
 	onAppended func(index, term uint64)
 	observe    func(last uint64, entries, bytes int) (done func()) // around each durable append
-	// compactable is the index of the newest snapshot: raft deletes a prefix up to there at most.
+	// compactable returns the newest snapshot's index, the limit for compaction.
 	compactable func() uint64
-	// committed is up to where this log is known to be committed.
+	// committed returns the index through which the log is known to be committed.
 	committed    func() uint64
 	beforeAppend func() error    // before each durable append
 	onRead       func(*raft.Log) // after each entry that raft has read
-	// spare returns through where a prefix may go that raft would delete up to an index.
+	// spare lowers a compaction point to retain entries that are still needed.
 	spare     func(to, last uint64) uint64
-	onFailure func(error)             // told of the first failed write
+	onFailure func(error)             // called on the first failed write
 	onDurable func(last uint64) error // after each durable append
 	servers   *latestConfiguration
 
@@ -41,10 +41,10 @@ type logStore struct {
 	mu          sync.RWMutex
 	first, last uint64
 	cache       logCache
-	broken      error // set by the first failed write; every later one is refused
+	broken      error // first write error; all later writes fail
 
 	scratch []byte   // the encoded entries of one append
-	parts   [][]byte // the same, cut
+	parts   [][]byte // scratch, sliced per entry
 }
 
 // maxScratch is how much encoding buffer is kept between appends.
@@ -94,8 +94,7 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// read reads an entry from the disk, for who does not go through the log in its order as GetLog
-// expects.
+// read reads an entry from disk, without GetLog's cache or callbacks.
 func (s *logStore) read(index uint64, l *raft.Log) (found bool, err error) {
 	data, err := s.log.Get(index)
 	if err != nil {
@@ -107,8 +106,7 @@ func (s *logStore) read(index uint64, l *raft.Log) (found bool, err error) {
 	return true, decodeLogEntry(data, index, l)
 }
 
-// lastCommand is the newest entry in the log that the state machine will see if it is
-// committed; 0 when there is none.
+// lastCommand returns the index of the newest command in the log, or 0.
 func (s *logStore) lastCommand() (uint64, error) {
 	for index := s.last; index > 0 && index >= s.first; index-- {
 		var l raft.Log
@@ -125,8 +123,7 @@ func (s *logStore) lastCommand() (uint64, error) {
 // StoreLog implements raft.LogStore.
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore: footprints first, then the durable append,
-// then who waits for it.
+// StoreLogs implements raft.LogStore. It announces the footprints, appends durably, and then runs the callbacks.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -170,7 +167,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// announce tells what the entries will touch.
+// announce passes each command's footprint to the OnStore hook.
 func (s *logStore) announce(logs []*raft.Log) error {
 	if s.hooks.OnStore == nil {
 		return nil
@@ -213,10 +210,9 @@ func (s *logStore) append(first uint64, logs []*raft.Log) error {
 	return err
 }
 
-// DeleteRange implements raft.LogStore. Raft calls it for two things that must not
-// be confused: it compacts a prefix, which a snapshot covers, and it truncates a suffix that
-// conflicts with the leader's log, which must not be committed. A leader that has something else
-// there speaks for a group that has lost what it had agreed on.
+// DeleteRange implements raft.LogStore. Raft uses it both to compact a prefix covered by a snapshot and to truncate a
+// suffix that conflicts with the leader's log. Truncating a committed entry means that the group has lost data, and
+// stops the replica.
 func (s *logStore) DeleteRange(low, high uint64) error {
 	if low > high {
 		return nil
@@ -227,12 +223,12 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if low <= s.first && high <= s.compactable() {
-		return s.drop(low, min(s.spare(high, s.last), s.compactable()-1)) // but for what is spared and the snapshot's last entry
+		return s.drop(low, min(s.spare(high, s.last), s.compactable()-1)) // keep the snapshot's last entry
 	}
 	if committed := s.committed(); low <= committed {
 		return s.fail(&DivergedError{Committed: committed})
 	}
-	// Forgotten in memory before it goes from the disk: a reader in between must not find what is being taken back.
+	// Update memory before the disk, so that a concurrent reader cannot see entries that are being truncated.
 	if s.hooks.OnTruncate != nil {
 		s.hooks.OnTruncate(low)
 	}
@@ -260,12 +256,12 @@ func (s *logStore) drop(low, high uint64) error {
 	return nil
 }
 
-// follow makes the log lead to a snapshot's last entry. Where it has that, all before it is as it was
-// committed. Where it has not, the snapshot came from another node and nobody knows what of the
-// log up to it was committed: it goes, as in figure 13 of the Raft paper, or this replica would
-// send it to others as committed when it leads. An empty entry with the term stands for the last.
+// follow makes the log consistent with a snapshot. If the log contains the snapshot's last entry, it already is.
+// Otherwise the snapshot came from another node and the local prefix may hold uncommitted entries, which this replica
+// could later replicate as leader. That prefix is deleted, as in figure 13 of the Raft paper, and a no-op with the
+// right term replaces the snapshot's last entry.
 //
-// What is behind the snapshot stays: raft takes it back when a leader has something else.
+// Entries after the snapshot are kept. Raft truncates them if they conflict.
 func (s *logStore) follow(index, term uint64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -294,7 +290,7 @@ func (s *logStore) has(index, term uint64) (bool, error) {
 	return found && l.Term == term, err
 }
 
-// delete takes the bounds anew instead of computing them.
+// delete deletes a range and rereads the log's bounds.
 func (s *logStore) delete(low, high uint64) error {
 	if err := s.log.DeleteRange(low, high); err != nil {
 		return s.fail(fmt.Errorf("deleting from the log: %w", err))
@@ -315,9 +311,8 @@ func (s *logStore) usable() error {
 	return s.broken
 }
 
-// fail breaks the store for good. After a failed write nobody knows what is on
-// disk; going on could leave old entries behind newer ones, and a retried fsync
-// lies.
+// fail disables the store permanently. After a failed write the disk's contents are unknown: continuing could leave
+// stale entries after newer ones, and a retried fsync can falsely report success.
 func (s *logStore) fail(err error) error {
 	err = fmt.Errorf("%w: %w", ErrFailed, err)
 	s.mu.Lock()

@@ -10,8 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// hookedStore is a log store whose hooks write down what they are told, together
-// with what was in the log at that moment.
+// hookedStore is a log store that records each hook call and the end of the log at that time.
 type hookedStore struct {
 	*logStore
 	disk     *memoryLog
@@ -127,8 +126,7 @@ func TestStoreRefusesWhatDoesNotFollow(t *testing.T) {
 	}
 }
 
-// TestLogStoreAgainstModel: whatever raft does, the store answers as a plain map
-// would, from its cache or not, and the cache stays within its bounds.
+// The store behaves like a map under any sequence of raft operations, and its cache stays within its limits.
 func TestLogStoreAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		h := newHookedStore(t)
@@ -154,7 +152,7 @@ func TestLogStoreAgainstModel(t *testing.T) {
 						delete(model, i)
 					}
 				}
-			case 2: // another node's snapshot, of the history that is here or of another
+			case 2: // install a snapshot that may or may not match the log
 				h.snapshot = rapid.Uint64Range(h.snapshot+1, last+5).Draw(rt, "installed")
 				term := model[h.snapshot]
 				if term == 0 || rapid.Bool().Draw(rt, "another") {

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// ofPeers begins the messages that each group logs while a peer is away, and goes on to log: hundreds of lines a second on
-// a node with many shards. They are for debugging. That a node is not reached is said once, by the transport, and
-// OnLeadership tells of elections.
+// ofPeers returns the prefixes of messages that raft logs repeatedly while a peer is unreachable, hundreds per second
+// on a node with many shards. They are demoted to debug level, since the transport reports an outage once and
+// OnLeadership reports elections.
 func ofPeers() []string {
 	return []string{
 		"failed to heartbeat to", "failed to contact", "failed to appendEntries to", "failed to pipeline appendEntries",
@@ -25,7 +25,7 @@ func ofPeers() []string {
 	}
 }
 
-// newRaftLogger hands raft's log lines to slog, one step lower than raft thinks of them, and those of peers at debug.
+// newRaftLogger forwards raft's messages to slog, one level lower. Messages about unreachable peers go to debug.
 func newRaftLogger(to *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(slogSink{to})

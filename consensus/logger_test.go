@@ -21,7 +21,7 @@ func TestRaftChatterIsQuiet(t *testing.T) {
 	if out.Len() != 0 {
 		t.Errorf("at info level: %s", &out)
 	}
-	l.Error("failed to heartbeat to", "peer", "b") // and once for each shard
+	l.Error("failed to heartbeat to", "peer", "b") // logged by every shard
 	if out.Len() != 0 {
 		t.Errorf("of a peer that is away: %s", &out)
 	}
@@ -34,7 +34,7 @@ func TestRaftChatterIsQuiet(t *testing.T) {
 	}
 }
 
-// The messages about peers are those of the library that is built in.
+// Every demoted message prefix occurs in the raft version in use.
 func TestRaftSaysSoOfPeers(t *testing.T) {
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/raft").Output()
 	if err != nil {
@@ -55,7 +55,7 @@ func TestRaftSaysSoOfPeers(t *testing.T) {
 	}
 }
 
-// TestNoPayloadIsLogged runs a group with everything logged that there is to log.
+// Payloads do not appear in the log even at debug level.
 func TestNoPayloadIsLogged(t *testing.T) {
 	const secret = "9000000009"
 	var out bytes.Buffer

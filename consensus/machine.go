@@ -18,24 +18,24 @@ type machineFeed struct {
 	note    *restoreNote
 	clock   Clock
 	observe func(took time.Duration, entries, payloads int) // Observers.Apply
-	fail    func(error)                                     // told of the first failure
-	// withdraw takes back the snapshot that raft has stored and that was not restored.
+	fail    func(error)                                     // called on the first failure
+	// withdraw removes a stored snapshot that could not be restored.
 	withdraw func() error
 	// follow makes the log fit the snapshot that was restored.
 	follow  func() error
-	through func(index uint64) // told up to where entries were applied, or will not be
-	over    atomic.Bool        // nothing more is to be applied
+	through func(index uint64) // called when entries up to index are applied or abandoned
+	over    atomic.Bool        // stops further applies during shutdown
 
 	firstState []byte // Config.FirstState
 	closing    <-chan struct{}
 
 	failure  error // set once, then nothing is applied any more
 	entries  []Entry
-	places   []int // of entries in the batch
+	places   []int // position of each entry in raft's batch
 	payloads [][]byte
 }
 
-// appliedEntry is what raft's future carries back to the proposer.
+// appliedEntry is the response of a raft apply future.
 type appliedEntry struct {
 	index, term  uint64
 	results      []any
@@ -45,12 +45,12 @@ type appliedEntry struct {
 // Apply implements raft.FSM.
 func (f *machineFeed) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. After a failure each response is the
-// error: an entry behind one that was not applied must not be either.
+// ApplyBatch implements raft.BatchingFSM. After a failure every response is the error, because no entry may be applied
+// after a skipped one.
 func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if f.failure == nil && f.over.Load() {
-		f.failure = ErrClosed // for good: an entry behind one that was not applied must not be either
+		f.failure = ErrClosed // permanent, so that no later entry is applied
 	}
 	if f.failure == nil && f.firstState != nil && f.applied.load() == 0 {
 		if f.failure = f.restoreUntilDone(1, f.firstState); errors.Is(f.failure, ErrFailed) {
@@ -81,7 +81,7 @@ func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
 }
 
 func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
-	// Only new commands are taken: after a restart raft feeds everything behind the last snapshot again.
+	// Skip applied commands. After a restart, raft replays everything since the last snapshot.
 	clear(f.entries)
 	clear(f.payloads)
 	f.entries, f.places, f.payloads = f.entries[:0], f.places[:0], f.payloads[:0]
@@ -95,7 +95,7 @@ func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
 			return fmt.Errorf("entry %d: %w", l.Index, err)
 		}
 		f.payloads = payloads
-		// Growing may move the slice: what was cut from it before keeps the old array.
+		// If the slice was reallocated, earlier entries keep the old array, which is still valid.
 		mine := payloads[from:len(payloads):len(payloads)]
 		f.entries = append(f.entries, Entry{l.Index, l.Term, mine})
 		f.places = append(f.places, i)
@@ -179,7 +179,7 @@ func (f *machineFeed) restore(data []byte) error {
 		if got := f.machine.AppliedIndex(); got != f.applied.load() {
 			return fmt.Errorf("%w: the state moved to %d and then: %w", ErrFailed, got, err)
 		}
-		// What is applied from now on comes out of the log, and must not be taken for restored.
+		// Clear the marker, so that later progress from the log is not mistaken for a restore.
 		if noted := f.note.failed(); noted != nil {
 			return fmt.Errorf("%w: %w", ErrFailed, errors.Join(err, noted))
 		}
@@ -196,15 +196,14 @@ func (f *machineFeed) restore(data []byte) error {
 	return nil
 }
 
-// machineSnapshot is a snapshot being taken. Its data says what was applied when
-// it began.
+// machineSnapshot is a snapshot in progress. Its data holds the applied index at its start.
 type machineSnapshot struct {
 	machine StateMachine
 	data    []byte
 }
 
-// Persist implements raft.FSMSnapshot. The state is made durable first: once the
-// snapshot stands, raft deletes the log that could make it again.
+// Persist implements raft.FSMSnapshot. It flushes the state first, because raft compacts the log as soon as the
+// snapshot is stored.
 func (s *machineSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.machine.Flush(); err != nil {
 		return fmt.Errorf("consensus: flushing the state: %w", err)

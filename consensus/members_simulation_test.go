@@ -23,15 +23,14 @@ const (
 	allNodes = 6
 )
 
-// memberSimulation is the simulation with a group whose servers change all the time. Who is removed loses its files,
-// and comes back.
+// memberSimulation adds continual membership changes to the simulation. Removed servers are erased and later return.
 type memberSimulation struct {
 	simulation
 	random *rand.Rand
 	made   int // changes
 }
 
-// simulateMembers returns how many changes were made and what was wrong, nil for nothing.
+// simulateMembers returns the number of changes made and any violation found.
 func simulateMembers(t *testing.T, seed uint64, plant func(*network)) (changes int, wrong error) {
 	names := make([]string, allNodes)
 	for i := range names {
@@ -59,7 +58,7 @@ func simulateMembers(t *testing.T, seed uint64, plant func(*network)) (changes i
 	return s.made, s.wrong
 }
 
-// servers are the group's, as its leader has them.
+// servers returns the members according to the leader.
 func (s *memberSimulation) servers() (names []string) {
 	g, _ := s.net.leader().now()
 	for _, of := range g.Members().Servers {
@@ -68,7 +67,7 @@ func (s *memberSimulation) servers() (names []string) {
 	return names
 }
 
-// changeAll changes the group, whatever is broken.
+// changeAll keeps changing the membership, regardless of faults.
 func (s *memberSimulation) changeAll() {
 	for {
 		select {
@@ -78,7 +77,7 @@ func (s *memberSimulation) changeAll() {
 		}
 		for _, at := range s.random.Perm(allNodes) {
 			r := s.net.nodes[s.net.names[at]]
-			if g, _ := r.now(); g.IsLeader() { // by its own word
+			if g, _ := r.now(); g.IsLeader() { // possibly stale
 				s.change(g, r.name)
 				break
 			}
@@ -127,7 +126,7 @@ func (s *memberSimulation) change(g *Group, leader string) {
 	}
 }
 
-// add adds a server that begins anew, when it is certain that it is none now.
+// add erases a server and adds it again, after confirming that it is not a member.
 func (s *memberSimulation) add(ctx context.Context, g *Group, id string, now Members) error {
 	if _, err := g.ProveLeader(ctx); err != nil || !now.Committed || g.Members().Index != now.Index {
 		return ErrNotProved
@@ -137,12 +136,12 @@ func (s *memberSimulation) add(ctx context.Context, g *Group, id string, now Mem
 	return g.AddNonvoter(ctx, id, id, now.Index)
 }
 
-// audit compares the group's servers with each other and with what was promised, when all is mended. The others have
-// nothing else.
+// audit runs after all faults are healed. It compares the members with each other and with the acknowledged writes, and
+// checks that former members have nothing that conflicts.
 func (s *memberSimulation) audit() {
 	leader := s.net.leader()
 	last, err := leader.group.Propose(timeout(s.net.t), Proposal{Payload: []byte("last 0")})
-	for i := 1; err != nil && i < 100; i++ { // another may just begin to lead
+	for i := 1; err != nil && i < 100; i++ { // leadership may be changing
 		leader = s.net.leader()
 		last, err = leader.group.Propose(timeout(s.net.t), Proposal{Payload: fmt.Append(nil, "last ", i)})
 	}
@@ -168,8 +167,8 @@ func (s *memberSimulation) audit() {
 	}
 }
 
-// TestMembersChangeWhileNodesFail: nothing acknowledged is lost and no proof is wrong while servers of the group
-// come and go and others are cut off, hang and lose power.
+// No acknowledged write is lost and no read is stale while the membership changes amid partitions, stalls and power
+// losses.
 func TestMembersChangeWhileNodesFail(t *testing.T) {
 	changes, seeds := 0, cmp.Or(*memberSeeds, testenv.Size[uint64](1, 3))
 	for seed := range seeds {

@@ -10,33 +10,30 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Members are the servers of a group as one node knows them. The slice is shared and
-// must not be written to.
+// Members is a group's configuration as known to one node. The slice is shared and must not be modified.
 type Members struct {
 	Servers []raft.Server // voters and learners
-	Index   uint64        // of the entry that made them the servers; 0: none is known
-	// Committed: that entry is known here to be committed. A replica that has just
-	// started knows of nothing but its snapshot until it hears from a leader.
+	Index   uint64        // log index of the configuration, or 0 if there is none
+	// Committed reports whether this node knows the configuration to be committed. After a restart it knows that only
+	// of its snapshot, until it hears from a leader.
 	Committed bool
-	// Removed is when this node learned that a server is no longer one, after a start when it
-	// read who they are; zero: all that ever were are.
+	// Removed is when this node last learned that a server had been removed, or may have been, as after a restart. It
+	// is zero if none ever was.
 	Removed time.Time
 }
 
-// membership are the servers of a group. What they are is in core.servers, which follows the log.
+// membership reads and changes a group's configuration, which core.servers tracks.
 type membership struct{ *core }
 
-// Members returns the latest servers in this node's log, committed or not: those by
-// which raft counts, and one entry ahead of it while it takes a new one over. A learner
-// that nobody has added yet has none.
+// Members returns the latest configuration in the local log, committed or not. It may briefly be one change ahead of
+// the one that raft uses. It is empty on a replica that has not been added yet.
 func (m *membership) Members() Members {
 	for {
 		now := m.servers.current.Load()
 		if now == nil {
 			return Members{}
 		}
-		// Looked up between two looks at the same configuration: so what is committed is
-		// this entry and not another that took its index meanwhile.
+		// Recheck the configuration afterwards, in case another entry replaced it and was committed at the same index.
 		committed := now.index <= max(m.raft.CommitIndex(), m.snapshots.index())
 		if m.servers.current.Load() == now {
 			return Members{now.servers, now.index, committed, now.removed}
@@ -44,26 +41,24 @@ func (m *membership) Members() Members {
 	}
 }
 
-// Voters returns the voters of Members and its index, without allocating: for every
-// read. The slice is shared and must not be written to.
+// Voters returns the current voters and the configuration's index. It does not allocate, so it can be called for every
+// read. The slice must not be modified.
 func (m *membership) Voters() (voters []raft.ServerID, index uint64) {
 	now := m.servers.load()
 	return now.voterIDs, now.index
 }
 
-// AddVoter adds a voter, or makes a learner one. Raft promotes nobody by itself:
-// check that a learner has caught up first, with the entry that added it at least: before
-// that, one that comes back elects nobody (see Leave). Only the leader can; one change at a
-// time.
+// AddVoter adds a voter or promotes a learner. Raft never promotes automatically. The caller must first check that the
+// learner has at least the entry that added it, because a returning replica cannot vote before then (see [Leave]). Only
+// the leader can change the configuration, one change at a time.
 //
-// The change is made to the servers of Members.Index at, and refused when there are
-// later ones: so a change that was decided on and then delayed does no harm. 0 is
-// whatever they are now. That holds for all four.
+// If at is nonzero, the change is rejected unless it equals Members.Index, which makes a delayed change harmless. The
+// same applies to AddNonvoter, Demote and RemoveServer.
 func (m *membership) AddVoter(ctx context.Context, id, address string, at uint64) error {
 	return m.change(ctx, func(limit time.Duration) raft.Future {
 		added := m.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(address), at, limit)
-		// A learner may acknowledge the change before the leader counts its vote. Raft counts that with the next entry
-		// alone, and without one it waits for ever where the change needs this vote.
+		// The learner may acknowledge the change before the leader counts it as a voter. Raft recounts only on the next
+		// entry, so without one a change that needs this vote would never commit.
 		_ = m.raft.Barrier(limit)
 		return added
 	})
@@ -76,24 +71,23 @@ func (m *membership) AddNonvoter(ctx context.Context, id, address string, at uin
 	})
 }
 
-// Demote makes a voter a learner. A leader that demotes itself steps down when that
-// is committed; Transfer first, or of two voters neither may ever lead again.
+// Demote makes a voter a learner. A leader that demotes itself steps down once the change commits. Call Transfer first,
+// or a group of two voters may be left permanently without a leader.
 func (m *membership) Demote(ctx context.Context, id string, at uint64) error {
 	return m.change(ctx, func(limit time.Duration) raft.Future {
 		return m.raft.DemoteVoter(raft.ServerID(id), at, limit)
 	})
 }
 
-// RemoveServer removes a voter or a learner. What Demote says of leaders holds here too.
+// RemoveServer removes a voter or learner. As with Demote, transfer leadership before removing the leader.
 func (m *membership) RemoveServer(ctx context.Context, id string, at uint64) error {
 	return m.change(ctx, func(limit time.Duration) raft.Future {
 		return m.raft.RemoveServer(raft.ServerID(id), at, limit)
 	})
 }
 
-// Transfer hands leadership to a server, or with an empty id to the one that is
-// most up to date. Proposals wait meanwhile, and find another leader after. It
-// returns ErrNotLeader or raft's reason why it did not happen.
+// Transfer transfers leadership to the given server, or to the most up-to-date one if id is empty. Proposals wait
+// during the transfer and are then redirected. It may return [ErrNotLeader] or an error from raft.
 func (m *membership) Transfer(ctx context.Context, id string) error {
 	if id == "" {
 		return m.change(ctx, func(time.Duration) raft.Future { return m.raft.LeadershipTransfer() })
@@ -108,8 +102,7 @@ func (m *membership) Transfer(ctx context.Context, id string) error {
 	return fmt.Errorf("consensus: server %q is not in the group", id)
 }
 
-// change makes one change of the group and waits for it, but not longer than the
-// context: then its outcome is unknown.
+// change starts a configuration change or transfer and waits for it. If ctx is done first, the outcome is unknown.
 func (m *membership) change(ctx context.Context, begin func(limit time.Duration) raft.Future) error {
 	result := make(chan error, 1)
 	if !m.IsLeader() || !m.beginLane(func() { result <- begin(m.config.ElectionTimeout).Error() }) {
@@ -135,12 +128,10 @@ func (m *membership) change(ctx context.Context, begin func(limit time.Duration)
 	}
 }
 
-// Urge tells a voter, which may be this one, to stand for election now, which is how raft's transfer of
-// leadership ends. Transfer asks raft's main loop, which waits as long as the disk does;
-// Urge asks nobody here, so a leader that is stuck in an append can use it. Nothing is
-// promised: the others decide by their votes, and this node learns of it when its loop
-// goes on. Urge a voter that has all that the others have, or it cannot win, and never
-// one that leads already: it would give up its leadership.
+// Urge asks a voter, possibly this node, to start an election immediately, as the last step of a leadership transfer
+// does. Unlike Transfer, it bypasses the local raft loop, so a leader that is blocked on its disk can use it. It does
+// not wait for or guarantee the result. The target must be up to date in order to win, and must not be the current
+// leader, which would step down.
 func (m *membership) Urge(ctx context.Context, id string) error {
 	if err := m.over(); err != nil {
 		return err

@@ -27,8 +27,8 @@ func show(m Members) string {
 	return strings.Join(names, " ")
 }
 
-// agree waits until all of names have the leader's servers, committed, and checks
-// them and what raft itself counts by.
+// agree waits until the named nodes have committed the leader's configuration, and checks it against want and raft's
+// own view.
 func (n *network) agree(want string, names ...string) {
 	n.t.Helper()
 	leader := n.leader().group.Members()
@@ -78,8 +78,8 @@ func TestMembersFollowEveryChange(t *testing.T) {
 	})
 }
 
-// TestAChangeThatIsTakenBack: a leader without a majority adds a server, shows it as
-// uncommitted, and forgets it when the others go on without it.
+// A change made by a leader without a majority shows as uncommitted, and is discarded when the others continue without
+// it.
 func TestAChangeThatIsTakenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")
@@ -102,9 +102,7 @@ func TestAChangeThatIsTakenBack(t *testing.T) {
 	})
 }
 
-// TestLatestConfigurationAgainstModel: whatever is appended, truncated, compacted and
-// read, the latest configuration is the one of the last such entry of the log, or the
-// snapshot's.
+// After any sequence of operations, the latest configuration is the last one in the log, or else the snapshot's.
 func TestLatestConfigurationAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		l := &latestConfiguration{self: "a", clock: systemClock{}}
@@ -121,7 +119,7 @@ func TestLatestConfigurationAgainstModel(t *testing.T) {
 				rt.Fatalf("latest is of %d, want %d", got.index, newest)
 			}
 			switch rapid.IntRange(0, 5).Draw(rt, "what") {
-			case 0: // a configuration comes when the last one is committed
+			case 0: // a new configuration requires the previous one to be committed
 				committed = max(committed, newest)
 				fallthrough
 			case 1:
@@ -146,7 +144,7 @@ func TestLatestConfigurationAgainstModel(t *testing.T) {
 				if inSnapshot > 0 {
 					l.snapshot(raft.SnapshotMeta{Index: snapshot, ConfigurationIndex: inSnapshot})
 				}
-			case 5: // the node starts again: raft reads the last entry, and then all behind the snapshot
+			case 5: // restart: raft reads the last entry, then all after the snapshot
 				l = &latestConfiguration{self: "a", clock: systemClock{}}
 				if inSnapshot > 0 {
 					l.snapshot(raft.SnapshotMeta{Index: snapshot, ConfigurationIndex: inSnapshot})
@@ -177,8 +175,7 @@ func configurationEntry(index uint64, kind raft.LogType) *raft.Log {
 	return l
 }
 
-// TestAnInstalledSnapshotReplacesWhatWasNeverCommitted: the configuration that a
-// snapshot carries counts, not an older entry here that it has passed.
+// A snapshot's configuration overrides an uncommitted entry below its index.
 func TestAnInstalledSnapshotReplacesWhatWasNeverCommitted(t *testing.T) {
 	l := &latestConfiguration{self: "a", clock: systemClock{}}
 	l.appended(configurationEntry(3, raft.LogConfiguration))
@@ -194,8 +191,7 @@ func TestAnInstalledSnapshotReplacesWhatWasNeverCommitted(t *testing.T) {
 	}
 }
 
-// Whether a server was removed lately is known of what came with the log, and not of what a snapshot
-// has skipped.
+// Removals are tracked exactly through the log, but must be assumed when a snapshot skips entries.
 func TestRemovedServers(t *testing.T) {
 	servers := func(ids string) (all raft.Configuration) {
 		for _, id := range strings.Fields(ids) {

@@ -26,19 +26,18 @@ type network struct {
 
 	mu  sync.Mutex
 	cut map[string]bool
-	// overshoots: who restores a snapshot gets the state of who has applied most.
+	// overshoots makes Restore fetch the most advanced replica's state.
 	overshoots bool
-	// forgetful: servers leave without a note of what they promised: a planted bug.
+	// forgetful injects a bug: removed servers do not call Leave.
 	forgetful bool
-	// distrusts: servers vouch for no candidate: a planted bug.
+	// distrusts injects a bug: vote requests bypass [Vouch].
 	distrusts bool
-	// liar, when set, answers for a peer without asking it: a planted bug.
+	// liar, if set, injects a bug: it supplies a peer's term without querying the peer.
 	liar  func(asker string) uint64
 	asked int
 }
 
-// replica is one node of the network. What its hooks are told becomes pending: the
-// table that read leases will need.
+// replica is one node of the network. Its hooks track unapplied entries in pending, as read leases do.
 type replica struct {
 	net       *network
 	name      string
@@ -58,7 +57,7 @@ func newNetwork(t testing.TB, limits Limits, names ...string) *network {
 	return newNetworkOf(t, limits, len(names), names...)
 }
 
-// newNetworkOf is a network in which the first few found the group, and the others wait to be added.
+// newNetworkOf returns a network in which the first few nodes bootstrap the group and the rest wait to be added.
 func newNetworkOf(t testing.TB, limits Limits, founders int, names ...string) *network {
 	n := &network{t: t, limits: limits, names: names, nodes: map[string]*replica{}, cut: map[string]bool{}}
 	for _, name := range names[:founders] {
@@ -98,13 +97,13 @@ func (r *replica) start() {
 	r.net.rewire()
 }
 
-// link says what a Transport has to of a snapshot that is not needed.
+// link is an in-memory transport that acknowledges unneeded snapshots, as Config.Transport requires.
 type link struct {
 	*raft.InmemTransport
 	net *network
 }
 
-// RequestVote has the voter vouch for the candidate.
+// RequestVote passes the request through the voter's [Vouch].
 func (l link) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	asked := *args
 	l.net.vouch(id, &asked)
@@ -175,7 +174,7 @@ func (r *replica) truncated(from uint64) {
 	r.said = append(r.said, fmt.Sprintf("truncate %v", gone))
 }
 
-// heard returns what the hooks said since the last time.
+// heard returns the hook calls since the previous call.
 func (r *replica) heard() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,17 +183,16 @@ func (r *replica) heard() []string {
 	return said
 }
 
-// crash loses what was not durable and starts the node again. Closing a group
-// makes nothing durable, so what is lost is looked up only after it, when nobody can
-// be answered any more.
+// crash restarts the node without its unsynced data. Closing a group syncs nothing, so the crash image is taken
+// afterwards, when no more writes can be acknowledged.
 func (r *replica) crash() {
 	r.restart(func() { r.log, r.machine = r.log.crash(), r.machine.crash() })
 }
 
-// comeBack erases a server that was removed. It begins anew, and waits to be added.
+// comeBack erases a removed server and restarts it, ready to be added again.
 func (r *replica) comeBack() {
 	r.restart(func() {
-		r.log.slow(0) // the bubble's time stands still while others wait for the lock
+		r.log.slow(0) // simulated time cannot advance while others wait for the lock
 		if !r.net.forgetful {
 			must(r.net.t, Leave(r.log))
 		}
@@ -203,7 +201,7 @@ func (r *replica) comeBack() {
 }
 
 func (r *replica) restart(meanwhile func()) {
-	r.starting <- struct{}{} // one after the other; a mutex would stop the bubble's time
+	r.starting <- struct{}{} // serialise restarts; a mutex would stop simulated time
 	defer func() { <-r.starting }()
 	r.close()
 	r.mu.Lock()
@@ -212,7 +210,7 @@ func (r *replica) restart(meanwhile func()) {
 	r.start()
 }
 
-// has reports whether the replica's log is a leader's up to an index.
+// has reports whether the replica's log matches the leader's through index.
 func (r *replica) has(leader *Group, index uint64) bool {
 	var here, there raft.Log
 	g, _ := r.now()
@@ -256,7 +254,7 @@ func (n *network) setCut(name string, cut bool) {
 	n.rewire()
 }
 
-// restorable is the state that a snapshot's meta describes, or the one of who has applied most.
+// restorable returns meta or, if overshoots is set, the most advanced replica's state.
 func (n *network) restorable(meta []byte) []byte {
 	n.mu.Lock()
 	overshoots := n.overshoots
@@ -379,7 +377,7 @@ func (n *network) settleOf(names ...string) {
 		if highest == lowest && highest >= n.leader().group.raft.CommitIndex() {
 			return
 		}
-		// The commit index may be a no-op's; a command behind it makes them meet.
+		// The last committed entry may be a no-op, so commit a marker to align the indexes.
 		if highest == lowest {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			_, _ = n.leader().group.agreeMarker(ctx)
@@ -390,12 +388,12 @@ func (n *network) settleOf(names ...string) {
 	n.t.Fatal("the nodes do not settle")
 }
 
-// agreeMarker commits a marker, which every machine sees and no line comes of.
+// agreeMarker commits a marker, which advances every applied index without adding a line.
 func (g *Group) agreeMarker(context.Context) (*appliedEntry, error) {
 	return g.agree(appendEntry(nil, nil))
 }
 
-// errorName is how transcripts call an error.
+// errorName returns an error's name in transcripts.
 func errorName(err error) string {
 	for _, e := range []struct {
 		err  error

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// gated opens a lone voter whose state machine waits to be let on.
+// gated opens a sole voter whose state machine blocks on the returned channel.
 func gated(t *testing.T) (*Group, *ledger, chan struct{}) {
 	machine := &ledger{}
 	c := loneConfig(newMemoryLog(), machine)
@@ -53,7 +53,7 @@ func TestAFullQueueRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _, gate := gated(t)
 		done := make(chan error, 3)
-		for range 3 { // one under way, two waiting
+		for range 3 { // one in flight, two queued
 			go func() { _, err := g.Propose(context.Background(), Proposal{}); done <- err }()
 			synctest.Wait()
 		}
@@ -155,7 +155,7 @@ func TestATransferIsWaitedFor(t *testing.T) {
 		n := newNetwork(t, Limits{TransferWait: 10 * time.Second}, "a", "b", "c")
 		a, b := n.lead("a"), n.nodes["b"]
 		n.settle()
-		// b is told to take over, is slow to write down its new term, and then alone.
+		// The transfer target b is slow to persist its new term, and is then partitioned.
 		b.log.slow(time.Second)
 		moved := make(chan error, 1)
 		go func() { moved <- a.group.Transfer(context.Background(), "b") }()
@@ -189,10 +189,9 @@ func TestFollowersSayWhoLeads(t *testing.T) {
 	})
 }
 
-// TestClosingAnswersWhatNeverGotIntoTheLog: an entry waits while the one before it is written, and the group closes. A
-// bubble does not end while anybody waits in it.
+// The group closes while an entry is queued behind an append. synctest detects a proposer that is left waiting.
 func TestClosingAnswersWhatNeverGotIntoTheLog(t *testing.T) {
-	for range 10 { // raft looks at what ends it and at what it gets in any order
+	for range 10 { // raft may see the shutdown or the entry first
 		synctest.Test(t, func(t *testing.T) {
 			c := loneConfig(newMemoryLog(), &ledger{})
 			c.Limits.DeepQueue = 1

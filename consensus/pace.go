@@ -3,44 +3,45 @@ package consensus
 import "time"
 
 const (
-	// paceTick is the distance between held entries.
+	// paceTick is the interval between paced entries.
 	paceTick = 5 * time.Millisecond
-	// paceCrowd is how many proposals make an entry cheap enough for each: it is not held for more.
+	// paceCrowd is the batch size at which an entry is sent without further delay.
 	paceCrowd = 16
 
-	// A proposal that meets another adds companyGain to the score, and one that is alone takes one off. So the score
-	// stays up while more than one in five meet another, and a single meeting starts nothing.
+	// The concurrency score rises by companyGain when a proposal overlaps another, and falls by 1 otherwise. It stays
+	// high while more than one in five overlap, and a single overlap does not start pacing.
 	companyGain   = 4
 	companyEnough = 12
 	companyMost   = 16
-	// pacePause is the time without a proposal that ends holding: the writers have left, or are too few to share entries.
+	// pacePause is the idle time after which pacing stops, because there are too few writers to batch.
 	pacePause = 10 * paceTick
 
-	// Nothing is held in the first paceProbe of each pacePeriod.
+	// Pacing is off during the first paceProbe of each pacePeriod.
 	pacePeriod, paceProbe = 8 * time.Second, time.Second
-	// Holding ends when arrivals are behind pacePercent of the probe's rate by what arrives in paceSlack.
+	// Pacing stops when arrivals fall more than paceSlack behind pacePercent of the probe's rate.
 	pacePercent, paceSlack = 95, 80 * time.Millisecond
 )
 
-// pace decides how long a proposal waits for others to share its entry. An entry costs every replica a sync and two
-// messages whatever it holds, so while several clients write, entries leave on the ticks of the wall clock only. All groups
-// use the same ticks, so their entries share syncs and writes to the network too.
+// pace decides how long to delay a proposal so that others can share its entry. Each entry costs every replica a sync
+// and two messages, so while several clients are writing, entries are sent only on wall clock ticks. All groups use the
+// same ticks, which also lets them share syncs and network writes.
 //
-// Holding must not lower the rate. It would for clients that send their next write when the last is answered, and a
-// group cannot tell those from others by how they arrive: they may come from another shard. So each period begins with a probe
-// that measures the rate without holding, in all groups at once. If the rate then falls, nothing is held for the rest of the period.
+// Pacing would lower the throughput of closed-loop clients, which send a write only when the previous one completes. A
+// group cannot recognise them, because their previous write may have gone to another shard. Each period therefore
+// starts with a probe, in all groups at once, that measures the rate without pacing. If the rate then falls, pacing is
+// off for the rest of the period.
 //
-// Nothing but speed depends on the clocks of two nodes agreeing. The queue's lock guards all fields.
+// Clock skew between nodes affects only performance. The queue's lock guards all fields.
 type pace struct {
 	last    time.Time // of the latest arrival
-	company int       // the score
+	company int       // concurrency score
 
-	// Of the period of the latest arrival:
+	// State of the current period.
 	probed, since int // arrivals in the probe and after it
 	gaveUp        bool
 }
 
-// arrive notes a caller's proposals, which met those of another or not, and returns when their entry may leave.
+// arrive records an arrival, and whether it overlapped another, and returns the earliest time to send its entry.
 func (p *pace) arrive(now time.Time, met bool) time.Time {
 	period := now.Truncate(pacePeriod)
 	if !period.Equal(p.last.Truncate(pacePeriod)) {

@@ -18,7 +18,8 @@ type pacedGroups struct {
 
 const pacedRun = pacePeriod
 
-// runPaced lets clients write for pacedRun. Without holding, the queues' clock stands in a probe.
+// runPaced runs clients for pacedRun. If holding is false, it disables pacing by stopping the queues' clock within a
+// probe.
 func runPaced(t *testing.T, groups int, holding bool, clients func(*pacedGroups, *sync.WaitGroup)) *pacedGroups {
 	g := &pacedGroups{}
 	synctest.Test(t, func(*testing.T) {
@@ -67,7 +68,7 @@ func (g *pacedGroups) write(group int) {
 	g.took.Add(int64(time.Since(began)))
 }
 
-// TestPaceSharesEntries: writes that arrive whatever the answers do need fewer entries, and wait a part of a tick for it.
+// With open-loop arrivals, pacing reduces the number of entries and adds less than a tick of latency.
 func TestPaceSharesEntries(t *testing.T) {
 	arrivals := func(g *pacedGroups, writers *sync.WaitGroup) {
 		random := rand.New(rand.NewPCG(2, 2))
@@ -85,7 +86,7 @@ func TestPaceSharesEntries(t *testing.T) {
 	}
 }
 
-// TestPaceKeepsTheRate: clients that write again when they are answered get as much done as without holding.
+// Pacing does not reduce the throughput of closed-loop clients.
 func TestPaceKeepsTheRate(t *testing.T) {
 	for _, c := range []struct {
 		clients, groups int
@@ -120,7 +121,7 @@ func TestPaceKeepsTheRate(t *testing.T) {
 	}
 }
 
-// TestPaceLetsALoneClientGo: neither a job of the node that meets its writes now and then holds it, nor a crowd that has left.
+// A single client is not delayed because of occasional background writes or an earlier burst.
 func TestPaceLetsALoneClientGo(t *testing.T) {
 	now := time.Unix(1, 0)
 	p := pace{last: now}
@@ -144,7 +145,7 @@ func TestPaceLetsALoneClientGo(t *testing.T) {
 	}
 }
 
-// TestQueueKnowsFarFromASlowDisk: entries go side by side for the time that they spend between nodes only.
+// Entries are pipelined for network latency, but not for a slow disk.
 func TestQueueKnowsFarFromASlowDisk(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {

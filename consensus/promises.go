@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// promises are what a replica owes its group also when it was removed and erased: its term, its vote in
-// that, and to help nobody lead who has less of the log than it had. It may come back under the same name, and
-// a server that has missed the removal still counts on it. With an empty log it would have that one lead beside the
-// group's leader; or, where it was once the only voter, lead by itself when it has the beginning of the log.
+// promises is the election state that must survive a replica's removal: its term, its vote, and the end of its log,
+// which limits the candidates that it may support. The replica may return under the same ID while a server that missed
+// the removal still counts it as a voter. With an empty log it could then elect a second leader. If it was once the
+// sole voter, it could elect itself after receiving only the start of the log.
 type promises struct {
 	Term, VotedIn uint64
 	Voted         []byte
@@ -21,20 +21,20 @@ type promises struct {
 
 const stablePromisesKey = "promises" // without a slash, see Leave
 
-// errLogAway: the replica had more of the log before it was erased, and votes when it has that again.
+// errLogAway prevents a returning replica from voting until its log is as complete as before its removal.
 var errLogAway = errors.New("consensus: no vote before the log is back")
 
-// Leave notes in the log of a closed replica what it has promised its group. Call it before the replica is erased, and
-// keep the stable values then that have no slash in their names: the next one over the same log goes by them.
+// Leave saves a closed replica's term, vote and log position, so that a later replica on the same Log votes safely.
+// Call it before erasing the replica, and preserve the stable values whose keys contain no slash.
 func Leave(log Log) error { return LeaveDiverged(log, LogEnd{}) }
 
-// LogEnd is where the log of a leader ended, in its term.
+// LogEnd is a leader's term and last log index.
 type LogEnd struct{ Term, Index uint64 }
 
-// LeaveDiverged is Leave for a replica that the group has gone on without (DivergedError). The leader was asked when the replica
-// was closed. A leader of a later term than the replica's last entry soon gives it more than it had. One of the
-// same has used that for a second time, and may have less: the replica would wait for the rest for ever, and votes when it
-// has what the leader had.
+// LeaveDiverged is like [Leave] for a replica that stopped with a [DivergedError]. The leader's position must have been
+// read after the replica closed. A leader in a later term soon overtakes the replica's old log. One that reused the
+// same term may have a shorter log, so the saved position is lowered to match; otherwise the replica might never vote
+// again.
 func LeaveDiverged(log Log, leader LogEnd) error {
 	owed, err := recallPromises(log)
 	if err != nil {
@@ -50,7 +50,7 @@ func LeaveDiverged(log Log, leader LogEnd) error {
 	if err := errors.Join(errs[:]...); err != nil {
 		return err
 	}
-	if now.Term < owed.Term || now.Term == 0 { // nothing was opened since it was last erased
+	if now.Term < owed.Term || now.Term == 0 { // not opened since it was last erased
 		return nil
 	}
 	if now.hasLess(owed) {
@@ -91,13 +91,13 @@ func lastEntry(log Log) (term, index uint64, err error) {
 	return last.Term, index, err
 }
 
-// hasLess compares logs as voters do.
+// hasLess reports whether p's log is less up to date, by raft's election rule.
 func (p promises) hasLess(than promises) bool {
 	return p.LastTerm < than.LastTerm || p.LastTerm == than.LastTerm && p.Last < than.Last
 }
 
-// votes is raft's StableStore of a replica that keeps what it promised before it was erased. Raft sets the
-// term of a vote and then its candidate, from its main loop; votes writes both when it has the second.
+// votes is a raft.StableStore that enforces the state saved by Leave. Raft's main loop stores a vote's term and
+// candidate in two calls, and votes writes both atomically on the second.
 type votes struct {
 	stableStore
 	owed   promises
@@ -121,10 +121,11 @@ func openVotes(log Log, own *ownTerm) (*votes, error) {
 	if err != nil {
 		return v, err
 	}
-	return v, v.SetUint64([]byte(raftCurrentTerm), v.owed.Term) // last: a crash before it begins anew
+	return v, v.SetUint64([]byte(raftCurrentTerm), v.owed.Term) // last, so that a crash repeats the recovery
 }
 
-// SetUint64 implements raft.StableStore. Raft gives no vote, its own neither, that it cannot write down.
+// SetUint64 implements raft.StableStore. An error withholds the vote, since raft casts no vote, even for itself, that
+// it cannot persist.
 func (v *votes) SetUint64(key []byte, value uint64) error {
 	switch string(key) {
 	case raftCurrentTerm:

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// returnRun has a removed while c is cut off, and come back when c does. It returns an error if c, which still counts
-// a as a voter, leads with it beside the others.
+// returnRun removes a while c is partitioned, and brings both back together. It returns an error if c, which still
+// counts a as a voter, becomes a second leader with its vote.
 func returnRun(t *testing.T, forgetful bool) error {
 	n := newNetworkOf(t, Limits{}, 3, "a", "b", "c", "d")
 	defer n.close()
@@ -32,7 +32,7 @@ func returnRun(t *testing.T, forgetful bool) error {
 	must(t, b.group.AddVoter(timeout(t), "a", "a", 0))
 	propose(t, b.group, "after")
 	a.until(b)
-	n.lead("a") // it votes and is elected as ever
+	n.lead("a") // it can vote and be elected again
 	propose(t, a.group, "at last")
 	n.settle()
 	if got, want := n.nodes["c"].machine.all(), a.machine.all(); !slices.Equal(got, want) {

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// TestProofsAreShared: arrivals during a round join the next, so that many readers
-// cost two rounds.
+// Calls that arrive during a round join the next, so many readers cost only two rounds.
 func TestProofsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{ProofRounds: 1}, "a", "b", "c")
@@ -75,7 +74,7 @@ func TestOneOfTwoOthersIsEnough(t *testing.T) {
 	})
 }
 
-// TestAHigherTermEndsTheProof: whoever hears of a later term says so at once.
+// A response with a higher term fails the confirmation immediately.
 func TestAHigherTermEndsTheProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")
@@ -96,8 +95,7 @@ func TestAHigherTermEndsTheProof(t *testing.T) {
 	})
 }
 
-// TestNoProofBeforeLeadershipIsAnnounced: OnLeadership raises what is visible, so
-// nobody may read before it has returned.
+// OnLeadership raises the visible index, so no read may start before it returns.
 func TestNoProofBeforeLeadershipIsAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := loneConfig(newMemoryLog(), &ledger{})

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// pending is a proposal that somebody waits for. It is answered once at most.
+// pending is a proposal whose caller is waiting. It receives at most one result.
 type pending struct {
 	proposal Proposal
-	answer   chan answer // room for one
+	answer   chan answer // capacity 1
 }
 
 type answer struct {
@@ -18,41 +18,37 @@ type answer struct {
 	err     error
 }
 
-// proposalQueue holds proposals until an entry can take them along. It is
-// bounded by number and by bytes.
+// proposalQueue batches proposals into entries. It is bounded by count and by size.
 //
-// While one entry is under way the next fills up. A second
-// goes out beside it only when the queue is deep, since two half-full entries cost
-// more syncs than one full one. Where entries are long under way, because the majority is
-// in another data centre, it is not syncs that they wait for: there who comes does not
-// wait for the entry before to come back, which doubled the time of half the writes.
+// Normally one entry is in flight while the next fills. A second is sent only if the queue is deep, because two
+// half-full entries cost more syncs than one full one. If the majority is in another data centre, latency dominates
+// instead, and entries are pipelined so that a write does not wait for the previous round trip.
 //
-// That is not enough where a core is scarcer than the disk is slow: those who were answered
-// come back one by one, the first leaves alone, and an entry with one proposal
-// costs its three nodes nearly what one with twenty does. So an entry is held back while those who
-// are about to propose do; see gather. Below saturation a few writers share entries by pace.
+// When CPU is the bottleneck, clients return one at a time and the first would get an entry to itself, which costs
+// nearly as much as an entry of twenty. The queue therefore lingers briefly; see gather. Below saturation, pace batches
+// the proposals of a few writers.
 type proposalQueue struct {
 	limits Limits
 	clock  Clock
 
 	mu      sync.Mutex
-	ready   sync.Cond // a lane may take
+	ready   sync.Cond // signalled when a lane may take a batch
 	waiting []*pending
 	bytes   int
-	flying  int      // packs taken and not landed
-	idle    int      // lanes that wait
-	flight  quickest // how long packs are under way
-	syncing quickest // how long this node's log takes for an append
+	flying  int      // entries in flight
+	idle    int      // waiting lanes
+	flight  quickest // time from proposing an entry to its result
+	syncing quickest // duration of a local append
 	pace    pace
-	due     time.Time // when pace lets the first that waits leave
-	crowd   int       // how many proposals there were lately, waiting and under way
-	beside  func()    // begins a lane that ends when nothing waits; called with mu held
+	due     time.Time // earliest time that pace allows the next entry
+	crowd   int       // recent peak of proposals queued and in flight
+	beside  func()    // starts a temporary extra lane; called with mu held
 	closed  error
 	free    sync.Pool
 
 	gathering bool          // a lane waits for its entry to fill up
-	enough    int           // with how many it leaves at once
-	filled    chan struct{} // has room for one: there are enough
+	enough    int           // queue length that ends gathering
+	filled    chan struct{} // capacity 1; signalled when gathering should end
 }
 
 func newProposalQueue(limits Limits, clock Clock) *proposalQueue {
@@ -62,8 +58,8 @@ func newProposalQueue(limits Limits, clock Clock) *proposalQueue {
 	return q
 }
 
-// push lines proposals up together and returns who waits for each. Where that is nil the
-// answer has the error: ErrTooLarge, an *OverloadedError or what the queue was closed with.
+// push queues proposals together and returns a waiter for each. A rejected proposal has a nil waiter, and its result
+// holds ErrTooLarge, an *OverloadedError or the error with which the queue was closed.
 func (q *proposalQueue) push(proposals []Proposal, answers []Answer) []*pending {
 	waiters := make([]*pending, len(proposals))
 	q.mu.Lock()
@@ -91,7 +87,7 @@ func (q *proposalQueue) push(proposals []Proposal, answers []Answer) []*pending 
 	return waiters
 }
 
-// dispatch has somebody take, if an entry may go out; q.mu is held.
+// dispatch wakes or starts a lane if an entry may be sent. The caller must hold q.mu.
 func (q *proposalQueue) dispatch() {
 	switch {
 	case q.gathering:
@@ -106,8 +102,7 @@ func (q *proposalQueue) dispatch() {
 	}
 }
 
-// withdraw takes a proposal back and tells whether it could: whether it was not
-// yet taken along.
+// withdraw removes a proposal from the queue. It returns false if the proposal is already in an entry.
 func (q *proposalQueue) withdraw(p *pending) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -120,21 +115,21 @@ func (q *proposalQueue) withdraw(p *pending) bool {
 	return true
 }
 
-// recycle gives a waiter back that was answered or withdrawn.
+// recycle returns a completed or withdrawn waiter to the pool.
 func (q *proposalQueue) recycle(p *pending) {
 	p.proposal = Proposal{}
 	q.free.Put(p)
 }
 
-// farFlight is from when on entries wait for the way and not for disks; a further one may
-// then go out for each farBetween that the way takes, or for each sync if that is longer.
+// farFlight is the network latency at which entries are pipelined. One entry may then be in flight per farBetween of
+// latency, or per sync time if that is longer.
 const (
 	farFlight  = 5 * time.Millisecond
 	farBetween = time.Millisecond
 )
 
-// distance is the part of an entry's time that is not spent on disks. The leader syncs and then a follower, whose disk
-// is taken to be like the leader's. Entries side by side hide a distance, but only add syncs to a slow disk.
+// distance estimates network latency by subtracting two syncs, the leader's and a follower's, from an entry's time. It
+// assumes similar disks. Pipelining hides network latency, but only adds syncs to a slow disk.
 func (q *proposalQueue) distance() quickest { return q.flight - 2*q.syncing }
 
 // synced notes how long an append to this node's log took.
@@ -157,8 +152,8 @@ func (q *proposalQueue) mayTake() bool {
 	}
 }
 
-// take waits until an entry may go out and appends what travels in it to pack. It
-// returns false when the queue is closed. Each take is followed by one landed.
+// take blocks until an entry may be sent, and appends its proposals to pack. It returns false if the queue is closed.
+// Each successful call must be followed by a call to [landed].
 func (q *proposalQueue) take(pack []*pending) ([]*pending, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -177,18 +172,16 @@ func (q *proposalQueue) take(pack []*pending) ([]*pending, bool) {
 	return nil, false
 }
 
-// lingerMost bounds how long an entry is held back, and lingerShare is the part of the time of
-// an entry that it may be: a proposal waits for the entry before its own for half of
-// that on average already.
+// An entry lingers for at most lingerMost, and at most 1/lingerShare of the flight time. That is how long a proposal
+// already waits for the previous entry, on average.
 const (
 	lingerMost  = time.Millisecond
 	lingerShare = 2
 )
 
-// gather holds an entry back, q.mu is held on entry and return: until everybody has proposed
-// who is ready to run, and, where there were many lately, until half of those are back
-// or a part of the time has passed that an entry takes anyway. A few writers wait until pace lets them
-// go instead. A lone client never waits.
+// gather delays an entry so that more proposals can join it. It first yields to runnable proposers. After a large
+// batch, it then waits until half as many have arrived or the linger expires. With only a few writers it waits for pace
+// instead, and a single client never waits. The caller must hold q.mu, which is released while waiting.
 func (q *proposalQueue) gather() {
 	q.gathering = true
 	q.enough = min(q.crowd/2, q.limits.PackPayloads)
@@ -211,7 +204,7 @@ func (q *proposalQueue) gather() {
 		return
 	}
 	select {
-	case <-q.filled: // of an earlier entry
+	case <-q.filled: // discard a stale signal
 	default:
 	}
 	q.mu.Unlock()
@@ -222,7 +215,7 @@ func (q *proposalQueue) gather() {
 	q.mu.Lock()
 }
 
-// fill wakes who gathers.
+// fill wakes the gathering lane.
 func (q *proposalQueue) fill() {
 	select {
 	case q.filled <- struct{}{}:
@@ -230,7 +223,7 @@ func (q *proposalQueue) fill() {
 	}
 }
 
-// takeBeside is take for who does not wait.
+// takeBeside is a non-blocking take for extra lanes.
 func (q *proposalQueue) takeBeside(pack []*pending) ([]*pending, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -255,11 +248,11 @@ func (q *proposalQueue) pack(pack []*pending) []*pending {
 	pack = append(pack, q.waiting[:count]...)
 	q.waiting = slices.Delete(q.waiting, 0, count)
 	q.flying++
-	q.dispatch() // what did not fit
+	q.dispatch() // for the proposals that did not fit
 	return pack
 }
 
-// landed says that the payloads which take returned were answered, after so long.
+// landed records that an entry has completed, with its size and duration.
 func (q *proposalQueue) landed(payloads int, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -270,7 +263,7 @@ func (q *proposalQueue) landed(payloads int, took time.Duration) {
 	q.dispatch()
 }
 
-// close refuses what comes and answers what waits with err: it was not proposed.
+// close fails all queued and future proposals with err.
 func (q *proposalQueue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

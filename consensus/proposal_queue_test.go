@@ -22,7 +22,7 @@ func pushed(t *testing.T, q *proposalQueue, n int) (waiters []*pending) {
 	return waiters
 }
 
-// taken is how many an entry took along, and how long it was held back.
+// taken records an entry's size and how long it was delayed.
 type taken struct {
 	payloads int
 	held     time.Duration
@@ -38,7 +38,7 @@ func takeSoon(q *proposalQueue) <-chan taken {
 	return done
 }
 
-// TestQueueHoldsNobodyBackWhoIsAlone: one proposal after the other goes out at once.
+// Sequential proposals are sent without delay.
 func TestQueueHoldsNobodyBackWhoIsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
@@ -52,8 +52,7 @@ func TestQueueHoldsNobodyBackWhoIsAlone(t *testing.T) {
 	})
 }
 
-// TestQueueGathers: after a crowd was answered the next entry waits for half of it, or for half
-// of the time that entries take.
+// After a large batch, the next entry waits for half as many proposals or half the flight time.
 func TestQueueGathers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
@@ -89,7 +88,7 @@ func TestQueueGathers(t *testing.T) {
 	})
 }
 
-// TestQueueIsClosedWhileItGathers: who gathers is told, and what waited is answered.
+// Closing the queue wakes the gathering lane and fails the queued proposals.
 func TestQueueIsClosedWhileItGathers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
@@ -108,8 +107,7 @@ func TestQueueIsClosedWhileItGathers(t *testing.T) {
 	})
 }
 
-// TestQueueGathersNobody: those who waited have given up meanwhile. The entry goes with who
-// comes next, and none goes empty.
+// If all proposals are withdrawn during gathering, the lane waits for another rather than sending an empty entry.
 func TestQueueGathersNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
@@ -130,8 +128,7 @@ func TestQueueGathersNobody(t *testing.T) {
 	})
 }
 
-// TestQueueSendsAllThatWaits: what does not fit into one entry goes with the next, which where nodes are far
-// waits for nobody.
+// Proposals that do not fit go in the next entry, which is sent immediately if the nodes are distant.
 func TestQueueSendsAllThatWaits(t *testing.T) {
 	q := newTestQueue()
 	q.landed(1, 20*time.Millisecond)
@@ -152,8 +149,7 @@ func TestQueueSendsAllThatWaits(t *testing.T) {
 	}
 }
 
-// TestQueueKnowsFarFromBusy: entries go out beside each other where the majority is far, and
-// not where cores are short, which makes most entries slow but never all.
+// Entries are pipelined for a distant majority but not under CPU load, which slows most entries but not all.
 func TestQueueKnowsFarFromBusy(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// lanes is how many entries can be under way at once where nodes are near.
+	// lanes is the number of permanent goroutines that propose entries, and so the limit on entries in flight between
+	// nearby nodes.
 	lanes = 2
-	// maxFlying is how many can be where they are not.
+	// maxFlying is the limit on entries in flight between distant nodes.
 	maxFlying = 16
 )
 
-// Applied is what became of a payload: the entry in which it was committed, its
-// place among the entry's payloads, and what the state machine said.
+// Applied describes an applied payload: its entry, its position in that entry, and the state machine's result.
 type Applied struct {
 	Index, Term uint64
 	Ordinal     int
@@ -24,34 +24,32 @@ type Applied struct {
 	Stages *Stages
 }
 
-// proposer has proposals agreed on. Callers wait in Propose; lanes take what waits in the queue, an entry each, and
-// answer when that is applied.
+// proposer replicates proposals. Callers block in Propose, while goroutines called lanes each take a batch from the
+// queue, propose it as one entry, and deliver the results.
 type proposer struct {
 	*core
 	queue *proposalQueue
 	watch stopwatch
 }
 
-// Propose has a payload committed and applied and returns the state machine's
-// result. Concurrent callers share entries; there is no order between them. Safe
-// for concurrent use.
+// Propose replicates a payload, waits until it is applied locally, and returns the state machine's result. Concurrent
+// calls may share an entry and are not ordered.
 //
-// It returns ErrNotLeader, ErrOverloaded, ErrTooLarge, ErrClosed, ErrFailed or the
-// context's error when nothing was proposed, and ErrOutcomeUnknown, wrapping the
-// reason, when nobody can tell.
+// If the payload was not proposed, the error is [ErrNotLeader], [ErrOverloaded], [ErrTooLarge], [ErrClosed],
+// [ErrFailed] or the context's error. If it may still be applied, the error wraps [ErrOutcomeUnknown] and the cause.
 func (p *proposer) Propose(ctx context.Context, proposal Proposal) (Applied, error) {
 	answer := p.ProposeAll(ctx, []Proposal{proposal})[0]
 	return answer.Applied, answer.Err
 }
 
-// Answer is what Propose returns.
+// Answer is the result of one proposal in ProposeAll.
 type Answer struct {
 	Applied
 	Err error
 }
 
-// ProposeAll is Propose for several payloads of one caller, who waits once and not for each.
-// Nearly always they share an entry; nothing promises it, nor an order between them.
+// ProposeAll is like Propose for several payloads. They usually share an entry, but neither that nor their order is
+// guaranteed.
 func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []Answer {
 	answers := make([]Answer, len(proposals))
 	err := ctx.Err()
@@ -78,19 +76,19 @@ func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []Answe
 	return answers
 }
 
-// Repeat has a payload committed and applied in so many entries of its own, all under way at once: it raises the log index far
-// faster than proposals do, which share entries. After an error some of them may be in the log.
+// Repeat replicates a payload the given number of times, in separate pipelined entries. It advances the log index much
+// faster than Propose, which batches. After an error, some of the entries may be in the log.
 func (p *proposer) Repeat(proposal Proposal, times int) error {
 	data := appendEntry(nil, []Proposal{proposal})
 	for range times - 1 {
-		p.raft.Apply(data, 0) // the last one is applied behind it
+		p.raft.Apply(data, 0) // waiting for the last entry covers this one
 	}
 	_, err := p.agree(data)
 	return err
 }
 
-// await returns what becomes of a proposal that waits or is under way. One that is given up after it was taken along may
-// still be committed, and its waiter cannot be used again: an answer may yet come.
+// await waits for a proposal's result. A proposal that is abandoned after it joined an entry may still commit, and its
+// waiter is not recycled because a result may still arrive.
 func (p *proposer) await(ctx context.Context, waiter *pending) (Applied, error) {
 	var cause error
 	select {
@@ -130,7 +128,7 @@ func (p *proposer) runLane() {
 	}
 }
 
-// runBeside sends entries for as long as the lanes are not enough.
+// runBeside is a temporary lane that exits when no entry may be sent.
 func (p *proposer) runBeside() {
 	for {
 		pack, ok := p.queue.takeBeside(nil)
@@ -141,7 +139,7 @@ func (p *proposer) runBeside() {
 	}
 }
 
-// send proposes a pack as one entry and answers each of its proposals.
+// send proposes a batch as one entry and delivers each proposal's result.
 func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 	size := entryHeaderSize
 	for _, waiter := range pack {
@@ -171,12 +169,11 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 	return proposals
 }
 
-// agree has one entry committed and applied. A transfer of leadership refuses
-// entries for a moment without ending the leader's term: those are tried again.
+// agree proposes an entry and waits until it is applied. It retries during a leadership transfer, when raft rejects
+// entries but may remain leader.
 //
-// Only two of raft's errors say that the entry is not in the log; every other may
-// leave it there for a later leader to commit, a failed write of the leader's own
-// log included.
+// Only two of raft's errors guarantee that the entry is not in the log. After any other, even a failed write on the
+// leader, a later leader may commit it.
 func (p *proposer) agree(data []byte) (*appliedEntry, error) {
 	deadline := p.config.Clock.Now().Add(p.config.Limits.TransferWait)
 	future := p.raft.Apply(data, 0)

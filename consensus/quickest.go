@@ -2,13 +2,12 @@ package consensus
 
 import "time"
 
-// quickest is about how long something takes when nothing is in its way: the least of what
-// it took lately, which rises by a part with each time that it took longer. It tells how far
-// other nodes are. The mean does not: where cores are short it rises as if
-// nodes were far, and who then does more at once makes cores shorter still.
+// quickest estimates an operation's uncontended duration, as a running minimum that drifts upwards on slower samples.
+// It is used to detect distant nodes. A mean would also rise under CPU load, and the extra pipelining would make that
+// load worse.
 type quickest time.Duration
 
-// quickestRises is by which part: sixteen times in a row make two thirds.
+// quickestRises sets the drift to 1/32 per sample, so 16 slow samples add about two thirds.
 const quickestRises = 32
 
 func (q quickest) after(took time.Duration) quickest {

@@ -8,17 +8,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Refound makes a closed replica the beginning of a new history of its group, for a group that has lost its majority for good.
-// The replica is then the only voter, and others are added as new servers.
+// Refound restarts a group that has permanently lost its majority, with this closed replica as the only voter. Other
+// nodes can then be added as new servers.
 //
-// All of its log is applied, committed or not: this replica and a leader that is gone may have been the majority. So nothing
-// that is here of what was acknowledged is given up, and changes whose clients got no answer may appear.
+// The whole local log is applied, whether or not it is known to be committed, because this replica and the lost leader
+// may have formed a majority. Every acknowledged write that it holds is kept, and unacknowledged ones may appear.
 //
-// The new history begins at the log index first, which has to be above every index that the group has ever used: the
-// positions of clients, and the marks by which others know what they had, go on to mean what they did. Where the history
-// begins there already nothing is changed, so the call can be repeated after a crash.
+// The new history starts at log index first, which must exceed every index that the group has used, so that positions
+// held by clients and other shards keep their meaning. The call is idempotent and can be repeated after a crash.
 //
-// ErrNotRestored: the state was being replaced by another replica's when the node ended, and is not whole.
+// It returns [ErrNotRestored] if the node stopped while restoring a snapshot.
 func Refound(c Config, first uint64) error {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -43,7 +42,7 @@ func Refound(c Config, first uint64) error {
 	if end := max(g.logs.last, g.feed.applied.load()); end >= first {
 		return fmt.Errorf("consensus: the log ends at %d: no history can begin at %d", end, first)
 	}
-	// Apply what the log has behind the state, and make that durable.
+	// Apply the rest of the log and flush the state.
 	for index := max(g.logs.first, g.feed.applied.load()+1); index <= g.logs.last; index++ {
 		var entry raft.Log
 		if found, err := g.logs.read(index, &entry); err != nil {
@@ -61,8 +60,8 @@ func Refound(c Config, first uint64) error {
 	return g.beginAt(first)
 }
 
-// beginAt writes the snapshot with which the history begins, in the first term of a new era. Open makes the log fit it. What
-// the replica has promised others (see Leave) binds it no longer: they are not of its group any more.
+// beginAt writes the snapshot that starts a new history, in the first term of a new era. Open then aligns the log with
+// it. Any state saved by Leave is discarded, because the old servers are no longer members.
 func (g *Group) beginAt(first uint64) error {
 	owed, err := recallPromises(g.config.Log)
 	if err != nil {
@@ -89,26 +88,26 @@ func (g *Group) beginAt(first uint64) error {
 	})
 }
 
-// eraTerms is how many terms a history of a group may have.
+// eraTerms is the number of terms reserved for each history, or era, of a group.
 const eraTerms = 1_000_000_000
 
-// Admits reports whether a request of another server may reach raft: not one from an earlier history of the group. Raft follows
-// any leader with a later term, member or not. The voters that were given up would learn this history's term from the first
-// answer, elect a leader in the next one, and replace the state here with theirs.
+// Admits reports whether a request with the given term may be passed to raft. It rejects terms from before [Refound].
+// Raft follows any leader with a higher term, member or not, so the abandoned voters could otherwise learn the new term
+// from a response, elect a leader, and overwrite this replica's state.
 func (g *Group) Admits(term uint64) bool { return term/eraTerms >= g.Term()/eraTerms }
 
-// Rest is what a closed replica has.
+// Rest summarises the data in a closed replica.
 type Rest struct {
-	// Term and Last are of the last entry of the log, or of the state where that is later.
+	// Term and Last identify the last entry in the log, or in the state if that is later.
 	Term, Last uint64
-	// At is when the leader appended the newest entry that is known to be committed here; zero where none says so. An entry that
-	// is only in the log says nothing: others may have gone on without it.
+	// At is when the leader appended the newest entry known to be committed, or zero if that is unknown. Uncommitted
+	// entries are ignored, because the group may have continued without them.
 	At time.Time
-	// Whole: the state was not being replaced when the node ended.
+	// Whole is false if the node stopped while restoring a snapshot.
 	Whole bool
 }
 
-// Remains says what a closed replica has, and changes nothing.
+// Remains inspects a closed replica without modifying it.
 func Remains(log Log, m StateMachine) (r Rest, err error) {
 	unfinished, err := Unfinished(log, m)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// newEra is where histories begin anew in these tests.
+// newEra is the first index of a new history in these tests.
 const newEra = 1000
 
 // refound makes a closed replica of the network the only voter of its group.
@@ -20,7 +20,7 @@ func refound(r *replica) error {
 	return Refound(Config{Group: 1, ServerID: r.name, Address: r.name, Log: r.log, Machine: r.machine}, newEra)
 }
 
-// TestRefound: two of three servers are gone. The third serves alone with all that it has, and new servers get it.
+// After losing two of three servers, the survivor serves all its data and replicates it to new servers.
 func TestRefound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetworkOf(t, Limits{SnapshotEntries: 8, TrailingEntries: 2}, 3, "a", "b", "c", "d")
@@ -59,7 +59,7 @@ func TestRefound(t *testing.T) {
 	})
 }
 
-// TestRefoundInCrashes loses the power at each write on the way. The call is then repeated, and gives the same.
+// After a power loss at any write, repeating the call gives the same result.
 func TestRefoundInCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{SnapshotEntries: 8, TrailingEntries: 2}, "a", "b", "c")
@@ -124,8 +124,7 @@ func TestRefoundRefuses(t *testing.T) {
 	}
 }
 
-// TestRemains: a copy is complete to its newest committed entry. Behind that it may have what no majority ever had, while others
-// went on.
+// A replica is complete only up to its newest committed entry. The group may have continued without its later ones.
 func TestRemains(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{applied: 2, term: 1}
 	at := time.Date(2026, 12, 1, 6, 0, 0, 0, time.UTC)

@@ -8,25 +8,21 @@ import (
 
 const stableRestoredKey = "consensus/restored"
 
-// restoreNote is the durable word that the state may be ahead of the log. Whoever a
-// snapshot is fetched from has gone on applying since it was described, so a Restore may
-// come out at a higher index than the snapshot's, and above the end of the log here.
+// restoreNote is a durable marker that allows the state to be ahead of the log. A snapshot's source keeps applying
+// entries, so Restore may finish above the snapshot's index and beyond the end of the local log. Without the marker,
+// that would look like a log that had lost acknowledged entries.
 //
-// A state above the log's end is otherwise the mark of a log that lost what it had
-// acknowledged, and this one must be told apart from it. That it may be accepted: what
-// lies between the end of the log and the restored index is applied elsewhere, so it is
-// committed, and durable on a majority of voters without this one, which has
-// acknowledged none of it. A leader without it would need the vote of one of those, who
-// refuse it; so any leader to come has it and sends it, and the state machine skips it.
+// Accepting such a state is safe. The entries in the gap were applied elsewhere, so they are committed, and durable on
+// a majority that excludes this replica. Every future leader therefore has them and will send them, and the state
+// machine skips them.
 //
-// It is written in two steps, because the state becomes durable in between:
+// The marker is written in two steps, because the state becomes durable in between:
 //
-//	began A    before Restore: the state is below A. If it is found at or above A, it
-//	           was Restore that made it so, since nothing is applied meanwhile.
-//	ended R    after Restore came out at R: up to R the state may be above the log.
+//   - "began A" precedes Restore, while the state is below A. Nothing is applied during a restore, so a state found at
+//     or above A must come from it.
+//   - "ended R" follows a Restore that finished at R. The state may be ahead of the log up to R.
 //
-// The note goes when the log has reached R: from then on the state is never ahead of it
-// again, and a log that ends too early is a lost one.
+// The marker is removed once the log reaches R. From then on, a short log again indicates data loss.
 type restoreNote struct {
 	log Log
 	// ahead is R while the log ends below it, else 0.
@@ -45,10 +41,10 @@ func (n *restoreNote) write(kind byte, index uint64) error {
 	return nil
 }
 
-// begin comes before a Restore to the state at index or later.
+// begin must be called before restoring to index or later.
 func (n *restoreNote) begin(index uint64) error { return n.write(restoreBegan, index) }
 
-// end comes after a Restore that came out at index, before anything else is applied.
+// end must be called after a Restore that finished at index, before anything else is applied.
 func (n *restoreNote) end(index uint64) error {
 	if err := n.write(restoreEnded, index); err != nil {
 		return err
@@ -57,8 +53,7 @@ func (n *restoreNote) end(index uint64) error {
 	return nil
 }
 
-// failed comes after a Restore that left the state as it was: ahead of the log still, where an
-// earlier one made it so.
+// failed reverts the marker after a failed Restore. An earlier restore may still have left the state ahead of the log.
 func (n *restoreNote) failed() error {
 	if ahead := n.ahead.Load(); ahead > 0 {
 		return n.write(restoreEnded, ahead)
@@ -66,7 +61,7 @@ func (n *restoreNote) failed() error {
 	return n.forget()
 }
 
-// forget removes the note.
+// forget removes the marker.
 func (n *restoreNote) forget() error {
 	n.ahead.Store(0)
 	if err := n.log.SetStable(stableRestoredKey, nil); err != nil {
@@ -75,7 +70,7 @@ func (n *restoreNote) forget() error {
 	return nil
 }
 
-// reached is told up to where the log is durable.
+// reached removes the marker once the durable log has caught up with the restored state.
 func (n *restoreNote) reached(last uint64) error {
 	if ahead := n.ahead.Load(); ahead == 0 || last < ahead {
 		return nil
@@ -83,8 +78,8 @@ func (n *restoreNote) reached(last uint64) error {
 	return n.forget()
 }
 
-// recover reads the note of an earlier run, and finishes that of a Restore that a crash
-// came after. applied is the state's index as it was found.
+// recover loads the marker at startup, and completes it if a crash occurred just after Restore. applied is the state's
+// index on disk.
 func (n *restoreNote) recover(applied uint64) error {
 	note, err := n.log.Stable(stableRestoredKey)
 	if err != nil {
@@ -102,7 +97,7 @@ func (n *restoreNote) recover(applied uint64) error {
 		return nil
 	}
 	if applied < index {
-		return nil // the state is the one before, and Open restores it anew
+		return nil // the restore did not finish; Open repeats it
 	}
 	return n.end(applied)
 }

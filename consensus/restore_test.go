@@ -11,24 +11,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// image is what a loss of power would have left of a replica at some moment.
+// image is a replica's disk as it would be after a power loss.
 type image struct {
 	log     *memoryLog
 	machine *ledger
 }
 
-// overshoot lets c come back to a leader that has compacted what it missed, and to a
-// state that is further than the snapshot says. It returns what a loss of power at c
-// would have left after every write on the way.
+// overshoot makes c restore a state that is ahead of the leader's snapshot. It returns a crash image of c after each
+// write.
 func overshoot(n *network) (images []image, last uint64) {
 	t := n.t
 	leader, c := n.lead("a"), n.nodes["c"]
 	n.setCut("c", true)
-	for i := range 12 { // more than is left behind: c needs a snapshot
+	for i := range 12 { // more than the trailing entries, so c needs a snapshot
 		propose(t, leader.group, fmt.Sprint("missed", i))
 	}
 	must(t, leader.group.Snapshot())
-	for i := range 3 { // fewer: the state goes on past the snapshot
+	for i := range 3 { // advance the state past the snapshot
 		last = propose(t, leader.group, fmt.Sprint("since", i)).Index
 	}
 	take := func() {
@@ -48,14 +47,13 @@ func overshoot(n *network) (images []image, last uint64) {
 	return images, last
 }
 
-// openAlone opens a replica that reaches nobody.
+// openAlone opens a replica with no reachable peers.
 func openAlone(t *testing.T, i image) (*Group, error) {
 	_, transport := raft.NewInmemTransport("c")
 	return Open(Config{Group: 1, ServerID: "c", Address: "c", Log: i.log, Machine: i.machine, Transport: transport})
 }
 
-// overshootRun opens every image and returns what went wrong, and how many had the
-// state ahead of the log.
+// overshootRun opens every image. It returns how many had the state ahead of the log, and any failure.
 func overshootRun(t *testing.T, spoil func(*image)) (ahead int, found error) {
 	n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
 	images, _ := overshoot(n)
@@ -76,15 +74,14 @@ func overshootRun(t *testing.T, spoil func(*image)) (ahead int, found error) {
 	return ahead, found
 }
 
-// TestCrashAfterARestoreThatOvershot: whenever the power goes while a state is
-// restored that is further than the log, the replica starts again.
+// The replica restarts after a power loss at any point while restoring a state that is ahead of its log.
 func TestCrashAfterARestoreThatOvershot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ahead, err := overshootRun(t, func(*image) {})
 		if err != nil {
 			t.Error(err)
 		}
-		if ahead < 2 { // the state is durable; then the note too
+		if ahead < 2 { // before and after the marker is completed
 			t.Errorf("%d crashes with the state ahead of the log", ahead)
 		}
 	})
@@ -100,8 +97,7 @@ func TestCrashAfterARestoreNeedsTheNote(t *testing.T) {
 	})
 }
 
-// TestAReplicaThatOvershotGoesOn: after a crash between the restore and its note the
-// replica takes part again, with every line once.
+// After a crash between Restore and the update of its marker, the replica rejoins and has every line exactly once.
 func TestAReplicaThatOvershotGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
@@ -110,7 +106,7 @@ func TestAReplicaThatOvershotGoesOn(t *testing.T) {
 		c := n.nodes["c"]
 		for _, i := range images {
 			if _, end, _ := i.log.Bounds(); i.machine.applied > end {
-				c.log, c.machine = i.log, i.machine // the earliest: the note says "began"
+				c.log, c.machine = i.log, i.machine // the earliest, with the marker at "began"
 				break
 			}
 		}
@@ -123,8 +119,7 @@ func TestAReplicaThatOvershotGoesOn(t *testing.T) {
 	})
 }
 
-// TestALogLostAfterARestoreIsLost: once the log has reached the state, the note is gone
-// and excuses nothing.
+// Once the log has caught up, the restore marker is gone and a short log is an error again.
 func TestALogLostAfterARestoreIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
@@ -135,7 +130,7 @@ func TestALogLostAfterARestoreIsLost(t *testing.T) {
 		}
 		_, end, _ := now.log.Bounds()
 		must(t, now.log.DeleteRange(restored, end))
-		now.machine.applied = restored // as far as a flush had come
+		now.machine.applied = restored // the flushed position
 		if _, err := openAlone(t, now); !errors.Is(err, ErrLogLost) {
 			t.Errorf("the log ends before the state: %v", err)
 		}
@@ -147,8 +142,7 @@ func TestALogLostAfterARestoreIsLost(t *testing.T) {
 	})
 }
 
-// TestAFailedRestoreLeavesNoNote: what is applied after it comes from the log, so a
-// log that ends below it is lost.
+// After a failed restore, progress comes from the log, so a short log indicates data loss.
 func TestAFailedRestoreLeavesNoNote(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{alone: true}
 	feed := &machineFeed{machine: machine, note: &restoreNote{log: log}, through: func(uint64) {}}
@@ -166,8 +160,7 @@ func TestAFailedRestoreLeavesNoNote(t *testing.T) {
 	}
 }
 
-// TestAFailedRestoreKeepsAnEarlierNote: the state is ahead of the log by a restore before, and
-// still is when the next one has failed. A replica that starts again then has lost nothing.
+// A failed restore preserves the marker of an earlier one that left the state ahead of the log.
 func TestAFailedRestoreKeepsAnEarlierNote(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{pull: (&ledger{applied: 20}).byNow}
 	feed := &machineFeed{machine: machine, note: &restoreNote{log: log}, through: func(uint64) {}}
@@ -190,8 +183,7 @@ type failingStable struct {
 
 func (f failingStable) SetStable(string, []byte) error { return f.err }
 
-// TestAfterAFailedRestoreAnOlderSnapshotWillDo: a replica cannot restore what one leader
-// sends, and gets the rest from the next, which has compacted its log earlier.
+// A replica that cannot restore one leader's snapshot accepts an older one from the next leader.
 func TestAfterAFailedRestoreAnOlderSnapshotWillDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
@@ -223,8 +215,7 @@ func TestAfterAFailedRestoreAnOlderSnapshotWillDo(t *testing.T) {
 	})
 }
 
-// TestAReplicaStartsAgainAfterAFailedRestore: the first snapshot of a new replica was taken back, as when its node is
-// stopped while the state is copied.
+// A new replica restarts after its only snapshot was withdrawn, as when a node stops during a transfer.
 func TestAReplicaStartsAgainAfterAFailedRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")

@@ -10,9 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Seed writes the beginning of a group whose replicas have their state from elsewhere, at a log index: a snapshot in term 1 with
-// the first servers. Every replica that has that state is seeded alike, and one that lacks it gets a copy from the leader. A log
-// that has begun is left as it is, so the call can be repeated after a crash.
+// Seed initialises the log of a group whose state already exists at index, as after a split. It writes a term 1
+// snapshot with the initial servers. Every replica that has the state must be seeded identically; the others receive a
+// snapshot from the leader. A log that already has a snapshot is left unchanged, so the call can be repeated after a
+// crash.
 func Seed(log Log, index uint64, servers []raft.Server, meta []byte) error {
 	begun, err := log.Stable(stableSnapshotKey)
 	if err != nil || len(begun) > 0 {
@@ -32,20 +33,20 @@ func Seed(log Log, index uint64, servers []raft.Server, meta []byte) error {
 	})
 }
 
-// firstSnapshot is the stored form of a snapshot with which a history begins.
+// firstSnapshot encodes the snapshot that starts a history.
 func firstSnapshot(index, term uint64, servers []raft.Server, data []byte) ([]byte, error) {
 	return json.Marshal(storedSnapshot{Data: data, Meta: raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term,
 		Configuration: raft.Configuration{Servers: servers}, ConfigurationIndex: index,
-		Size: int64(len(data)), // a server that is given another number of bytes refuses them
+		Size: int64(len(data)), // the receiver rejects a size mismatch
 	}})
 }
 
-// restoreAgain is the rest between two tries to get a state that no snapshot of raft's brings.
+// restoreAgain is the retry interval of restoreUntilDone.
 const restoreAgain = time.Second
 
-// NeedsStateError is what StateMachine.Apply returns, with the results of the entries before it, for an entry that this replica
-// cannot apply although others can. The group has the state machine restore a state that includes the entry, and goes on.
+// NeedsStateError is returned by StateMachine.Apply, along with the results of the preceding entries, for an entry that
+// only other replicas can apply. The group restores a state that includes the entry and then continues.
 type NeedsStateError struct {
 	Index uint64
 	// Meta is given to StateMachine.Restore.
@@ -57,8 +58,8 @@ func (e *NeedsStateError) Error() string {
 	return fmt.Sprintf("consensus: entry %d needs another replica's state", e.Index)
 }
 
-// restoreUntilDone gives the state machine a state in place of the log up to an index. Raft sends a snapshot only where its log
-// no longer has the entries. Those that the state has are skipped afterwards.
+// restoreUntilDone restores a state at or above index, retrying until it succeeds or the group stops. Raft itself sends
+// a snapshot only when the entries have been compacted. Entries covered by the new state are skipped afterwards.
 func (f *machineFeed) restoreUntilDone(index uint64, meta []byte) error {
 	for {
 		err := f.restore(encodeSnapshotData(index, meta))

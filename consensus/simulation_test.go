@@ -14,9 +14,8 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// simulation is three nodes, writers, readers and somebody who breaks things, for
-// some seconds of the bubble's time. Goroutines make it unrepeatable in detail: a
-// seed says what is broken when, not what happens then.
+// simulation runs three nodes with writers, readers and a fault injector for a few simulated seconds. The seed
+// determines the faults, but goroutine scheduling makes the details vary between runs.
 type simulation struct {
 	net  *network
 	stop chan struct{}
@@ -37,7 +36,7 @@ func (s *simulation) blame(format string, args ...any) {
 	}
 }
 
-// write proposes at one node, whoever leads, and remembers what it was promised.
+// write keeps proposing at one node, leader or not, and records the outcomes.
 func (s *simulation) write(r *replica) {
 	for i := 0; ; i++ {
 		select {
@@ -61,8 +60,7 @@ func (s *simulation) write(r *replica) {
 	}
 }
 
-// read proves leadership at one node and then expects everything there that had
-// been acknowledged, by whomever, when the proof began.
+// read confirms leadership at one node, and checks that it has every write acknowledged by any node beforehand.
 func (s *simulation) read(r *replica) {
 	for {
 		select {
@@ -92,7 +90,7 @@ func (s *simulation) read(r *replica) {
 	}
 }
 
-// disturb breaks something, waits, and mends it.
+// disturb injects a fault, waits, and heals it.
 func (s *simulation) disturb(random *rand.Rand, names []string) {
 	name := names[random.IntN(len(names))]
 	pause := func() { <-time.After(time.Duration(50+random.IntN(1500)) * time.Millisecond) }
@@ -101,7 +99,7 @@ func (s *simulation) disturb(random *rand.Rand, names []string) {
 		s.net.setCut(name, true)
 		pause()
 		s.net.setCut(name, false)
-	case 1: // stuck in its disk as well: a leader then does not notice that it is alone
+	case 1: // also stall the disk, so that the leader does not notice the partition
 		g := s.net.leader()
 		g.log.slow(4 * time.Second)
 		s.net.setCut(g.name, true)
@@ -128,7 +126,7 @@ func (s *simulation) disturb(random *rand.Rand, names []string) {
 	pause()
 }
 
-// simulate returns how many reads were proved and what was wrong, nil for nothing.
+// simulate returns the number of confirmed reads and any violation found.
 func simulate(t *testing.T, seed uint64, plant func(*network)) (reads int, wrong error) {
 	random := rand.New(rand.NewPCG(seed, 2))
 	s := &simulation{stop: make(chan struct{})}
@@ -150,8 +148,7 @@ func simulate(t *testing.T, seed uint64, plant func(*network)) (reads int, wrong
 	return s.reads, s.wrong
 }
 
-// audit compares the nodes, when all is mended, with each other and with what was
-// promised.
+// audit runs after all faults are healed, and compares the nodes with each other and with the recorded outcomes.
 func (s *simulation) audit() {
 	want := s.net.nodes["a"].machine.all()
 	for name, r := range s.net.nodes {
@@ -183,15 +180,14 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// takeOwnWord plants a leader that trusts itself.
+// takeOwnWord injects a bug: leaders confirm their leadership without asking peers.
 func takeOwnWord(n *network) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.liar = func(asker string) uint64 { g, _ := n.nodes[asker].now(); return g.Term() }
 }
 
-// TestSimulationFindsAPlantedBug shows that the test above can fail: here a leader
-// takes its own word for it. (A log that is not synced is planted in crash_test.go.)
+// The simulation detects a leader that skips confirmation. crash_test.go covers an unsynced log.
 func TestSimulationFindsAPlantedBug(t *testing.T) {
 	findsPlantedBug(t, 20, func(t *testing.T, seed uint64) error {
 		_, found := simulate(t, seed, takeOwnWord)
@@ -199,7 +195,7 @@ func TestSimulationFindsAPlantedBug(t *testing.T) {
 	})
 }
 
-// findsPlantedBug fails unless a simulation with a bug in it finds something wrong with one of so many seeds.
+// findsPlantedBug fails unless the simulation detects an injected bug with at least one seed.
 func findsPlantedBug(t *testing.T, seeds uint64, simulate func(t *testing.T, seed uint64) error) {
 	t.Helper()
 	if testing.Short() {

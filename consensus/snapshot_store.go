@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxSnapshotMeta bounds what a snapshot carries: metadata only.
+// maxSnapshotMeta limits the size of a raft snapshot, which holds only metadata.
 const maxSnapshotMeta = 1 << 20
 
 const stableSnapshotKey = "consensus/snapshot"
@@ -26,11 +26,10 @@ type snapshotStore struct {
 
 	mu     sync.RWMutex
 	newest *storedSnapshot // nil: none yet
-	before *storedSnapshot // what newest took the place of
+	before *storedSnapshot // the snapshot that newest replaced
 }
 
-// storedSnapshot is JSON on disk: it is written once per some ten thousand
-// entries and worth being readable.
+// storedSnapshot is stored as JSON. It is written rarely, so readability matters more than size.
 type storedSnapshot struct {
 	Meta raft.SnapshotMeta
 	Data []byte
@@ -42,7 +41,7 @@ func openSnapshotStore(log Log, servers *latestConfiguration) (*snapshotStore, e
 	if err != nil {
 		return nil, fmt.Errorf("consensus: reading the snapshot: %w", err)
 	}
-	if len(value) == 0 { // there was none yet, or the only one was taken back
+	if len(value) == 0 { // never written, or withdrawn
 		return s, nil
 	}
 	s.newest = new(storedSnapshot)
@@ -53,7 +52,7 @@ func openSnapshotStore(log Log, servers *latestConfiguration) (*snapshotStore, e
 	return s, nil
 }
 
-// last is where the newest snapshot ends, 0 when there is none.
+// last returns the newest snapshot's index and term, or zeros.
 func (s *snapshotStore) last() (index, term uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -103,8 +102,8 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return &meta, io.NopCloser(bytes.NewReader(s.newest.Data)), nil
 }
 
-// put makes a snapshot the newest. One that is older than the newest, from a
-// message that was long on its way, is refused: the log between the two may be gone.
+// put stores a snapshot as the newest. It rejects an older one from a delayed message, because the log between the two
+// may be gone.
 func (s *snapshotStore) put(snapshot *storedSnapshot) error {
 	value, err := json.Marshal(snapshot)
 	if err != nil {
@@ -123,11 +122,9 @@ func (s *snapshotStore) put(snapshot *storedSnapshot) error {
 	return nil
 }
 
-// withdraw takes back the newest snapshot, which was received and could not be restored.
-// Left there it would have the store refuse what the next leader sends, whose newest may
-// be an older one, and a replica that lacks the log before it would wait until that leader
-// makes another, thousands of entries later. What it says of the servers is committed all
-// the same.
+// withdraw removes a received snapshot that could not be restored. If it stayed, the store would reject an older
+// snapshot from the next leader, and the replica would be stuck until that leader's next compaction. The snapshot's
+// configuration remains in effect, since it is committed.
 func (s *snapshotStore) withdraw() (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +146,7 @@ type snapshotSink struct {
 	store *snapshotStore
 	meta  raft.SnapshotMeta
 	data  []byte
-	own   bool // of this replica's state, and not another's
+	own   bool // taken locally rather than received
 	over  bool
 }
 
@@ -165,9 +162,9 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Close implements raft.SnapshotSink: the snapshot is complete and becomes durable. Another's whose last entry is in
-// the log is refused, since it was long on its way, or its leader did not hear how far this replica is. Raft
-// would go back to the servers that it names, and count majorities by those.
+// Close implements raft.SnapshotSink and makes the snapshot durable. It rejects a received snapshot whose last entry is
+// already in the log, as happens after a delayed message or a lost acknowledgement. Installing it would revert raft to
+// the snapshot's older configuration.
 func (s *snapshotSink) Close() error {
 	if s.over {
 		return nil
@@ -201,7 +198,7 @@ func encodeSnapshotData(applied uint64, meta []byte) []byte {
 	return append(data, meta...)
 }
 
-// Unfinished reports whether a replica ended while its state was being restored to a snapshot.
+// Unfinished reports whether the replica stopped while restoring a snapshot.
 func Unfinished(log Log, m StateMachine) (bool, error) {
 	s, err := openSnapshotStore(log, &latestConfiguration{clock: systemClock{}})
 	if err != nil || s.newest == nil {

@@ -5,8 +5,7 @@ import (
 	"fmt"
 )
 
-// stableStore is raft's StableStore over a Log: the current term and the last
-// vote. Raft's keys get a prefix, so that they never meet ours.
+// stableStore implements raft.StableStore on a Log. Raft's keys are prefixed to avoid collisions with ours.
 type stableStore struct{ log Log }
 
 const stableRaftPrefix = "raft/"
@@ -23,8 +22,8 @@ func (s stableStore) Set(key, value []byte) error {
 	return s.log.SetStable(stableRaftPrefix+string(key), value)
 }
 
-// setVote writes a vote as one. Raft answers a candidate to which it gave its vote in a term without a look at its
-// log, so the new term must never stand beside the candidate of an earlier one.
+// setVote writes a vote's term and candidate atomically. Raft repeats a recorded vote without checking the candidate's
+// log, so a new term must never be paired with the previous candidate.
 func (s stableStore) setVote(term uint64, candidate []byte) error {
 	return s.log.SetStables(map[string][]byte{
 		stableRaftPrefix + raftLastVoteTerm:      binary.LittleEndian.AppendUint64(nil, term),

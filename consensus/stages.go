@@ -6,26 +6,25 @@ import (
 	"time"
 )
 
-// Stages are what a proposal went through where it was led, one after the other.
+// Stages breaks down a proposal's latency on the leader into consecutive phases.
 type Stages struct {
-	// Queue is the wait for an entry that could take the proposal along.
+	// Queue is the time until the proposal joined an entry.
 	Queue time.Duration
-	// Sync is until the entry was durable in this node's log.
+	// Sync is the time until the entry was durable in the local log.
 	Sync time.Duration
-	// Quorum is until a majority had it, and what is before it in the log was applied.
+	// Quorum is the time until the entry was committed and all earlier ones were applied.
 	Quorum time.Duration
-	// Apply is how long the state machine took for it and for what was applied with it.
+	// Apply is the time that the state machine took for the batch containing the entry.
 	Apply time.Duration
 }
 
-// stopwatch takes the times of entries while a proposal is under way that asks for them;
-// else no clock is read.
+// stopwatch records sync times for Stages. It reads the clock only while a measured proposal is in flight.
 type stopwatch struct {
 	now   func() time.Time
-	asked atomic.Int32 // packs under way of which somebody asks
+	asked atomic.Int32 // entries in flight with a measured proposal
 
 	mu    sync.Mutex
-	syncs [syncsKept]synced // the newest, around
+	syncs [syncsKept]synced // ring buffer of recent syncs
 	next  int
 }
 
@@ -35,11 +34,11 @@ type synced struct {
 	at   time.Time
 }
 
-// syncsKept is more than there are appends between that of an entry and its result:
-// maxFlying bounds the entries, and markers are few.
+// syncsKept exceeds the number of appends between an entry's own and its result, which is at most maxFlying plus a few
+// markers.
 const syncsKept = 4 * maxFlying
 
-// read returns the time, zero while nobody asks.
+// read returns the current time, or zero if nothing is being measured.
 func (w *stopwatch) read() time.Time {
 	if w.asked.Load() == 0 {
 		return time.Time{}
@@ -59,7 +58,7 @@ func (w *stopwatch) appended(last uint64) {
 	w.next++
 }
 
-// measure begins to take times if somebody in a pack asks for them, until over is called.
+// measure starts recording if any proposal in pack requests it. The caller must call over when the entry completes.
 func (w *stopwatch) measure(pack []*pending) (taken time.Time, over func()) {
 	for _, p := range pack {
 		if p.proposal.Measure {
@@ -70,8 +69,8 @@ func (w *stopwatch) measure(pack []*pending) (taken time.Time, over func()) {
 	return time.Time{}, func() {}
 }
 
-// stages are those of a proposal that was taken along at a time; nil when it does not ask. An append of another leader's with the same index can be
-// among those noted: a stage is never negative.
+// stages returns the stages of a proposal that joined an entry at the given time, or nil if it is not measured. Sync
+// times are clamped, because one may belong to another leader's entry at the same index.
 func (w *stopwatch) stages(p Proposal, taken time.Time, entry *appliedEntry) *Stages {
 	if !p.Measure {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// slowLedger takes its time to apply.
+// slowLedger is a ledger with a slow Apply.
 type slowLedger struct {
 	*ledger
 	takes time.Duration
@@ -19,8 +19,7 @@ func (m slowLedger) Apply(entries []Entry) ([][]any, error) {
 
 const ms = time.Millisecond
 
-// A proposal that asks is told how long it waited behind another, for the disk and for
-// the state machine; who does not ask is told nothing.
+// A measured proposal reports its queue, sync and apply times. Other proposals report nothing.
 func TestStagesOfALoneVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, machine := newMemoryLog(), &ledger{}
@@ -41,7 +40,7 @@ func TestStagesOfALoneVoter(t *testing.T) {
 		if other := <-before; other.Stages != nil {
 			t.Errorf("unasked: %+v", other.Stages)
 		}
-		synctest.Wait() // the answers go out before the watch is stopped
+		synctest.Wait() // results are delivered before the stopwatch stops
 		if at := g.watch.read(); !at.IsZero() {
 			t.Error("the clock is read when nobody asks any longer")
 		}
@@ -49,7 +48,7 @@ func TestStagesOfALoneVoter(t *testing.T) {
 	})
 }
 
-// The quorum is waited for behind the leader's own disk.
+// Quorum time starts after the leader's own sync.
 func TestStagesOfThree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")

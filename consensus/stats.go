@@ -2,8 +2,7 @@ package consensus
 
 import "fmt"
 
-// Stats is the group at a glance. Its parts are read one after the other, not at
-// one instant.
+// Stats summarises a group's state. The fields are not read atomically as a set.
 type Stats struct {
 	Group          uint32
 	State          string // Leader, Follower, Candidate, Shutdown
@@ -19,7 +18,7 @@ type Stats struct {
 	QueuedBytes    int
 }
 
-// Stats returns the group at a glance.
+// Stats returns a summary of the group's state.
 func (g *Group) Stats() Stats {
 	first, _ := g.logs.FirstIndex()
 	id, _ := g.Leader()

@@ -11,20 +11,20 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestTranscripts plays the conversations in testdata: three nodes, each command
-// one line. Terms and indexes depend on how elections went and are not printed.
+// TestTranscripts runs the scripts in testdata/transcripts on three nodes. Terms and indexes depend on election timing
+// and are not printed. The commands are:
 //
-//	network [snapshot-entries=N] [trailing=N]   three new nodes a, b, c
-//	lead NAME                 NAME becomes leader
-//	propose at=NAME PAYLOAD   with the payload's number as its footprint
-//	prove at=NAME             leadership, within a second
-//	cut NAME, heal NAME       take its links away, give them back
+//	network [snapshot-entries=N] [trailing=N]   start new nodes a, b and c
+//	lead NAME                 make NAME the leader
+//	propose at=NAME PAYLOAD   propose, with the payload's number as its footprint
+//	prove at=NAME             confirm leadership within a second
+//	cut NAME, heal NAME       partition or reconnect a node
 //	wait DURATION
-//	crash NAME                lose power and start again
+//	crash NAME                lose power and restart
 //	snapshot NAME             compact the log
-//	lines                     what every node has applied, after they have settled
-//	hooks NAME                what the log told since last asked
-//	add NAME, remove NAME     by the leader
+//	lines                     print each node's applied payloads once they converge
+//	hooks NAME                print the log hook calls since the last time
+//	add NAME, remove NAME     change the membership
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,20 +18,20 @@ import (
 
 var voteSeeds = flag.Uint64("vote-seeds", 6, "how many seeds TestNoVoteIsLostWithThePower runs")
 
-// voteRun is three nodes that elect one of them while messages get lost, and one of them loses power right after a write
-// that is durable. It comes back at once, with what was on its disk. Use it inside a synctest bubble.
+// voteRun runs elections among three nodes with message loss. One node loses power right after a durable write and
+// restarts immediately. It must run in a synctest bubble.
 //
-// Every run has the same course, and its seed chooses the nodes and links:
+// The seed chooses the nodes and links for these steps:
 //
-//  1. two nodes lead one after the other, the second perhaps without the vote of the third
-//  2. one is cut off, and lacks what the others acknowledge
-//  3. the nodes vote again, after a loss of the leader or because one was urged: power is lost here
-//  4. another is urged to stand, perhaps the one that lacks something
-//  5. all is mended, and the leader must have what was acknowledged
+//  1. Two nodes lead in turn, the second possibly without the third's vote.
+//  2. One node is partitioned and misses acknowledged writes.
+//  3. Losing the leader or a forced election triggers a vote, during which power is lost.
+//  4. Another node, possibly the lagging one, is forced to start an election.
+//  5. All faults are healed, and the leader must have every acknowledged write.
 type voteRun struct {
 	t      *testing.T
 	random *rand.Rand
-	tears  bool // votes are two writes: a planted bug
+	tears  bool // injected bug: a vote takes two writes
 	nodes  map[string]*votingNode
 	ended  sync.WaitGroup
 
@@ -43,7 +43,7 @@ type voteRun struct {
 	wrong  error
 }
 
-// votingNode is one node in its present life.
+// votingNode is a node between two restarts.
 type votingNode struct {
 	name    string
 	run     *voteRun
@@ -51,7 +51,7 @@ type votingNode struct {
 	machine *ledger
 	wire    *raft.InmemTransport
 	group   *Group
-	dead    bool // power was lost: nothing leaves it any more
+	dead    bool // power was lost, so it sends nothing
 	next    chan *votingNode
 }
 
@@ -140,13 +140,13 @@ func (run *voteRun) CurrentTerm(_ context.Context, _ uint32, id, _ string) (uint
 	return 0, errUnreachable
 }
 
-// lossy is the transport of one life of a node.
+// lossy is a votingNode's transport.
 type lossy struct {
 	*raft.InmemTransport
 	from *votingNode
 }
 
-// carry sends a message and brings its answer, unless either gets lost.
+// carry delivers a request and its response, unless either is dropped.
 func (l lossy) carry(to raft.ServerID, send func() error) error {
 	run := l.from.run
 	run.mu.Lock()
@@ -187,7 +187,7 @@ func (l lossy) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.Timeo
 	return l.carry(id, func() error { return l.InmemTransport.TimeoutNow(id, at, q, a) })
 }
 
-// lose has messages between two nodes get lost, one way or, with both, each way.
+// lose drops messages between two nodes, in one or both directions.
 func (run *voteRun) lose(from, to string, both bool) {
 	run.mu.Lock()
 	defer run.mu.Unlock()
@@ -203,7 +203,7 @@ func (run *voteRun) mend() {
 	clear(run.lost)
 }
 
-// urge has a node stand for election, as another tells it to.
+// urge makes one node ask another to start an election.
 func (run *voteRun) urge(by, name string) {
 	run.mu.Lock()
 	g := run.nodes[by].group
@@ -213,7 +213,7 @@ func (run *voteRun) urge(by, name string) {
 	}
 }
 
-// leader waits for one that has established its term, the one of that name if it has any.
+// leader waits for an established leader, which must be the named node unless name is empty.
 func (run *voteRun) leader(name string) (*votingNode, error) {
 	for range 2000 {
 		run.mu.Lock()
@@ -233,7 +233,7 @@ func (run *voteRun) leader(name string) (*votingNode, error) {
 	return nil, fmt.Errorf("%q does not lead", name)
 }
 
-// lead has a node lead that the others can follow.
+// lead makes an up-to-date node the leader.
 func (run *voteRun) lead(by, name string) error {
 	for range 20 {
 		run.urge(by, name)
@@ -250,7 +250,7 @@ func (run *voteRun) lead(by, name string) error {
 	return fmt.Errorf("%s is not elected", name)
 }
 
-// play returns how many durable writes the nodes made while they voted, and what was taken back.
+// play returns the number of durable writes during the vote, and an error if acknowledged data was lost.
 func (run *voteRun) play(transfer bool) (writes int, wrong error) {
 	names := []string{"a", "b", "c"}
 	run.random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -306,10 +306,10 @@ func (run *voteRun) play(transfer bool) (writes int, wrong error) {
 	return writes, run.audit(acknowledged)
 }
 
-// vote has the nodes vote while power is lost.
+// vote runs the election during which power is lost.
 func (run *voteRun) vote(transfer bool, behind, full, third string) {
 	run.mend()
-	if run.random.IntN(4) > 0 { // the one behind can ask for votes of a term in which it was not asked for its own
+	if run.random.IntN(4) > 0 { // lets the lagging node campaign in a term in which it has not voted
 		run.lose(full, behind, false)
 	}
 	run.mu.Lock()
@@ -333,7 +333,7 @@ func (run *voteRun) vote(transfer bool, behind, full, third string) {
 	<-time.After(time.Duration(run.random.IntN(1500)) * time.Millisecond)
 }
 
-// audit holds what is there against what was acknowledged.
+// audit checks that every acknowledged write is present.
 func (run *voteRun) audit(acknowledged []string) error {
 	var leader *votingNode
 	var last Applied
@@ -382,8 +382,8 @@ func voteAll(t *testing.T, seed uint64, transfer, tears bool) (cuts int, wrong e
 	return writes, nil
 }
 
-// TestNoVoteIsLostWithThePower: whatever write of an election or of a transfer power is lost after, nothing that was
-// acknowledged is taken back. Transfers have no vote in advance, which would hide most of what can go wrong.
+// No acknowledged write is lost when power fails after any write of an election or transfer. Transfers are included
+// because they skip pre-vote, which hides most bugs.
 func TestNoVoteIsLostWithThePower(t *testing.T) {
 	cuts := 0
 	for seed := range *voteSeeds {

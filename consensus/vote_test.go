@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// askVote opens a replica of three, has a candidate ask for its vote in a term, and closes
-// it. It returns what a loss of power after the answer leaves, and whether the vote was given.
+// askVote opens one of three replicas, requests its vote and closes it. It returns the log after a power loss, and
+// whether the vote was granted.
 func askVote(t *testing.T, log *memoryLog, candidate string, term uint64) (after *memoryLog, given bool) {
 	t.Helper()
 	servers := []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}, {ID: "c", Address: "c"}}
@@ -28,8 +28,8 @@ func askVote(t *testing.T, log *memoryLog, candidate string, term uint64) (after
 	return after, answer.Granted
 }
 
-// TestAVoteOutlivesALossOfPower: who gave its vote and forgets it, but not the term, gives it
-// again to another, and both lead. The second part shows that the first can fail.
+// A node that persists its term but not its vote could vote twice and elect two leaders. The second case injects that
+// bug.
 func TestAVoteOutlivesALossOfPower(t *testing.T) {
 	for forgets, twice := range map[string]bool{"": false, "raft/LastVote": true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -2,19 +2,19 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// Vouch lets raft vote for a candidate that this replica does not know as a voter, if the candidate has more of the log: the
-// entry that makes it a voter may be in there. Raft refuses every candidate that its own latest configuration does not name,
-// though its paper does not. A group that grew from two voters to three would then have no leader once it loses the only
-// server that had heard of the third.
+// Vouch adjusts a vote request before raft receives it. The transport must call it for every vote and pre-vote request.
+// It makes two corrections.
 //
-// The transport calls it with each request for a vote before raft gets that. It changes only the name under which raft
-// looks a candidate up. Raft compares the logs and keeps its vote by the candidate's address, as ever. One without more
-// of the log is refused as before: a server that has missed its removal must not disturb the others.
+// First, it allows a vote for an unknown candidate with a more up-to-date log, which may contain the entry that made it
+// a voter. Unlike the Raft paper, the library rejects candidates outside its latest configuration, so a group that grew
+// from two voters to three could not elect a leader after losing the only server that knew of the third. Only the ID
+// used for that check is changed; raft still compares logs and records its vote by address. Other unknown candidates
+// are still rejected, so that a removed server cannot disrupt the group.
 //
-// It also has raft refuse a candidate that lacks what is committed here, or has something else there. In a sound group none of those
-// has the newest log. After disks went back to an earlier state one can, and as a leader it would have a majority that
-// went on without it begin anew: then nobody is left to elect a leader. tail asks a candidate for the end of its log up to an
-// index; nil where candidates cannot be asked. Candidates are asked once for each election, before they raise the term.
+// Second, it denies a pre-vote to a candidate that lacks or contradicts locally committed entries. After a disk
+// rollback such a candidate can have the newest log, and as leader it would force the majority to rebuild, leaving too
+// few voters. The function tail fetches the candidate's log up to an index, once per election. If it is nil, this check
+// is skipped.
 func (h *history) Vouch(request any, tail func(candidate string, upTo uint64) (Tail, error)) {
 	switch q := request.(type) {
 	case *raft.RequestVoteRequest:
@@ -27,8 +27,8 @@ func (h *history) Vouch(request any, tail func(candidate string, upTo uint64) (T
 	}
 }
 
-// follows reports whether this replica could follow the candidate as a leader. It is true as well where raft refuses the candidate
-// whatever its history is.
+// follows reports whether the candidate's log is compatible with the locally committed entries. It skips the check and
+// returns true if raft will reject the candidate anyway.
 func (h *history) follows(candidate string, has promises, tail func(candidate string, upTo uint64) (Tail, error)) bool {
 	committed := h.committed()
 	own := promises{}

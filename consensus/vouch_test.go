@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// growRun has a group grow from two voters to three, and loses its leader at a random moment after that, when the other old
-// voter may not have heard of the new one. It reports whether the two that are left elect a leader, which has all entries.
+// growRun grows a group from two voters to three and then stops the leader, possibly before the other original voter
+// knows of the new one. It reports whether the remaining two elect a leader with all entries.
 func growRun(t *testing.T, seed uint64, plant func(*network)) (elected bool) {
 	random := rand.New(rand.NewPCG(seed, 6))
 	n := newNetworkOf(t, Limits{}, 2, "a", "b", "c")
@@ -48,7 +48,7 @@ func growRun(t *testing.T, seed uint64, plant func(*network)) (elected bool) {
 	return false
 }
 
-// TestAGroupThatHasJustGrownCanLoseItsLeader, whichever of the others had heard of the new voter.
+// An election succeeds whether or not the original follower knows of the new voter.
 func TestAGroupThatHasJustGrownCanLoseItsLeader(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {

@@ -233,7 +233,7 @@ func TestWhoseDiskHungGetsTheLogAtOnce(t *testing.T) {
 		stable := hangingStable{raft.NewInmemStore(), make(chan struct{}, 1)}
 		c.stable = stable
 		c.join(c.members["c"], 1, c.servers())
-		stable.disk <- struct{}{} // before c could write down the leader's term
+		stable.disk <- struct{}{} // before c can persist the leader's term
 		r, sick := leader.rafts[1], c.members["c"]
 		for range 350 {
 			c.write(leader, 1, "while the disk hangs")
@@ -249,8 +249,7 @@ func TestWhoseDiskHungGetsTheLogAtOnce(t *testing.T) {
 	})
 }
 
-// TestPipelineKeepsOrder: answers that come in any order reach raft in that of the
-// requests, and a failed one ends the pipeline instead.
+// Out-of-order responses reach raft in request order, and a failure closes the pipeline.
 func TestPipelineKeepsOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b")

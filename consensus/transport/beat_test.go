@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowTerms is a disk on which writing a term takes until it is let go.
+// slowTerms is a stable store that blocks writes of chosen terms until they are released.
 type slowTerms struct {
 	*raft.InmemStore
 
@@ -28,9 +28,8 @@ func (s *slowTerms) SetUint64(key []byte, value uint64) error {
 	return s.InmemStore.SetUint64(key, value)
 }
 
-// TestAHeartbeatTakesNoTermBack: c has heard nothing for a while and stands for election when the leader
-// is heard again, and votes for another at the same moment. If it then was in the old term, it would help the
-// old leader to commit what the new one does not have.
+// Candidate c receives the old leader's heartbeat while it is voting in a later term. If that rolled its term back, c
+// would help the old leader commit entries that the new one lacks.
 func TestAHeartbeatTakesNoTermBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cl := newConclave(t, "a", "b", "c")
@@ -61,7 +60,7 @@ func TestAHeartbeatTakesNoTermBack(t *testing.T) {
 		both.Go(func() {
 			_ = next.RequestVote("c@1", "c", &raft.RequestVoteRequest{
 				RPCHeader: header, Term: 6, LastLogIndex: 9, LastLogTerm: 5,
-				LeadershipTransfer: true, // or who has heard the leader in time does not vote
+				LeadershipTransfer: true, // otherwise a node with a live leader does not vote
 			}, &vote)
 		})
 		<-time.After(50 * time.Millisecond)
@@ -73,8 +72,8 @@ func TestAHeartbeatTakesNoTermBack(t *testing.T) {
 	})
 }
 
-// TestHeartbeatsShareATick: groups that pause as raft does beat in one frame a tick, and a peer far away is not left
-// waiting for longer than without ticks.
+// Groups with raft's heartbeat timing share one frame per tick, and ticks do not lengthen the gaps seen by a distant
+// peer.
 func TestHeartbeatsShareATick(t *testing.T) {
 	const tick, linger, pause, groups, run = 125 * time.Millisecond, 20 * time.Millisecond, 60 * time.Millisecond, 8, 20 * time.Second
 	for _, roundTrip := range []time.Duration{time.Millisecond, 70 * time.Millisecond} {

@@ -74,7 +74,7 @@ func BenchmarkCurrentTerm(b *testing.B) {
 	})
 }
 
-// BenchmarkAppend is the pipeline alone: the peer answers without storing anything.
+// BenchmarkAppend measures the pipeline alone; the peer stores nothing.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []struct {
 		name  string
@@ -125,8 +125,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is what 100 groups on three nodes in one process cost when nothing
-// happens, raft included: cores, frames, heap, goroutines.
+// BenchmarkIdle measures the CPU, frames, heap and goroutines used by 100 idle groups on three nodes, including raft.
 func BenchmarkIdle(b *testing.B) {
 	for _, commit := range []time.Duration{50 * time.Millisecond, 0} {
 		b.Run("commit="+commit.String(), func(b *testing.B) {

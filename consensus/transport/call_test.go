@@ -12,11 +12,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// older passes frames on as a peer takes them that does not know traced calls: under a
-// number that no build knows.
+// older simulates a peer without traced calls, by rewriting their kind to an unknown number.
 type older struct {
 	net.Conn
-	traced *int // how many there were
+	traced *int // count of traced calls
 }
 
 // Write implements net.Conn. The writer of a session writes whole frames.
@@ -39,8 +38,7 @@ func sampledSpan() trace.SpanContext {
 	})
 }
 
-// TestACallCarriesItsSpan: the peer serves a call within the caller's span if that is
-// sampled, and without any span otherwise.
+// The peer handles a call within the caller's span only if that span is sampled.
 func TestACallCarriesItsSpan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, served := newLattice(), make(chan trace.SpanContext, 1)
@@ -68,8 +66,8 @@ func TestACallCarriesItsSpan(t *testing.T) {
 	})
 }
 
-// TestAnOlderBuildIsCalledWithoutASpan: it refuses what it does not know, is asked again
-// in the same call, and from then on at once.
+// When an older release rejects a traced call, it is retried without the span, and later calls omit the span from the
+// start.
 func TestAnOlderBuildIsCalledWithoutASpan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lattice, traced, served := newLattice(), 0, 0
@@ -101,7 +99,6 @@ func TestAnOlderBuildIsCalledWithoutASpan(t *testing.T) {
 	})
 }
 
-// A span that is cut short is no frame of ours.
 func TestAShortSpanIsCorrupt(t *testing.T) {
 	whole := appendSpan(nil, sampledSpan())
 	if span, rest, err := cutSpan(append(whole, 'x')); err != nil || string(rest) != "x" || !span.Equal(sampledSpan().WithRemote(true)) {
@@ -112,7 +109,7 @@ func TestAShortSpanIsCorrupt(t *testing.T) {
 	}
 }
 
-// TestCallsOfOneKindLeaveRoomForOthers: writes may wait for a slow disk.
+// Writes that are blocked on a slow disk must not starve other kinds of call.
 func TestCallsOfOneKindLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, hold := newLattice(), make(chan struct{})

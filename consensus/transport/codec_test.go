@@ -23,7 +23,7 @@ func testEntries() []*raft.Log {
 	}
 }
 
-// normal makes what is empty nil, as raft does not tell them apart.
+// normal replaces empty slices with nil, since raft does not distinguish them.
 func normal(r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	for _, l := range r.Entries {
 		if len(l.Data) == 0 {
@@ -169,8 +169,7 @@ func TestPartsOfAnAppendAreAppends(t *testing.T) {
 	}
 }
 
-// FuzzDecode: whatever a peer sends is decoded or refused, and what was decoded means
-// the same when it is sent on.
+// FuzzDecode checks that decoding never panics and that accepted messages round-trip.
 func FuzzDecode(f *testing.F) {
 	full := &raft.AppendEntriesRequest{RPCHeader: testHeader(), Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, Entries: testEntries()}
 	f.Add(encodeAppend(nil, full, 7, 2, full.Entries))
@@ -216,7 +215,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// readAllOf reads frames from anything, pieces included, and must end.
+// readAllOf reads and reassembles frames from arbitrary input. It must terminate.
 func readAllOf(data []byte) {
 	r := frameReader{r: bufio.NewReader(bytes.NewReader(data)), limit: 1 << 20}
 	large := pieces{limit: 1 << 20}

@@ -20,7 +20,7 @@ import (
 
 var _ consensus.TermPeers = (*Node)(nil)
 
-// memoryLog is a consensus.Log that forgets at the end of a test.
+// memoryLog is an in-memory consensus.Log.
 type memoryLog struct {
 	fsync   time.Duration // how long an append takes
 	mu      sync.Mutex
@@ -138,13 +138,13 @@ func (m *tally) Restore(meta []byte) error {
 	return err
 }
 
-// shards are groups of package consensus on the members of a conclave.
+// shards runs consensus groups on the members of a test cluster.
 type shards struct {
 	*conclave
 	limits consensus.Limits
 	commit time.Duration // CommitTimeout; 0: the default
 	fsync  time.Duration
-	halts  func() // raft stands still for a moment
+	halts  func() // pauses raft briefly
 
 	mu       sync.Mutex
 	groups   map[replicaName]*consensus.Group
@@ -156,7 +156,7 @@ type replicaName struct {
 	shard  uint32
 }
 
-// newShards opens the members; the groups come with open.
+// newShards opens the members. Call open to start the groups.
 func newShards(c *conclave) *shards {
 	s := &shards{conclave: c, groups: map[replicaName]*consensus.Group{}, machines: map[replicaName]*tally{}}
 	change := c.change
@@ -234,7 +234,7 @@ func (s *shards) propose(name string, shard uint32) {
 	}
 }
 
-// catchUp waits until members have applied what the leader has.
+// catchUp waits until the named members reach the leader's applied index.
 func (s *shards) catchUp(shard uint32, leader string, names ...string) {
 	s.t.Helper()
 	applied := s.at(leader, shard).AppliedIndex()
@@ -246,7 +246,7 @@ func (s *shards) catchUp(shard uint32, leader string, names ...string) {
 // end closes the groups and then the members.
 func (s *shards) end() {
 	s.mu.Lock()
-	groups := maps.Clone(s.groups) // whoever closes may be asked for a term
+	groups := maps.Clone(s.groups) // a closing group may still receive term queries
 	s.mu.Unlock()
 	for key, g := range groups {
 		if err := g.Close(context.Background()); err != nil {
@@ -256,8 +256,7 @@ func (s *shards) end() {
 	s.close()
 }
 
-// TestShardsOverTheTransport runs what a node runs: groups of package consensus, their
-// proofs of leadership and their snapshots, over one transport.
+// TestShardsOverTheTransport runs consensus groups over one transport, including leadership confirmation and snapshots.
 func TestShardsOverTheTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 4
@@ -281,7 +280,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 				t.Errorf("a proof took %v at a round trip of 20ms", took)
 			}
 		}
-		// Who is cut off cannot prove anything; the others can; and all is well after it.
+		// The partitioned leader cannot confirm leadership, the majority can, and the group recovers afterwards.
 		old := s.leads(0, c.names...)
 		rest := c.others(old)
 		network.Partition(wan.Drop, []string{old}, rest)
@@ -297,9 +296,8 @@ func TestShardsOverTheTransport(t *testing.T) {
 	})
 }
 
-// TestAReplicaMovesOverTheTransport: one that nobody knows waits, is added as a
-// learner, catches up by a snapshot because the log is compacted, becomes a voter, and
-// in the end leads alone when all others have been demoted and removed.
+// A new replica waits to be added as a learner, catches up from a snapshot, is promoted, and finally leads alone after
+// the others are removed.
 func TestAReplicaMovesOverTheTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b", "c", "d")
@@ -346,14 +344,14 @@ func TestAReplicaMovesOverTheTransport(t *testing.T) {
 		s.leads(1, "d")
 		s.propose("d", 1)
 		s.is(1, "d", 1)
-		// Counted by the tally, so by all that d was told of and restored.
+		// The count includes both restored and replicated payloads.
 		if m := s.machines[moved]; m.count != 62 {
 			t.Errorf("d counts %d", m.count)
 		}
 	})
 }
 
-// is waits until a member knows of so many voters, committed.
+// is waits until a member has a committed configuration with the given number of voters.
 func (s *shards) is(shard uint32, name string, voters int) {
 	s.t.Helper()
 	await(s.t, fmt.Sprintf("%d voters at %s", voters, name), func() bool {

@@ -14,7 +14,7 @@ import (
 	"vertebra/lab/wan"
 )
 
-// overWAN gives all connections of a conclave the conditions of a network.
+// overWAN applies simulated network conditions to all the cluster's connections.
 func (c *conclave) overWAN(conditions wan.Conditions) *wan.Network {
 	n := wan.NewNetwork(func(string, string) wan.Conditions { return conditions }, func() float64 { return 0.5 })
 	c.net.wrap = func(from, to string, conn net.Conn) (net.Conn, error) {
@@ -218,8 +218,7 @@ func TestMatchedFollowsTheLogAndNotHeartbeats(t *testing.T) {
 	})
 }
 
-// TestHeartbeatsGoAheadOfEntries: with a slow link full of entries, heartbeats still
-// come in time, so nobody stands for election.
+// Heartbeats arrive in time on a slow link saturated with entries, so no election starts.
 func TestHeartbeatsGoAheadOfEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b", "c")

@@ -22,7 +22,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// authority certifies nodes.
+// authority is a test certificate authority.
 type authority struct {
 	t    testing.TB
 	key  *ecdsa.PrivateKey
@@ -53,11 +53,11 @@ func (a *authority) roots() *x509.CertPool {
 	return pool
 }
 
-// A bubble's clock is not the machine's.
+// Certificates must be valid in both synctest time and real time.
 func longAgo() time.Time   { return time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC) }
 func longHence() time.Time { return time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC) }
 
-// certify returns what a node of a name shows, believing in roots.
+// certify returns a TLS configuration for the named node that trusts roots.
 func (a *authority) certify(node string, roots *x509.CertPool) *TLS {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestGroupsOverTLS(t *testing.T) {
 	})
 }
 
-// echo opens a node that echoes calls and says who called.
+// echo opens a node that echoes each call along with the caller's identity.
 func echo(t *testing.T, net *lattice, name string, change func(*Config)) *Node {
 	c := &conclave{t: t, net: net}
 	conf := c.config(name)
@@ -145,8 +145,7 @@ func TestWrongPeersAreRefused(t *testing.T) {
 	}
 }
 
-// Where one of two nodes has a new incarnation, both hear of it: the one that dialled the old one, and the one that forgot
-// what it was. Another node at the address, or another cluster, is no new incarnation.
+// An incarnation mismatch is reported at both ends. A different node or cluster at the address does not count as one.
 func TestBothEndsHearOfANewIncarnation(t *testing.T) {
 	for name, test := range map[string]struct {
 		host   func(*Config)
@@ -207,14 +206,13 @@ func (a *addressed) Close() error {
 	return nil
 }
 
-// TestOneHostDoesNotKeepOthersOut: where there are too many handshakes the host with most of them
-// loses its oldest.
+// At the handshake limit, the host with the most pending handshakes loses its oldest.
 func TestOneHostDoesNotKeepOthersOut(t *testing.T) {
 	h := handshakes{most: 4}
 	var made []*addressed
 	for i, step := range []struct {
 		from string
-		lost int // which one; -1: none
+		lost int // index of the closed connection, or -1
 	}{
 		{"10.0.0.1", -1}, {"10.0.0.9", -1}, {"10.0.0.9", -1}, {"10.0.0.9", -1},
 		{"10.0.0.9", 1}, {"10.0.0.2", 2}, {"10.0.0.9", 3}, {"10.0.0.3", 4},
@@ -236,10 +234,8 @@ func TestOneHostDoesNotKeepOthersOut(t *testing.T) {
 	}
 }
 
-// TestTrustEnds: a connection that stands is cut within a second and a bit when its
-// certificate is revoked or its authority is believed no longer, is not made again, and is
-// when the certificate is renewed. Two authorities at once are what the way from one to the
-// other is made of, and cut nobody.
+// Revoking a certificate or removing its CA closes its connection within about a second, and the node can reconnect
+// only with a new certificate. Trusting two CAs during a rotation closes nothing.
 func TestTrustEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, new := newAuthority(t), newAuthority(t)
@@ -255,7 +251,7 @@ func TestTrustEnds(t *testing.T) {
 		b := echo(t, net, "b", believing(old, "b"))
 		a := echo(t, net, "a", believing(old, "a"))
 		call := func() error {
-			time.Sleep(2 * time.Second) // of the bubble: longer than connections are trusted, and tries wait
+			time.Sleep(2 * time.Second) // simulated; exceeds trustEvery and the redial backoff
 			_, err := a.Call(t.Context(), "b@1", 1, nil)
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// overTCP gives the members of a conclave sockets of the machine.
+// overTCP connects the cluster's members over loopback TCP.
 func (c *conclave) overTCP(change func(*Config)) {
 	listeners, addresses := map[string]net.Listener{}, map[string]string{}
 	for _, name := range c.names {

@@ -13,8 +13,8 @@ import (
 	"vertebra/lab/wan"
 )
 
-// halting is the Group of a raft that may stand still while it makes an append: after it looked up how long its log is, and
-// before it looks up what is committed.
+// halting is a transport that can pause raft while it builds an append, between reading its last index and its commit
+// index.
 type halting struct {
 	*Group
 	halts func()
@@ -28,8 +28,8 @@ func (h halting) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte
 	return h.Group.EncodePeer(id, address)
 }
 
-// TestWhatWasNeverCommittedIsNotApplied: a leader is cut off with an entry that nobody else has. The next one's first
-// append to it has no entries, and may say all the same that the entry in that place is committed.
+// A partitioned leader holds an unreplicated entry. The next leader's first append to it is empty but may have a commit
+// index that covers that entry, which must not be applied.
 func TestWhatWasNeverCommittedIsNotApplied(t *testing.T) {
 	for range 40 {
 		synctest.Test(t, func(t *testing.T) {

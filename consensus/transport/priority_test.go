@@ -51,7 +51,7 @@ func TestTermsOfAllWhoWaitTravelTogether(t *testing.T) {
 	})
 }
 
-// TestTermsAreLookedUpAfterTheQuestion: an answer must never be older than the call.
+// A reported term must have been read after the call began.
 func TestTermsAreLookedUpAfterTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newLattice()
@@ -80,7 +80,7 @@ func TestVisibleIsCoalescedAndTheNewestWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b")
 		defer c.close()
-		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond}) // the connection takes time, so all of it waits together
+		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond}) // values queue up while connecting
 		a, b := c.open("a"), c.open("b")
 		for i := range uint64(10) {
 			for g := range uint32(3) {
@@ -108,7 +108,7 @@ func TestNudgeCommitsALoneWriteAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b", "c")
 		defer c.close()
-		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond}) // else an append may leave after another was answered
+		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond}) // otherwise a later append may already carry the commit index
 		c.tune = func(conf *raft.Config) { conf.CommitTimeout = 20 * time.Second }
 		c.change = func(conf *Config) {
 			self := conf.Self.Node
@@ -143,8 +143,7 @@ func TestNudgeCommitsALoneWriteAtOnce(t *testing.T) {
 	})
 }
 
-// TestANudgeCommitsOnlyWhatItNames: a follower whose entry at that index is another, or
-// that has none, commits nothing.
+// A nudge commits nothing on a follower that lacks the named entry or has a different one at that index.
 func TestANudgeCommitsOnlyWhatItNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b")
@@ -183,8 +182,8 @@ func TestANudgeCommitsOnlyWhatItNames(t *testing.T) {
 	})
 }
 
-// TestIdleTalkWaitsForCompany: what is patient goes when the linger is over or when
-// something else does, and an append without entries stays behind the entries.
+// Lingering frames are sent when the linger expires or with other traffic, and an empty append does not overtake
+// entries.
 func TestIdleTalkWaitsForCompany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue(Config{Timing: Timing{BeatLinger: 20 * time.Millisecond}}.withDefaults())
@@ -240,8 +239,7 @@ func TestIdleTalkWaitsForCompany(t *testing.T) {
 	})
 }
 
-// TestHeartbeatsDoNotWaitForRaft: raft's main loop stands still, as it does when the
-// disk does, and heartbeats of the term are answered.
+// Heartbeats in the current term get a response while raft's main loop is blocked, as on a stalled disk.
 func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b")
@@ -267,7 +265,7 @@ func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 		if took := time.Since(start); took > 20*time.Millisecond {
 			t.Errorf("it took %v", took)
 		}
-		// One of another term would be written to disk: it waits for raft.
+		// A heartbeat from another term needs a disk write, so it waits for raft.
 		late := make(chan error, 1)
 		go func() { late <- from.AppendEntries("b@1", "b", &raft.AppendEntriesRequest{Term: 6}, &resp) }()
 		rpc := <-g.Consumer()

@@ -19,7 +19,7 @@ import (
 	"vertebra/lab/wan"
 )
 
-// wide puts a lattice's connections over a network.
+// wide applies simulated network conditions to l's connections.
 func wide(l *lattice, conditions wan.Conditions) *wan.Network {
 	c := &conclave{net: l}
 	return c.overWAN(conditions)
@@ -78,7 +78,7 @@ func TestCalls(t *testing.T) {
 		if busy != 1 {
 			t.Errorf("%d of 3 calls are busy where 2 are served", busy)
 		}
-		// The deadline went along: the peer serves others again.
+		// The deadline was propagated, so the peer's handlers have returned.
 		await(t, "calls to end there", func() bool {
 			_, err := a.Call(t.Context(), "b@1", 1, nil)
 			return err == nil
@@ -125,14 +125,14 @@ func TestUnknownGroupsAreRefused(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		// An append waits for the group and is refused more than once; a snapshot's refusal is no frame.
+		// The append is retried and rejected several times. The snapshot is rejected on its own stream.
 		if m := b.node.Metrics(); m.RefusalsOut["unknown group"] < 5 || a.node.Metrics().RefusalsIn["unknown group"] != m.RefusalsOut["unknown group"]-1 {
 			t.Errorf("counted: %v", m)
 		}
 	})
 }
 
-// A leader that does not know how far a peer's log is hears it when it offers a snapshot of what is there.
+// A snapshot that the peer's log already covers is acknowledged, so that the leader learns the peer's position.
 func TestASnapshotThatIsNotNeededIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConclave(t, "a", "b")
@@ -186,7 +186,7 @@ func TestGroupsComeAndGo(t *testing.T) {
 		if _, err := b.node.Group(2); err != nil {
 			t.Errorf("taken again: %v", err)
 		}
-		// A group that is closed here gives up what it waits for.
+		// Closing a group fails its pending requests.
 		go func() {
 			waiting <- from2.RequestVote("b@1", "b", &raft.RequestVoteRequest{}, &resp)
 		}()
@@ -298,7 +298,7 @@ func TestAHalfOpenPeerIsNoticed(t *testing.T) {
 			t.Errorf("noticed after %v", took)
 		}
 		waited := time.Duration(0)
-		for range 100 { // in which tries go on, and each costs one caller a moment
+		for range 100 { // redials continue, and each delays only one caller
 			start = time.Now()
 			if _, err := a.Call(t.Context(), "b@1", 1, nil); !errors.Is(err, ErrPeerDown) {
 				t.Fatalf("a call to a silent peer: %v", err)
@@ -314,12 +314,11 @@ func TestAHalfOpenPeerIsNoticed(t *testing.T) {
 	})
 }
 
-// A call to a peer that stands still ends as soon as its caller has another to ask, and not before the peer can be
-// called silent.
+// A call to a hung peer fails once the caller has an alternative, but not before Timing.Hush.
 func TestASilentPeerIsLeftForAnother(t *testing.T) {
 	const hush, silence, ping = 750 * time.Millisecond, 2 * time.Second, 250 * time.Millisecond
 	for name, test := range map[string]struct {
-		after time.Duration // there is another; 0 is never
+		after time.Duration // when an alternative appears; 0 for never
 		want  time.Duration
 	}{
 		"nobody else":    {0, silence},
@@ -347,7 +346,7 @@ func TestASilentPeerIsLeftForAnother(t *testing.T) {
 	}
 }
 
-// TestBothDialAtOnce: whoever's call is kept, both have the same connection in the end.
+// After simultaneous dials, both nodes settle on the same connection.
 func TestBothDialAtOnce(t *testing.T) {
 	for _, apart := range []time.Duration{0, time.Millisecond, 9 * time.Millisecond, 11 * time.Millisecond, 25 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
@@ -377,7 +376,7 @@ func TestBothDialAtOnce(t *testing.T) {
 	}
 }
 
-// mute accepts one connection, shakes hands and reads nothing more.
+// mute accepts one connection, completes the handshake and then stops reading.
 func mute(t *testing.T, l *lattice, name string) {
 	listener := l.listen(name)
 	t.Cleanup(func() { _ = listener.Close() })
@@ -503,18 +502,18 @@ func TestRTTIsMeasured(t *testing.T) {
 	})
 }
 
-// putForward returns a time as it is read when the wall clock was put forward since others were:
-// the monotonic reading in it stays. Seconds begin at bit 30 of its first word.
+// putForward simulates a wall clock jump by advancing a time's wall reading but not its monotonic one. The seconds
+// start at bit 30 of its first word.
 func putForward(now time.Time, by time.Duration) time.Time {
 	*(*uint64)(unsafe.Pointer(&now)) += uint64(by/time.Second) << 30
 	return now
 }
 
-// TestAClockThatIsPutForwardCutsNobodyOff: a node's clock may be set while it runs. A bubble's has no
-// monotonic reading.
+// A wall clock jump must not close connections. The test uses real time, because synctest times have no monotonic
+// reading.
 func TestAClockThatIsPutForwardCutsNobodyOff(t *testing.T) {
 	net := newLattice()
-	a := echo(t, net, "a", func(c *Config) { c.Timing.Silence = time.Minute }) // this machine may stand still for seconds
+	a := echo(t, net, "a", func(c *Config) { c.Timing.Silence = time.Minute }) // tolerate a stalled test machine
 	echo(t, net, "b", nil)
 	if _, err := a.Call(t.Context(), "b@1", 1, nil); err != nil {
 		t.Fatal(err)

@@ -14,8 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lattice is a network in memory: listeners by address. wrap, when set, may put
-// conditions on a connection.
+// lattice is an in-memory network. If wrap is set, it is applied to each connection.
 type lattice struct {
 	mu        sync.Mutex
 	listeners map[string]*memoryListener
@@ -88,7 +87,7 @@ func (l *lattice) dialer(from string) func(context.Context, string) (net.Conn, e
 	}
 }
 
-// book is raft's state machine in these tests: the commands, in order.
+// book is a raft state machine that records its commands in order.
 type book struct {
 	mu    sync.Mutex
 	lines []string
@@ -158,7 +157,7 @@ func (m *member) term(group uint32) (uint64, bool) {
 	return r.CurrentTerm(), true
 }
 
-// whileFollowing holds no term: consensus.Group does.
+// whileFollowing does not pin the term, unlike consensus.Group.WhileFollowing.
 func (m *member) whileFollowing(group uint32, term uint64, do func()) bool {
 	m.mu.Lock()
 	r := m.rafts[group]
@@ -172,16 +171,16 @@ func (m *member) whileFollowing(group uint32, term uint64, do func()) bool {
 
 func peerOf(name string) Peer { return Peer{name, "1"} }
 
-// conclave is a cluster of members over a lattice.
+// conclave is a test cluster on an in-memory network.
 type conclave struct {
 	t        testing.TB
 	net      *lattice
 	names    []string
 	members  map[string]*member
-	change   func(*Config)      // of each node
-	tune     func(*raft.Config) // of each raft
+	change   func(*Config)      // adjusts each node's config
+	tune     func(*raft.Config) // adjusts each raft's config
 	handle   func(*Group) raft.Transport
-	stable   raft.StableStore // of who joins next; nil: one of its own
+	stable   raft.StableStore // if set, used by the next group to join
 	stopping sync.Once
 }
 
@@ -236,7 +235,7 @@ func (c *conclave) servers() (servers []raft.Server) {
 	return servers
 }
 
-// join starts a group on a member; bootstrap nil leaves it waiting to be added.
+// join starts a group on a member. If servers is nil, it waits to be added.
 func (c *conclave) join(m *member, group uint32, servers []raft.Server) *raft.Raft {
 	g, err := m.node.Group(group)
 	if err != nil {
@@ -345,8 +344,8 @@ func (c *conclave) write(m *member, group uint32, lines ...string) {
 	}
 }
 
-// connected waits until all members have what a leader has in its log of a group, and
-// nothing is on its way any more: at first they may still be dialling. For bubbles.
+// connected waits until all members have the leader's log and no messages are in flight. It must run in a synctest
+// bubble.
 func (c *conclave) connected(leader *member, group uint32) {
 	c.t.Helper()
 	for _, name := range c.names {
@@ -358,7 +357,7 @@ func (c *conclave) connected(leader *member, group uint32) {
 	<-time.After(time.Second)
 }
 
-// has waits until members hold so many lines of a group.
+// has waits until the named members have applied the given number of lines.
 func (c *conclave) has(group uint32, lines int, names ...string) {
 	c.t.Helper()
 	if names == nil {
