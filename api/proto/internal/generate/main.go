@@ -68,8 +68,7 @@ func generate(out string) error {
 	return describe(filepath.Join(out, "vertebra", "v1", "vertebra.swagger.json"))
 }
 
-// compile returns the descriptors of the named files and of all that they
-// import, each behind its own imports as the plugins demand.
+// compile returns the descriptors of the named files and their imports, in the dependency order that plugins require.
 func compile(names []string) ([]*descriptorpb.FileDescriptorProto, error) {
 	compiler := protocompile.Compiler{
 		Resolver: protocompile.CompositeResolver{
@@ -115,7 +114,7 @@ func appendWithImports(ordered []*descriptorpb.FileDescriptorProto, file protore
 	return append(ordered, imported)
 }
 
-// run feeds a plugin what protoc would and writes the files that it answers with.
+// run invokes a plugin as protoc would, and writes the files that it returns.
 func run(p plugin, names []string, files []*descriptorpb.FileDescriptorProto, out string) error {
 	request, err := proto.Marshal(&pluginpb.CodeGeneratorRequest{
 		FileToGenerate:  slices.Clone(names),
