@@ -92,16 +92,13 @@ func (b *isolationBench) awaitChecks(ctx context.Context) error {
 
 // checks waits while the nodes check the loaded patients for duplicates. One timer checks several patients.
 func (b *isolationBench) checks(ctx context.Context) (int, error) {
-	timers := func() (total int) {
-		for _, n := range b.lab.nodes {
-			figures, _ := meter.ReadFigures(ctx, n.admin) // a node that has crashed is reported by the caller
-			total += int(figures.Sum("vertebra_cluster_timer_lateness_seconds_count"))
-		}
-		return total
+	var nodes []meter.Server
+	for _, n := range b.lab.nodes {
+		nodes = append(nodes, meter.Server{Admin: n.admin})
 	}
-	before := timers()
+	before := meter.Timers(ctx, nodes)
 	err := wait(ctx, b.run.For)
-	return timers() - before, err
+	return int(meter.Timers(ctx, nodes) - before), err
 }
 
 // export exports all patients, and downloads the files.

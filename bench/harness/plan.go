@@ -29,6 +29,8 @@ type Plan struct {
 	Flat bool
 	// WarmUp passes before each phase is counted; Measure is then counted.
 	WarmUp, Measure time.Duration
+	// Settle is the longest wait for the duplicate checks that follow a large load.
+	Settle time.Duration
 	// Links are put between the data centres of the cluster once people are in it.
 	Links []outcome.Link
 	// Breakages befall the cluster during the first phase, and end with it.

@@ -121,6 +121,10 @@ func (s *Stage) furnish(ctx context.Context) error {
 			return err
 		}
 	}
+	const largeLoad = 5000 // smaller runs are quick checks, which the wait would make many times longer
+	if s.plan.Crowd.People >= largeLoad && !meter.AwaitDuplicateChecks(ctx, s.servers(), s.plan.Settle) {
+		s.plan.Said("duplicate checks may still be running")
+	}
 	return rest(ctx, s.servers(), s.plan.Said)
 }
 

@@ -17,6 +17,8 @@ import (
 type etcd struct {
 	members   []*process
 	endpoints []string
+	// If leads is set, clients send their writes to the leader.
+	leads bool
 }
 
 func (e *etcd) name() string { return "etcd" }
@@ -45,12 +47,12 @@ func (e *etcd) start(ctx context.Context, dir string, addresses []string) error 
 		}
 		e.members, e.endpoints = append(e.members, p), append(e.endpoints, client)
 	}
-	clients, closeAll, err := e.connect(ctx, unary, voters)
-	if err != nil {
-		return err
-	}
-	defer closeAll()
 	return await(ctx, func(ctx context.Context) error {
+		clients, closeAll, err := e.connect(ctx, unary, voters)
+		if err != nil {
+			return err
+		}
+		defer closeAll()
 		for _, c := range clients {
 			if _, err := c.read(ctx, "ready"); err != nil && !errors.Is(err, errAbsent) {
 				return err
@@ -63,32 +65,59 @@ func (e *etcd) start(ctx context.Context, dir string, addresses []string) error 
 func (e *etcd) processes() []int { return pidsOf(e.members) }
 func (e *etcd) stop() error      { return stopAll(e.members) }
 
-// connect spreads clients over the members, each with a connection of its own.
-func (e *etcd) connect(_ context.Context, _ clientKind, n int) (clients []client, closeAll func(), err error) {
+// connect spreads clients over the members, each with connections of its own. Like Vertebra's clients, they read from
+// their member and may write to the leader.
+func (e *etcd) connect(ctx context.Context, _ clientKind, n int) (clients []client, closeAll func(), err error) {
+	var opened []*clientv3.Client
 	closeAll = func() {
-		for _, c := range clients {
-			_ = c.(etcdClient).Close() // nothing is lost with it
+		for _, c := range opened {
+			_ = c.Close() // no request is in progress
 		}
 	}
+	dial := func(endpoint string) (*clientv3.Client, error) {
+		c, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), DialOptions: dialOptions()})
+		if err == nil {
+			opened = append(opened, c)
+		}
+		return c, err
+	}
+	var leader string
 	for k := range n {
-		c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints[k%voters : k%voters+1], Logger: zap.NewNop(), DialOptions: dialOptions()})
+		own, err := dial(e.endpoints[k%voters])
+		if err == nil && e.leads && leader == "" {
+			leader, err = e.leader(ctx, own)
+		}
+		writes := own
+		if err == nil && e.leads && leader != e.endpoints[k%voters] {
+			writes, err = dial(leader)
+		}
 		if err != nil {
 			closeAll()
 			return nil, nil, err
 		}
-		clients = append(clients, etcdClient{c})
+		clients = append(clients, etcdClient{own, writes})
 	}
 	return clients, closeAll, nil
 }
 
+// leader returns the endpoint of the member that leads.
+func (e *etcd) leader(ctx context.Context, c *clientv3.Client) (string, error) {
+	for _, endpoint := range e.endpoints {
+		if status, err := c.Status(ctx, endpoint); err == nil && status.Leader == status.Header.MemberId {
+			return endpoint, nil
+		}
+	}
+	return "", errors.New("etcd has no leader")
+}
+
 // etcdClient reads linearizably, which is etcd's default.
-type etcdClient struct{ *clientv3.Client }
+type etcdClient struct{ reads, writes *clientv3.Client }
 
 // errAbsent: there is no such key.
 var errAbsent = errors.New("no such key")
 
 func (c etcdClient) read(ctx context.Context, key string) ([]byte, error) {
-	response, err := c.Get(ctx, key)
+	response, err := c.reads.Get(ctx, key)
 	switch {
 	case err != nil:
 		return nil, err
@@ -99,6 +128,6 @@ func (c etcdClient) read(ctx context.Context, key string) ([]byte, error) {
 }
 
 func (c etcdClient) write(ctx context.Context, key string, value []byte) error {
-	_, err := c.Put(ctx, key, string(value))
+	_, err := c.writes.Put(ctx, key, string(value))
 	return err
 }

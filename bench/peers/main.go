@@ -20,6 +20,8 @@ import (
 const (
 	workloadRead  = "read"
 	workloadWrite = "write"
+	// workloadPatch is a FHIR PATCH over HTTP for Vertebra, and the same as workloadWrite for the other systems.
+	workloadPatch = "patch"
 	workloadTrace = "trace"
 )
 
@@ -48,6 +50,7 @@ type settings struct {
 	through  through
 	updating bool
 
+	settle time.Duration
 	binary string
 	shards int
 	// leases: nodes of vertebra answer reads by leases.
@@ -78,8 +81,9 @@ func main() {
 
 func parse(arguments []string) (s settings, err error) {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
-	peers := flags.String("peers", "etcd,postgres,redis,bare", "whom to compare with: etcd, postgres, redis, bare")
-	flags.StringVar(&s.Workload, "workload", workloadRead, "read, write or trace")
+	peers := flags.String("peers", "defaults,etcd,postgres,redis,bare",
+		"systems to compare with; defaults is vertebra with its default shards and read leases")
+	flags.StringVar(&s.Workload, "workload", workloadRead, "read, write, patch or trace")
 	kind := flags.String("client", string(unary), "how clients of vertebra speak to it: unary or stream")
 	flags.IntVar(&s.Clients, "clients", 64, "clients that ask at the same time")
 	flags.IntVar(&s.Turns, "turns", 5, "turns of each system; the result is the median")
@@ -89,9 +93,10 @@ func parse(arguments []string) (s settings, err error) {
 	flags.Uint64Var(&s.Seed, "seed", 1, "seed of the data and of the choice among it")
 	flags.StringVar(&s.JSON, "json", "", "file for the report")
 	flags.StringVar(&s.binary, "binary", "", "the program to measure; by default it is built from the folder above")
-	flags.BoolVar(&s.leads, "leaders", true, "clients of vertebra write to the node that leads the person, as api/leaders does; otherwise each to its own, as etcd's do")
+	flags.BoolVar(&s.leads, "leaders", true, "gRPC clients of vertebra and etcd write to the leader; otherwise each writes to its own node")
 	flags.BoolVar(&s.leases, "read-leases", true, "vertebra answers linearizable reads by leases; without them every read is proved, as etcd's are")
 	flags.IntVar(&s.shards, "shards", 1, "shards of vertebra; one, as the others have one log: each is a raft group, and two cores have work for one")
+	flags.DurationVar(&s.settle, "settle", 5*time.Minute, "longest wait for the duplicate checks that follow the load")
 	shapes := flags.String("shapes", "", "only these searches of a trace, such as trace-exact,trace-typo")
 	ways := flags.String("through", "api,bounded,index", "what searches of a trace go through: api, bounded (the API with max-age=5), index")
 	flags.IntVar(&s.Updates, "updates", 0, "measure searches again while so many people a second are changed")
@@ -123,8 +128,10 @@ func (s settings) check(rest []string) error {
 	switch {
 	case len(rest) > 0:
 		return fmt.Errorf("unexpected %q", rest)
-	case s.Workload != workloadRead && s.Workload != workloadWrite && s.Workload != workloadTrace:
-		return fmt.Errorf("--workload %q is not read, write or trace", s.Workload)
+	case s.Workload != workloadRead && s.Workload != workloadWrite && s.Workload != workloadPatch && s.Workload != workloadTrace:
+		return fmt.Errorf("--workload %q is not read, write, patch or trace", s.Workload)
+	case s.Workload == workloadPatch && (s.Client != unary || s.Records < s.Clients):
+		return errors.New("--workload patch needs --client unary, and at least as many records as clients")
 	case s.Client != unary && s.Client != streamed:
 		return fmt.Errorf("--client %q is not unary or stream", s.Client)
 	case s.Clients < 1 || s.Turns < 1 || s.Seconds < 1 || s.WarmUp < 0 || s.Records < 1 || s.Updates < 0:
@@ -178,6 +185,9 @@ func compare(ctx context.Context, s settings) (err error) {
 		}
 	}()
 	if err != nil {
+		return err
+	}
+	if err := c.awaitChecks(ctx, running); err != nil {
 		return err
 	}
 	if s.Wait {

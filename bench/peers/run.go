@@ -14,6 +14,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/bench/meter"
 	"vertebra/lab/freeport"
 )
 
@@ -137,11 +138,15 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 	if c.settings.Workload == workloadTrace {
 		return c.traceAskers(ctx, s)
 	}
+	if v, ok := s.(*vertebra); ok && c.settings.Workload == workloadPatch {
+		askers, closeAll = v.patchers(c.data.keys, c.settings.Clients)
+		return askers, closeAll, nil
+	}
 	clients, closeAll, err := s.connect(ctx, c.settings.Client, c.settings.Clients)
 	for _, one := range clients {
 		askers = append(askers, func(ctx context.Context, r *rand.Rand) error {
 			i := r.IntN(len(c.data.keys))
-			if c.settings.Workload == workloadWrite {
+			if c.settings.Workload != workloadRead {
 				return one.write(ctx, c.data.keys[i], c.data.value(i, c.write.Add(1)))
 			}
 			value, err := one.read(ctx, c.data.keys[i])
@@ -177,7 +182,44 @@ func (c *comparison) take(ctx context.Context, s system, number int) (t turn, er
 		t.updates = float64(beside.done.Load()) / time.Since(beside.began).Seconds()
 	}
 	beside.end()
+	if err == nil && c.settings.Workload != workloadTrace {
+		t.cpu += cpuUntilIdle(ctx, s.processes())
+	}
 	return t, errors.Join(err, beside.failed)
+}
+
+// cpuUntilIdle waits until the processes together use less than a tenth of a core, for ten seconds at most, and returns
+// the CPU time that they used until then. Work that a system defers thus counts for it, and not against the next one.
+func cpuUntilIdle(ctx context.Context, pids []int) (used time.Duration) {
+	const step, patience = 500 * time.Millisecond, 10 * time.Second
+	start := cpuOf(pids)
+	for range patience / step {
+		select {
+		case <-time.After(step):
+		case <-ctx.Done():
+		}
+		total := cpuOf(pids) - start
+		if total-used < step/10 {
+			break
+		}
+		used = total
+	}
+	return used
+}
+
+// awaitChecks waits until Vertebra has checked the loaded patients for duplicates, which would otherwise take CPU time
+// from the turns of all systems.
+func (c *comparison) awaitChecks(ctx context.Context, running []system) error {
+	var nodes []meter.Server
+	for _, s := range running {
+		if v, ok := s.(*vertebra); ok {
+			nodes = append(nodes, v.admin...)
+		}
+	}
+	if !meter.AwaitDuplicateChecks(ctx, nodes, c.settings.settle) {
+		c.say("duplicate checks may still be running; see --settle")
+	}
+	return ctx.Err()
 }
 
 // pidsOf are the processes that work for a system: for one inside this process, this one,

@@ -86,8 +86,12 @@ func systems(names []string, s settings) ([]system, error) {
 	all := []system{newVertebra(s)}
 	for _, name := range names {
 		switch name {
+		case "defaults":
+			if s.Workload != workloadTrace {
+				all = append(all, &vertebra{binary: s.binary, leads: s.leads, isServed: true, defaults: true})
+			}
 		case "etcd":
-			all = append(all, &etcd{})
+			all = append(all, &etcd{leads: s.leads})
 		case "postgres":
 			all = append(all, &postgres{})
 		case "redis":
@@ -96,7 +100,7 @@ func systems(names []string, s settings) ([]system, error) {
 			all = append(all, &bare{})
 		case "vertebra":
 		default:
-			return nil, fmt.Errorf("there is no peer %q; there are etcd, postgres, redis and bare", name)
+			return nil, fmt.Errorf("there is no peer %q; there are defaults, etcd, postgres, redis and bare", name)
 		}
 	}
 	return all, nil

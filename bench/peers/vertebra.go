@@ -18,6 +18,7 @@ import (
 
 	"vertebra/api/leaders"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/bench/meter"
 )
 
 // voters is how many copies every replicated system keeps.
@@ -29,11 +30,16 @@ type vertebra struct {
 	binary string
 	shards int
 	leases bool
+	// If defaults is set, the nodes keep their default number of shards and their default read leases.
+	defaults bool
+	// versions holds the version of each record after its last PATCH.
+	versions []uint64
 	// leads: clients write to the node that leads the person.
 	leads bool
 	nodes []*process
 	http  []string
 	grpc  []string
+	admin []meter.Server
 	// apart is a node without API in this process, when searches are measured in that way
 	// too; nil otherwise.
 	apart   *alone
@@ -47,7 +53,12 @@ func newVertebra(s settings) *vertebra {
 	return &vertebra{binary: s.binary, shards: s.shards, leases: s.leases, leads: s.leads, isApart: isApart, isServed: !isApart || len(s.Through) > 1}
 }
 
-func (v *vertebra) name() string { return "vertebra" }
+func (v *vertebra) name() string {
+	if v.defaults {
+		return "vertebra-defaults"
+	}
+	return "vertebra"
+}
 
 func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (err error) {
 	if v.isApart {
@@ -64,7 +75,10 @@ func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (e
 		id := fmt.Sprintf("n%d", k+1)
 		arguments := []string{"serve", "--node-id", id, "--dc", "dc1", "--data", filepath.Join(dir, id),
 			"--http", a[0], "--grpc", a[1], "--admin", a[2], "--peer", a[3], "--gossip", a[4], "--access", "gateway",
-			"--bootstrap-expect", fmt.Sprint(voters), "--join", addresses[4], "--shards", fmt.Sprint(v.shards)}
+			"--bootstrap-expect", fmt.Sprint(voters), "--join", addresses[4]}
+		if !v.defaults {
+			arguments = append(arguments, "--shards", fmt.Sprint(v.shards))
+		}
 		if v.leases {
 			arguments = append(arguments, "--read-leases")
 		}
@@ -73,6 +87,7 @@ func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (e
 			return err
 		}
 		v.nodes, v.http, v.grpc = append(v.nodes, p), append(v.http, a[0]), append(v.grpc, a[1])
+		v.admin = append(v.admin, meter.Server{Admin: a[2]})
 	}
 	for _, address := range v.http {
 		if err := await(ctx, func(ctx context.Context) error { return isReady(ctx, "http://"+address+"/readyz") }); err != nil {

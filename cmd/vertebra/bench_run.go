@@ -39,6 +39,7 @@ type runSettings struct {
 	People   int           `koanf:"people"`
 	Seed     uint64        `koanf:"seed"`
 	WarmUp   time.Duration `koanf:"warm-up"`
+	Settle   time.Duration `koanf:"settle"`
 	Measure  time.Duration `koanf:"measure"`
 	Turns    int           `koanf:"turns"`
 	Nodes    int           `koanf:"nodes"`
@@ -120,6 +121,7 @@ func addRunFlags(flags *pflag.FlagSet) {
 	flags.Duration("max-age", 0, "maximum staleness of reads; 0 means linearizable")
 	flags.Int("people", 2000, "number of patients")
 	flags.Uint64("seed", 1, "random seed for patients, operations and arrival times")
+	flags.Duration("settle", 5*time.Minute, "longest wait for the duplicate checks that follow a load of 5,000 patients or more")
 	flags.Duration("warm-up", 2*time.Second, "how long to run before measuring")
 	flags.Duration("measure", 10*time.Second, "how long to measure each step, or all turns together")
 	flags.Int("turns", 10, "number of samples to divide the run into, for bench compare; ignored with a daily pattern")
@@ -141,6 +143,7 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 	f.check(s.People >= 16 && s.People <= maxPatients, "people", "%d is not between 16 and %d", s.People, maxPatients)
 	f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 	f.check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
+	f.check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
 	f.check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.check(s.Turns >= 1 && s.Turns <= 60, "turns", "%d is not between 1 and 60", s.Turns)
@@ -157,7 +160,8 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 	f.check(err == nil, "binary", "%v", err)
 	config.Nodes, config.Shards, config.Replicas, config.Seed, config.Centres = s.Nodes, s.Shards, min(s.Voters, s.Nodes), s.Seed, s.Centres
 	plan = harness.Plan{
-		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat, WarmUp: s.WarmUp, Measure: s.Measure,
+		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
+		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
 		Crowd: bench.CrowdSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
 			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform},
 		Said: func(line string) { fmt.Fprintf(p.stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"vertebra/bench/call"
+)
+
+// patchers returns n clients that change patients as applications do: over HTTP through any node, with a request id
+// and If-Match, and with an event for every change. Each client has patients of its own, so no PATCH conflicts.
+func (v *vertebra) patchers(keys []string, n int) (askers []asker, closeAll func()) {
+	if v.versions == nil {
+		v.versions = slices.Repeat([]uint64{1}, len(keys))
+	}
+	var clients []*call.Client
+	for k := range n {
+		client := call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"peers"}}, time.Minute)
+		client.Reuse = true
+		clients = append(clients, client)
+		askers = append(askers, func(ctx context.Context, r *rand.Rand) error {
+			i := k + n*r.IntN(len(keys)/n)
+			version := v.versions[i]
+			body := fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+version%9)
+			a, err := client.Send(ctx, v.http[k%len(v.http)], call.Patch(keys[i], strconv.FormatUint(version, 10), body))
+			if err != nil {
+				return err
+			}
+			if a.Status != http.StatusOK || a.Version() != version+1 {
+				return fmt.Errorf("a PATCH of version %d returned status %d %s, version %d", version, a.Status, a.Code(), a.Version())
+			}
+			v.versions[i]++
+			return nil
+		})
+	}
+	return askers, func() {
+		for _, client := range clients {
+			client.Close()
+		}
+	}
+}
