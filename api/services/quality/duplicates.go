@@ -22,9 +22,11 @@ const (
 	duplicateScore, candidateScore = 0.90, 0.80
 	// maxDuplicates bounds those that are noted for one person.
 	maxDuplicates = 10
-	// A slot's queue of loaded patients gets its first turn within queueInterval. A turn checks queueBatch patients and
-	// writes one mutation. While more are queued, turns follow every backlogInterval: 400 patients a second in a cluster.
-	queueBatch, queueInterval, backlogInterval = 16, 40 * time.Second, 160 * time.Second
+	// A slot's queue of loaded patients gets its first turn within queueInterval. That turn checks firstBatch patients,
+	// which is all of a small load. Later turns check queueBatch patients every backlogInterval, because each turn costs
+	// a mutation. Both rates come to 400 patients a second in a cluster.
+	firstBatch, queueInterval   = 4, 40 * time.Second
+	queueBatch, backlogInterval = 16, 160 * time.Second
 	// checkCost estimates the CPU time of one check.
 	checkCost = 700 * time.Microsecond
 )
@@ -188,6 +190,14 @@ func enqueue(r record.Reader, m *record.Mutation, person record.Subject, now tim
 // workOff is the task of a queue's head. An entry may be added after a view that shows none, so an empty queue is closed in two
 // steps: once the head says closing, every load that saw it open conflicts, and the next view shows all entries.
 func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
+	queue, _, err := r.Get(key)
+	if err != nil {
+		return nil, err
+	}
+	batch := queueBatch
+	if queue.Version == 1 {
+		batch = firstBatch
+	}
 	var numbers []fhir.Number
 	var done []record.Write
 	for entry, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
@@ -195,7 +205,7 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 			return nil, err
 		}
 		numbers = append(numbers, fhir.Number(entry.Body))
-		if done = append(done, record.Write{Key: record.Key{Subject: key.Subject, Table: key.Table, Rest: strings.Clone(entry.Key.Rest)}}); len(done) == queueBatch {
+		if done = append(done, record.Write{Key: record.Key{Subject: key.Subject, Table: key.Table, Rest: strings.Clone(entry.Key.Rest)}}); len(done) == batch {
 			break
 		}
 	}
@@ -231,6 +241,9 @@ func workedOff(done []record.Write) service.OldTimer {
 			next = record.Write{Key: key}
 		case left <= len(done):
 			next.Body = []byte(queueClosing)
+		case old.Version == 1: // spread the slots over the longer interval
+			spread := queueInterval * time.Duration(key.Subject.Slot()) % backlogInterval
+			next = head(key, next.Version, queueOpen, now.Add(queueInterval+spread))
 		default:
 			next = head(key, next.Version, queueOpen, now.Add(backlogInterval))
 		}

@@ -9,27 +9,30 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-func TestQueueRestsLongerWhileItHasABacklog(t *testing.T) {
-	const person = record.Subject("9000000009")
-	key, now := record.Key{Subject: queueSubjects()[person.Slot()], Table: record.QualityQueues}, time.Unix(1e9, 0)
-	for backlog, want := range map[bool]time.Duration{false: queueInterval, true: backlogInterval} {
-		shelf, loaded := recordtest.New(), record.Mutation{Subject: person}
-		err := enqueue(shelf, &loaded, person, now)
+func TestQueuesWithABacklogTakeTurnsEvenly(t *testing.T) {
+	now, secondTurns := time.Unix(1e9, 0), map[time.Duration]int{}
+	for _, subject := range queueSubjects()[:40] {
+		key := record.Key{Subject: subject, Table: record.QualityQueues}
+		shelf, loaded := recordtest.New(), record.Mutation{Subject: subject}
+		err := enqueue(shelf, &loaded, subject, now)
 		if err := errors.Join(err, shelf.Apply(loaded)); err != nil {
 			t.Fatal(err)
 		}
-		var done []record.Write
-		for entry := range shelf.ScanFrom(key.Subject, key.Table, entryRest) {
-			if !backlog {
-				done = append(done, record.Write{Key: entry.Key})
+		takeTurn := func() (rest time.Duration) {
+			turn, err := workedOff(nil)(shelf, key, now)
+			if err := errors.Join(err, shelf.Apply(turn)); err != nil {
+				t.Fatal(err)
 			}
+			return shelf.Due[key].Sub(now)
 		}
-		turn, err := workedOff(done)(shelf, key, now)
-		if err := errors.Join(err, shelf.Apply(turn)); err != nil {
-			t.Fatal(err)
+		secondTurns[takeTurn()]++
+		if rest := takeTurn(); rest != backlogInterval {
+			t.Errorf("the third turn follows after %v", rest)
 		}
-		if rests := shelf.Due[key].Sub(now); rests != want {
-			t.Errorf("backlog %v: the queue rests for %v", backlog, rests)
+	}
+	for rest := queueInterval; rest <= backlogInterval; rest += queueInterval {
+		if secondTurns[rest] != 10 {
+			t.Fatalf("second turns follow after %v", secondTurns)
 		}
 	}
 }
