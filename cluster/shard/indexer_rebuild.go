@@ -18,7 +18,7 @@ type walk struct {
 	progress
 }
 
-// rebuildBytes is what indexing a document counts for with the node's throttle: it takes about as long as copying a person's records.
+// rebuildBytes is what indexing a document counts for with the scheduler: it takes about as long as copying a person's records.
 const rebuildBytes = 2 << 10
 
 // rebuild performs one step of reindexing a shard from its records. It returns the number of documents indexed and

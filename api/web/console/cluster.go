@@ -46,6 +46,7 @@ type clusterPage struct {
 	Rows         []nodeRow
 	Certificates []certificate
 	Traffic      traffic
+	Pressure     pressure
 	Command      string
 	// Changed is set just after the operator has confirmed a change.
 	Changed bool
@@ -55,6 +56,7 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
 	body.Changed = r.URL.Query().Has("changed")
 	body.Rows, body.Certificates = c.measured(s)
+	body.Pressure = pressureOf(c.gauges.read(c.config.Metrics))
 	var lostFor time.Duration
 	for _, n := range s.Nodes {
 		if n.State == placement.Lost {

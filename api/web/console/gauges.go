@@ -42,6 +42,8 @@ func (g *gauges) read(metrics prometheus.Gatherer) (all []gauge) {
 		for _, metric := range family.GetMetric() {
 			if metric.GetGauge() != nil {
 				all = append(all, gauge{family.GetName(), labelsOf(metric.GetLabel()), metric.GetGauge().GetValue()})
+			} else if metric.GetCounter() != nil {
+				all = append(all, gauge{family.GetName(), labelsOf(metric.GetLabel()), metric.GetCounter().GetValue()})
 			}
 		}
 	}

@@ -1,0 +1,29 @@
+package console
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+func TestPageShowsPressure(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	for _, m := range []gauge{
+		{"vertebra_api_requests_shed_total", map[string]string{"class": "write"}, 412},
+		{"vertebra_storage_write_stalls_total", nil, 73},
+		{"vertebra_background_backlog_seconds", map[string]string{"kind": "batch_trace"}, 0.25},
+	} {
+		opts := prometheus.CounterOpts{Name: m.name, ConstLabels: m.labels}
+		registry.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return m.value }))
+	}
+	c := consoleOf(statusOf(t, 2, 0))
+	c.config.Metrics = registry
+	text := regexp.MustCompile(`(<[^>]*>|[\s\pZ])+`).ReplaceAllString(pageOf(t, c, Path), " ")
+	for _, want := range []string{"Rejected writes 412", "Rejected reads 0", "Write stalls 73", "Batch trace 250 ms"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+}
