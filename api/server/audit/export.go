@@ -108,7 +108,7 @@ func VerifyExport(r io.Reader, key ed25519.PublicKey) (Report, error) {
 		v.line(lines.Bytes())
 	}
 	if !v.ended {
-		v.found("the export was cut off: its last line is missing")
+		v.found("the export is truncated: its last line is missing")
 	}
 	report.Last = v.number
 	return report, lines.Err()
@@ -130,7 +130,7 @@ func (v *exportVerifier) found(what string) {
 func (v *exportVerifier) line(text []byte) {
 	v.number++
 	if v.ended {
-		v.found("the line stands behind the last one")
+		v.found("the line follows the signature")
 		return
 	}
 	if bytes.HasPrefix(text, []byte(`{"resourceType":"Provenance"`)) {
@@ -141,16 +141,16 @@ func (v *exportVerifier) line(text []byte) {
 	at := len(text) - chainSize
 	var stored link
 	if at < 1 || !bytes.HasPrefix(text[at:], []byte(chainHead)) || !bytes.HasSuffix(text, []byte(chainTail)) {
-		v.found("the line has no chain")
+		v.found("the line has no chain hash")
 		return
 	}
 	if _, err := hex.Decode(stored[:], text[at+len(chainHead):len(text)-len(chainTail)]); err != nil {
-		v.found("the line's chain is no hash")
+		v.found("the line's chain hash is malformed")
 		return
 	}
 	whole := append(bytes.Clone(text[:at]), '}')
 	if linkOf(v.last, whole) != stored {
-		v.found("the line was changed, or what stood in front of it is another")
+		v.found("the line was changed, or does not follow the previous line")
 	}
 	v.last = stored
 	v.Accesses++
@@ -160,7 +160,7 @@ func (v *exportVerifier) line(text []byte) {
 func (v *exportVerifier) close(text []byte) {
 	var p provenance
 	if err := json.Unmarshal(text, &p); err != nil || len(p.Agent) != 1 || len(p.Signature) != 1 || len(p.Extension) != 3 {
-		v.found("the last line is not what ends an export")
+		v.found("the last line is not a valid signature record")
 		return
 	}
 	v.Log = p.Agent[0].Who.Display
@@ -172,7 +172,7 @@ func (v *exportVerifier) close(text []byte) {
 	count := strconv.FormatUint(v.Accesses, 10)
 	switch {
 	case p.Extension[0].ValueString != hex.EncodeToString(v.last[:]) || p.Extension[1].ValueString != count:
-		v.found("the export ended with another line: lines are missing or were added")
+		v.found("the signed count or hash does not match: lines are missing or were added")
 	case !bytes.Equal(own, v.Key):
 		v.found("the export is signed with another key")
 	case !isSigned(v.Key, signed, signsExport, []byte(v.Log), []byte(p.Recorded), []byte(count), v.last[:]):

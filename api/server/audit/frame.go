@@ -146,7 +146,7 @@ func cutHead(body []byte) (h head, signed, signature []byte, err error) {
 	h.key = ed25519.PublicKey(c.Take(ed25519.PublicKeySize))
 	signature = c.Take(ed25519.SignatureSize)
 	if version != 1 || c.Bad || len(c.Rest) > 0 {
-		return head{}, nil, nil, fmt.Errorf("%w: head of a segment", ErrCorrupt)
+		return head{}, nil, nil, fmt.Errorf("%w: segment header", ErrCorrupt)
 	}
 	return h, body[:len(body)-len(signature)], signature, nil
 }

@@ -208,7 +208,7 @@ func (l *Log) Ready() error {
 func (l *Log) stalled() error {
 	for _, began := range [...]int64{l.writeBegan.Load(), l.syncBegan.Load()} {
 		if began != 0 && l.elapsed()-began > int64(stalledAfter) {
-			return fmt.Errorf("%w: the disk does not answer", ErrUnwritable)
+			return fmt.Errorf("%w: the disk is not responding", ErrUnwritable)
 		}
 	}
 	return nil
@@ -241,7 +241,7 @@ func (l *Log) admit() error {
 	case l.closed:
 		return fmt.Errorf("%w: it is closed", ErrUnwritable)
 	case len(l.buf) > maxPending:
-		return fmt.Errorf("%w: too much waits for the disk", ErrUnwritable)
+		return fmt.Errorf("%w: the write queue is full", ErrUnwritable)
 	case l.broken == nil:
 		return nil
 	case l.options.Now().Before(l.retry):
@@ -339,7 +339,7 @@ func (l *Log) nudge() {
 // valid length.
 func (l *Log) fail(err error) {
 	if l.broken == nil {
-		l.logger().Error("the audit log cannot be written: accesses are refused", "error", err)
+		l.logger().Error("the audit log cannot be written; rejecting requests until the disk recovers", "error", err)
 		if l.file != nil {
 			_ = l.file.release() // the segment is abandoned anyway
 		}

@@ -81,7 +81,7 @@ func Open(o Options) (_ *Log, err error) {
 		return nil, err
 	}
 	if l.written < o.AtLeast {
-		l.logger().Error("THE AUDIT LOG LACKS FRAMES that it had", "log", o.Name, "after", l.written, "through", o.AtLeast)
+		l.logger().Error("THE AUDIT LOG LACKS FRAMES that the cluster has recorded; run vertebra audit verify", "log", o.Name, "after", l.written, "through", o.AtLeast)
 		l.written = o.AtLeast
 	}
 	l.chain.number, l.chain.last = l.written, l.writtenLink
@@ -112,7 +112,7 @@ func (l *Log) recover(numbers []uint64) error {
 			h, _, _, err = cutHead(f.body)
 		}
 		if err != nil || f.kind != kindHead || linkOf(h.before, f.raw) != f.link {
-			l.logger().Warn("a segment of the audit log has no head that can be read", "segment", number)
+			l.logger().Warn("skipping an audit log segment with an unreadable header; run vertebra audit verify", "segment", number)
 			continue
 		}
 		switch n := len(l.segments); {
@@ -157,7 +157,7 @@ func (l *Log) recoverLast() error {
 		at += int64(f.size)
 	}
 	if rest := int64(len(data)) - at; rest > 0 {
-		l.logger().Warn("the audit log ends within a frame, of which nobody was answered", "segment", s.number, "bytes", rest)
+		l.logger().Warn("ignoring an incomplete frame at the end of the audit log; this is expected after a crash", "segment", s.number, "bytes", rest)
 	}
 	s.end = at
 	return nil
@@ -249,7 +249,7 @@ func nodeKey(o Options, fresh bool) (ed25519.PrivateKey, error) {
 		}
 	}
 	if !fresh {
-		return nil, fmt.Errorf("audit: the key of the log is not to be read: %w", errors.Join(ErrCorrupt, err))
+		return nil, fmt.Errorf("audit: cannot read the log's signing key: %w", errors.Join(ErrCorrupt, err))
 	}
 	if err == nil { // left incomplete by a crash
 		if err := o.FS.Remove(path); err != nil {

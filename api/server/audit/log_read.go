@@ -74,7 +74,7 @@ func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through
 				break // the rest is read next
 			}
 			if err != nil { // corruption hides all later frame boundaries
-				l.logger().Error("THE AUDIT LOG WAS CHANGED", "segment", s.number, "at", r.at)
+				l.logger().Error("THE AUDIT LOG WAS CHANGED on disk; run vertebra audit verify", "segment", s.number, "at", r.at)
 				lines = append(lines, Line{Number: r.number + 1, entry: appendEntry(nil, &Entry{Code: Unreadable}, nil)})
 				r.at, r.number, through = s.end, ends, ends
 				break

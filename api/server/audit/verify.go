@@ -76,7 +76,7 @@ func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, er
 		data, err := ReadWhole(fs, fs.Join(dir, segmentName(number)), maxSegment)
 		if errors.Is(err, ErrCorrupt) {
 			v.number = number
-			v.found(0, v.last+1, "nothing of the segment can be read: %v", err)
+			v.found(0, v.last+1, "the segment is unreadable: %v", err)
 			continue
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -87,7 +87,7 @@ func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, er
 	// The log must reach the anchor.
 	v.Last = v.last
 	if v.Segments > 0 && v.last < v.anchor.Number {
-		v.found(0, v.last+1, "the log was cut off: lines %d to %d are missing, which the cluster knows", v.last+1, v.anchor.Number)
+		v.found(0, v.last+1, "the log is truncated: lines %d to %d are missing, according to the cluster", v.last+1, v.anchor.Number)
 	}
 	return v.Report, nil
 }
@@ -128,15 +128,15 @@ func (v *verifier) segment(number uint64, data []byte) {
 	if err != nil || f.kind != kindHead {
 		if len(data) < maxFrame && len(v.ends(data)) == 0 && len(data) < 512 {
 			v.headless = append(v.headless, number)
-			v.Notes = append(v.Notes, fmt.Sprintf("segment %d was not begun: %d bytes", number, len(data)))
+			v.Notes = append(v.Notes, fmt.Sprintf("segment %d was never initialised: %d bytes", number, len(data)))
 			return
 		}
-		v.found(0, v.last+1, "the segment has no head")
+		v.found(0, v.last+1, "the segment has no header")
 		return
 	}
 	h, signed, signature, err := cutHead(f.body)
 	if err != nil {
-		v.found(0, f.number, "the head is corrupt")
+		v.found(0, f.number, "the header is corrupt")
 		return
 	}
 	v.head(f, h, signed, signature)
@@ -168,13 +168,13 @@ func (v *verifier) head(f frame, h head, signed, signature []byte) {
 	}
 	switch {
 	case h.segment != v.number:
-		v.found(0, f.number, "the segment says that it is segment %d", h.segment)
+		v.found(0, f.number, "the header belongs to segment %d", h.segment)
 	case h.log != v.Log:
-		v.found(0, f.number, "the segment is of another log, %q", h.log)
+		v.found(0, f.number, "the segment belongs to another log, %q", h.log)
 	case !bytes.Equal(h.key, v.Key):
 		v.found(0, f.number, "the segment is signed with another key")
 	case !isSigned(v.Key, signature, signsHead, signed):
-		v.found(0, f.number, "the head's signature is wrong")
+		v.found(0, f.number, "the header's signature is wrong")
 	}
 	if v.Segments == 0 && slices.Contains(v.headless, h.beforeSegment) {
 		v.found(0, f.number-1, "segment %d was emptied", h.beforeSegment)
@@ -188,7 +188,7 @@ func (v *verifier) head(f frame, h head, signed, signature []byte) {
 	}
 	v.goBack(int64(h.beforeBytes))
 	if v.chained != h.before && h.beforeSegment == v.before.number {
-		v.found(0, v.last, "the segment before does not end as this one says")
+		v.found(0, v.last, "the previous segment's last hash does not match this header")
 	}
 	if f.number > v.last+1 {
 		v.found(0, v.last+1, "lines %d to %d are missing", v.last+1, f.number-1)
@@ -205,12 +205,12 @@ func (v *verifier) goBack(end int64) {
 	}
 	for _, e := range v.before.ends {
 		if e.at == end {
-			v.Notes = append(v.Notes, fmt.Sprintf("segment %d: lines %d to %d were given up: nobody was answered", v.before.number, e.number+1, v.last))
+			v.Notes = append(v.Notes, fmt.Sprintf("segment %d: lines %d to %d were discarded after a failed write; their responses were not sent", v.before.number, e.number+1, v.last))
 			v.last, v.chained = e.number, e.link
 			return
 		}
 	}
-	v.found(0, v.last+1, "segment %d has lost its end: %d bytes counted, %d are there", v.before.number, end, v.before.ends[n-1].at)
+	v.found(0, v.last+1, "segment %d is truncated: expected %d bytes, found %d", v.before.number, end, v.before.ends[n-1].at)
 }
 
 // frames checks the chain through a segment.
@@ -221,13 +221,13 @@ func (v *verifier) frames(data []byte) {
 		case errors.Is(err, errTorn) && len(data[at:]) == 0:
 			return
 		case errors.Is(err, errTorn) && v.wasWhole(data[at:]):
-			v.found(at, v.last+1, "the line was changed, and nothing behind it can be told apart")
+			v.found(at, v.last+1, "the line was changed, and the rest of the segment is unreadable")
 			return
 		case errors.Is(err, errTorn):
 			v.Notes = append(v.Notes, fmt.Sprintf("segment %d ends within a line, at byte %d", v.number, at))
 			return
 		case err != nil:
-			v.found(at, v.last+1, "the line is corrupt, and nothing behind it can be read")
+			v.found(at, v.last+1, "the line is corrupt, and the rest of the segment is unreadable")
 			return
 		}
 		v.frame(f)
@@ -260,7 +260,7 @@ func (v *verifier) wasWhole(rest []byte) bool {
 func (v *verifier) frame(f frame) {
 	switch {
 	case f.number <= v.last:
-		v.found(f.at, f.number, "the line stands behind line %d", v.last)
+		v.found(f.at, f.number, "the line is out of order: it follows line %d", v.last)
 	case f.number > v.last+1:
 		v.found(f.at, v.last+1, "lines %d to %d are missing", v.last+1, f.number-1)
 	case linkOf(v.chained, f.raw) != f.link:
@@ -276,11 +276,11 @@ func (v *verifier) frame(f frame) {
 		v.Accesses++
 	case kindShipped:
 		if len(f.body) == 8 && binary.BigEndian.Uint64(f.body) >= f.number {
-			v.found(f.at, f.number, "the line says that lines were kept which come after it")
+			v.found(f.at, f.number, "the line marks later lines as shipped")
 		}
 	}
 	if f.number == v.anchor.Number && !bytes.Equal(f.link[:], v.anchor.Link) {
-		v.found(f.at, f.number, "the cluster knows another line of this number")
+		v.found(f.at, f.number, "the line does not match the hash that the cluster recorded")
 	}
 	v.last, v.chained = f.number, f.link
 }

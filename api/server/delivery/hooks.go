@@ -75,7 +75,7 @@ type hookStanding struct {
 func newHookBook() *hookBook {
 	return &hookBook{of: map[string]*hookStanding{}, busy: map[string]int{},
 		wait: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "vertebra_api_webhook_wait_seconds",
-			Help:    "How long the first signal that waits for a webhook has waited, whenever its URL is tried.",
+			Help:    "Age of a webhook's oldest queued signal, observed at each delivery attempt.",
 			Buckets: []float64{1, 10, 60, 600, 3600, 6 * 3600, 24 * 3600, 72 * 3600}}, []string{"webhook"})}
 }
 
@@ -184,10 +184,10 @@ func (d *Deliverer) Begin() prometheus.Collector {
 // told logs a change in a webhook's health.
 func (d *Deliverer) told(id string, t hookTry) {
 	if t.why == "" {
-		d.Log.Info("webhook works again", "webhook", id, "host", t.host)
+		d.Log.Info("webhook has recovered", "webhook", id, "host", t.host)
 		return
 	}
-	d.Log.Warn("webhook fails, and its signals wait", "webhook", id, "host", t.host, "reason", t.why)
+	d.Log.Warn("webhook delivery failed; signals are queued and will be retried", "webhook", id, "host", t.host, "reason", t.why)
 }
 
 // hookEnded reports whether a slightly stale read shows the webhook as deleted.

@@ -17,16 +17,16 @@ const (
 	// binary is the schema name for a body of arbitrary bytes.
 	binary = "binary"
 
-	bearerText  = "A token of /oauth2/token; in a sandbox also one of /sandbox/v1/token."
+	bearerText  = "A token from /oauth2/token or, in a sandbox, from /sandbox/v1/token."
 	mailboxText = "NHSMESH mailbox:nonce:count:yyyyMMddHHmm:signature. The signature is the HMAC-SHA256 of " +
 		"mailbox:nonce:count:password:yyyyMMddHHmm under the shared key, in hex. A nonce with its count is good for one request."
-	refusalText = "The request is refused, and nothing has changed."
-	failureText = "The node cannot answer now, or the outcome is unknown. Send the request again with the same X-Request-ID."
+	refusalText = "The request was rejected, and nothing has changed."
+	failureText = "The node is unavailable, or the outcome is unknown. Send the request again with the same X-Request-ID."
 )
 
 func info() object {
 	return object{"title": "Vertebra", "version": "v1", "license": object{"name": "MIT", "url": "https://opensource.org/license/mit"},
-		"description": "The HTTP services of a Vertebra node. The FHIR services also answer over gRPC. " +
+		"description": "The HTTP services of a Vertebra node. The FHIR services are also available over gRPC. " +
 			"The examples work on a new sandbox (`vertebra dev`): x-sandbox has their order and the persona whose token each needs."}
 }
 
@@ -101,7 +101,7 @@ func (d *description) swagger() object {
 			o["consumes"] = r.Reads.Types
 			parameters = append(parameters, object{"name": "body", "in": "body", "required": true, "schema": r.Reads.schema(schemas)})
 		}
-		responses := object{"default": object{"description": "What is wrong.", "schema": r.Refuses.schema(schemas)}}
+		responses := object{"default": object{"description": "An error.", "schema": r.Refuses.schema(schemas)}}
 		for _, status := range r.statuses {
 			success := object{"description": http.StatusText(status)}
 			if r.Answers.Schema != none {
@@ -118,7 +118,7 @@ func (d *description) swagger() object {
 		"swagger": "2.0", "info": info(), "tags": d.tags, "paths": paths, "definitions": d.schemas,
 		"consumes":            []string{"application/fhir+json", "application/json", "application/json-patch+json"},
 		"produces":            []string{"application/fhir+json"},
-		"securityDefinitions": object{"bearer": header("Bearer, a blank and a token. " + bearerText), "mailbox": header(mailboxText)},
+		"securityDefinitions": object{"bearer": header("Bearer, a space and a token. " + bearerText), "mailbox": header(mailboxText)},
 	}
 }
 

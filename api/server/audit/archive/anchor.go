@@ -1,11 +1,13 @@
 package archive
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
@@ -36,7 +38,7 @@ func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, f
 }
 
 // errShortSecret means that the stored audit secret has the wrong length.
-var errShortSecret = errors.New("archive: the audit secret is damaged")
+var errShortSecret = errors.New("archive: the audit secret is corrupt")
 
 // Secret returns the secret that encrypts the cluster's audit logs, and creates it on first use.
 func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (secret []byte, err error) {
@@ -45,14 +47,15 @@ func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (secret []
 		return nil, fmt.Errorf("archive: make a secret: %w", err)
 	}
 	key := record.Key{Subject: record.ControlPrefix + "audit", Table: record.AuditSecrets}
-	_, err = c.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, found, err := v.Get(key)
+	err = backend.Update(ctx, c, key.Subject, func(tx *txn.Tx) error {
+		old, found, err := tx.Get(key)
 		if err != nil || found {
-			secret = old.Body
-			return record.Mutation{}, err
+			secret = bytes.Clone(old.Body)
+			return err
 		}
 		secret = fresh
-		return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key}}, Writes: []record.Write{{Key: key, Version: 1, Body: fresh}}}, nil
+		tx.Put(record.Write{Key: key, Body: fresh})
+		return nil
 	})
 	if err == nil && len(secret) != audit.SecretBytes {
 		err = errShortSecret

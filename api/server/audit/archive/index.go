@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
@@ -117,7 +118,7 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 		return err
 	})
 	if damaged > 0 {
-		log.Error("blocks of the audit log cannot be read: who is in them cannot be found any more", "blocks", damaged)
+		log.Error("skipped corrupt audit blocks while indexing; queries will not return their entries", "blocks", damaged)
 	}
 	return s, err
 }
@@ -140,26 +141,24 @@ func (s *IndexedStep) Finish(v record.Reader, now time.Time) (record.Mutation, e
 	return s.write(v, []record.Write{write})
 }
 
-// heedIndex adjusts a block's mutation so that the shard's index cannot miss the block. It creates the index if there
-// is none and all nodes support it.
-func (s *Shipper) heedIndex(v record.Reader, m *record.Mutation) error {
-	key := audit.IndexKey(m.Subject)
-	indexed, found, err := v.Get(key)
+// putBlock writes a block so that the shard's index cannot miss it. It creates the index if there is none and all
+// nodes support it.
+func (s *Shipper) putBlock(tx *txn.Tx, block record.Write) error {
+	indexed, found, err := tx.Get(audit.IndexKey(tx.Subject()))
+	writes := []record.Write{block}
 	switch {
 	case err != nil:
 		return err
 	case found:
-		m.Writes, err = audit.Admit(m.Writes[0], indexed)
+		writes, err = audit.Admit(block, indexed)
 	case s.Indexed != nil && s.Indexed():
 		now := s.Cluster.Now()
 		fresh := audit.NewPeopleIndex(now)
 		var write record.Write
-		write, err = fresh.Write(m.Subject, 1, now.Add(indexTold))
-		m.Writes = append(m.Writes, write)
-	default:
-		return nil
+		write, err = fresh.Write(tx.Subject(), 1, now.Add(indexTold))
+		writes = append(writes, write)
 	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: indexed.Version})
+	tx.BlindWrite(writes...)
 	return err
 }
 

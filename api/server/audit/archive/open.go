@@ -36,7 +36,7 @@ func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Lo
 		if full {
 			pause = 2 * time.Second // each attempt may leave an empty segment
 			if !warned && o.Logger != nil {
-				o.Logger.Warn("the audit log waits for room on the disk")
+				o.Logger.Warn("cannot open the audit log: the disk is full; waiting for free space")
 			}
 			warned = true
 		}

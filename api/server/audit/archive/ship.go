@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
@@ -99,7 +100,7 @@ func (s *Shipper) Run(ctx context.Context) {
 			err = s.settle(ctx)
 		}
 		if err != nil && !s.failing && ctx.Err() == nil {
-			s.Logger.Warn("the audit log is kept on this node alone until its shards can be written to", "error", err)
+			s.Logger.Warn("cannot ship audit entries to the shards; keeping them on this node and retrying", "error", err)
 		}
 		s.failing = err != nil
 	}
@@ -285,14 +286,13 @@ func (s *Shipper) writeBlock(ctx context.Context, b homed) error {
 		if err != nil {
 			return err
 		}
-		_, err = s.Cluster.Decide(ctx, b.home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			old, found, err := v.Get(write.Key)
+		err = backend.Update(ctx, s.Cluster, b.home, func(tx *txn.Tx) error {
+			old, found, err := tx.Get(write.Key)
 			taken = found && !b.block.IsIn(old.Body)
 			if err != nil || found {
-				return record.Mutation{}, err
+				return err
 			}
-			m := record.Mutation{Subject: b.home, Reads: []record.Read{{Key: write.Key}}, Writes: []record.Write{write}}
-			return m, s.heedIndex(v, &m)
+			return s.putBlock(tx, write)
 		})
 		if err != nil {
 			return err
@@ -314,10 +314,8 @@ func (s *Shipper) anchor(ctx context.Context) error {
 		return err
 	}
 	key := anchorKey(s.Log.Name())
-	_, err = s.Cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, _, err := v.Get(key)
-		return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: old.Version}},
-			Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: body}}}, err
+	return backend.Update(ctx, s.Cluster, key.Subject, func(tx *txn.Tx) error {
+		tx.Put(record.Write{Key: key, Body: body})
+		return nil
 	})
-	return err
 }

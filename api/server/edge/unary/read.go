@@ -31,7 +31,7 @@ const (
 var (
 	errHeaderBlock = errors.New("unary: a header block is too large")
 	errContinued   = errors.New("unary: a header block continues after an invalid field")
-	errUnread      = errors.New("unary: the client sends on and opens no window")
+	errUnread      = errors.New("unary: the client keeps sending without opening its flow-control window")
 )
 
 // input is the state of reading a connection.

@@ -1,6 +1,6 @@
 tags: {Bulk: Bulk data}
 description: >-
-  Extracts of many people as of one moment, with or without names, as the FHIR Bulk Data standard has them; groups; and calls, which
+  Point-in-time FHIR Bulk Data exports, identifiable or pseudonymised; groups; and calls, which
   invite the members of a group.
 defaults:
   reads: {types: [application/fhir+json, application/json]}
@@ -13,20 +13,20 @@ defaults:
 operations:
   Export:
     route: GET /bulk-data/FHIR/R4/Patient/$export
-    summary: Begin an extract of everybody. /$export does the same, and both take a POST with Parameters.
+    summary: Start an export of all patients. /$export does the same, and both accept a POST with Parameters.
     answers: &begun {schema: none}
-    headers: &job {Content-Location: Where to ask how far the job is.}
+    headers: &job {Content-Location: The URL of the job's status.}
     parameters: &extract
-      - {name: _type, in: query, example: Patient, description: "Resource types, with commas between."}
+      - {name: _type, in: query, example: Patient, description: "Comma-separated resource types."}
       - {name: _typeFilter, in: query, type: array, description: "Such as Patient?gender=female&age=ge68."}
-      - {name: _since, in: query, description: The transactionTime of the last extract.}
+      - {name: _since, in: query, description: The transactionTime of the previous export.}
       - {name: _until, in: query}
       - {name: _elements, in: query}
       - {name: _outputFormat, in: query, description: application/fhir+ndjson or application/vnd.apache.parquet.}
-      - {name: _purpose, in: query, description: "research or planning, for an extract without names."}
+      - {name: _purpose, in: query, description: "research or planning, for a pseudonymised export."}
   ExportGroup:
     route: GET /bulk-data/FHIR/R4/Group/{group}/$export
-    summary: Begin an extract of a group's members.
+    summary: Start an export of a group's members.
     answers: *begun
     headers: *job
     parameters: *extract
@@ -37,7 +37,7 @@ operations:
     headers: *job
   ReadJob:
     route: GET /bulk-data/FHIR/R4/jobs/{job}
-    summary: Read a job's manifest. While the job runs the answer is 202, with Retry-After and X-Progress.
+    summary: Read a job's manifest. While the job runs the response is 202, with Retry-After and X-Progress.
     answers: {schema: Manifest, types: [application/json]}
   ReadFile:
     route: GET /bulk-data/FHIR/R4/files/{job}/{file}

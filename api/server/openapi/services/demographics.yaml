@@ -3,12 +3,12 @@ defaults:
   reads: {types: [application/json, application/fhir+json]}
 operations:
   ReadPatient:
-    headers: {ETag: "The record's version, for If-Match.", Vertebra-Position: "What was seen, for a later read that must be at least as new."}
+    headers: {ETag: "The record's version, for If-Match.", Vertebra-Position: "The position of this read. Send it with a later read to get data at least as new."}
   PatchPatient:
     reads: {schema: Patches, types: [application/json-patch+json]}
     headers: {ETag: The new version.}
   CreatePatient:
-    description: If the details match people who are there, the answer is 200 with an OperationOutcome, and no person is created.
+    description: If the details match existing patients, the response is 200 with an OperationOutcome, and no person is created.
     also: [200]
   ProcessBirthDetails:
     also: [200]

@@ -3,7 +3,7 @@ defaults:
   answers: {types: [application/fhir+json, application/json]}
   refuses: {schema: SignalError, types: [application/json]}
   parameters:
-    - {name: X-Correlation-ID, in: header, required: true, example: 11c46f5f-cdef-4865-94b2-0ee0edcc26da, description: "A UUID, repeated in the answer. A sandbox does without."}
+    - {name: X-Correlation-ID, in: header, required: true, example: 11c46f5f-cdef-4865-94b2-0ee0edcc26da, description: "A UUID, repeated in the response. Optional in a sandbox."}
 operations:
   SubscribeSignals: {summary: Subscribe to a type of signals., answers: {schema: Identified}}
   ReplaceSignals: {answers: {schema: none}}

@@ -7,7 +7,7 @@ schemas:
     properties: {resourceType: &text {type: string}, id: *text}
   OperationOutcome:
     type: object
-    description: "A FHIR OperationOutcome: what is wrong, or what was done."
+    description: "A FHIR OperationOutcome: an error, or the result of an operation."
     additionalProperties: true
     properties:
       resourceType: *text

@@ -1,7 +1,7 @@
 tags: {Mailboxes: Mailboxes}
 description: >-
   Mailboxes carries messages of any size between organisations, and events to their subscribers. The schemas are those of version 1.
-  With `Accept: application/vnd.mesh.v2+json` the answers are those of version 2.
+  With `Accept: application/vnd.mesh.v2+json` the responses are those of version 2.
 defaults:
   security: mailbox
   reads: {types: [application/octet-stream]}
@@ -23,8 +23,8 @@ operations:
       - {name: mex-clientversion, in: header, required: true, example: my-system/1.0}
       - {name: mex-osname, in: header, required: true, example: Linux}
       - {name: mex-osversion, in: header, required: true, example: "6.1"}
-  Lookup: {route: "GET /messageexchange/endpointlookup/{ods_code}/{workflow_id}", summary: Find the mailboxes of an organisation that take a workflow., security: none}
-  SearchWorkflow: {route: "GET /messageexchange/workflowsearch/{workflow_id}", summary: Find all mailboxes that take a workflow., security: none}
+  Lookup: {route: "GET /messageexchange/endpointlookup/{ods_code}/{workflow_id}", summary: Find the mailboxes of an organisation that accept a workflow., security: none}
+  SearchWorkflow: {route: "GET /messageexchange/workflowsearch/{workflow_id}", summary: Find all mailboxes that accept a workflow., security: none}
   Send:
     route: POST /messageexchange/{mailbox_id}/outbox
     summary: Send a message, or the first chunk of one.
@@ -40,14 +40,14 @@ operations:
       - {name: mex-content-type, in: header, description: The type of a message of several chunks.}
   SendChunk:
     route: POST /messageexchange/{mailbox_id}/outbox/{message_id}/{chunk_number}
-    summary: Send a further chunk. The message is in the inbox when the last one is answered.
+    summary: Send a further chunk. The message is in the inbox once the last chunk is accepted.
     reads: {schema: binary}
     answers: {schema: Sent}
     parameters:
       - {name: mex-chunk-range, in: header, required: true, example: "2:2", description: "n:N for chunk n of N."}
   Track:
     route: GET /messageexchange/{mailbox_id}/outbox/tracking
-    summary: Say what has become of a message that was sent.
+    summary: Get the status of a sent message.
     parameters: [{name: messageID, in: query}, {name: localID, in: query}]
   TrackLocalID: {route: "GET /messageexchange/{mailbox_id}/outbox/tracking/{local_id}", summary: Track a message by the sender's own id.}
   ListInbox:

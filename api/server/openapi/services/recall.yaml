@@ -5,9 +5,9 @@ schemas:
   Recipients:
     type: object
     properties:
-      asOf: {type: string, description: All that was stored by this instant is in the answer.}
+      asOf: {type: string, description: All that was stored by this instant is in the response.}
       total: {type: integer, description: The people on all pages.}
-      withheld: {type: integer, description: Further people of whom only the back office is told.}
+      withheld: {type: integer, description: The number of further patients that only the back office may see.}
       people:
         type: array
         items:

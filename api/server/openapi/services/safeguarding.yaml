@@ -6,7 +6,7 @@ operations:
   FindPlans:
     answers: {schema: Plans}
     parameters:
-      - {name: NHSD-End-User-Organisation-ODS, in: header, required: true, example: A83008, description: The organisation that asks.}
+      - {name: NHSD-End-User-Organisation-ODS, in: header, required: true, example: A83008, description: The requesting organisation.}
 schemas:
   Plan:
     type: object

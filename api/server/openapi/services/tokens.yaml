@@ -1,5 +1,5 @@
 tags: {Tokens: Tokens}
-description: Tokens gives access tokens to registered applications, for themselves and for their users.
+description: Tokens issues access tokens to registered applications, for themselves and for their users.
 defaults:
   answers: {types: [application/json]}
 operations:
@@ -16,7 +16,7 @@ operations:
     refuses: {schema: TokenError, types: [application/json]}
   UserInfo:
     route: GET /oauth2/userinfo
-    summary: Say whose a user's token is.
+    summary: Get the user of a token.
     answers: {schema: UserInfo}
   OAuthMetadata:
     route: GET /.well-known/oauth-authorization-server

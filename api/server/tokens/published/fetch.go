@@ -18,13 +18,13 @@ const (
 	maxBytes = 256 << 10
 )
 
-var errTooMuch = errors.New("published: too much is published there")
+var errTooMuch = errors.New("published: response is too large")
 
 // status is the error for an unexpected HTTP status.
 type status int
 
 func (s status) Error() string {
-	return "published: answered with status " + strconv.Itoa(int(s))
+	return "published: unexpected status " + strconv.Itoa(int(s))
 }
 
 // IsGone reports whether a fetch failed with status 404 or 410.

@@ -21,7 +21,7 @@ const (
 )
 
 // errNoKeys means that a discovery document is invalid.
-var errNoKeys = errors.New("published: no keys are published there")
+var errNoKeys = errors.New("published: invalid discovery document")
 
 // Source is where keys are published.
 type Source struct {
