@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -26,7 +28,8 @@ func linked(t *testing.T, links string) people.ViewFunc {
 			for _, old := range link[2:] {
 				m.Numbers = append(m.Numbers, number(string(old)))
 			}
-			if err := s.Apply(m.Write()); err != nil {
+			put := txn.Rule(record.Subject(of), func(tx *txn.Tx) error { m.Put(tx); return nil })
+			if _, err := s.Decide(record.Subject(of), record.RequestID{}, put); err != nil {
 				t.Fatal(err)
 			}
 			continue
@@ -92,6 +95,32 @@ func TestRetained(t *testing.T) {
 		h, err := linked(t, c.links).Retained(t.Context(), number("a"))
 		if err != nil || h.Security != c.security || h.Invalidated != c.invalidated || (h.Concealed != nil) != c.concealed {
 			t.Errorf("%s: %+v %v", c.links, h, err)
+		}
+	}
+}
+
+func TestResolve(t *testing.T) {
+	patient := func(letter string) access.Caller {
+		return access.Caller{Mode: access.Patient, Patient: string(number(letter))}
+	}
+	for name, c := range map[string]struct {
+		caller          access.Caller
+		redacted, other bool
+	}{
+		"worker":                {access.Caller{Mode: access.HealthcareWorker}, true, false},
+		"privileged":            {access.Caller{Mode: access.PrivilegedApplication}, false, false},
+		"merged number":         {patient("a"), true, false},
+		"surviving number":      {patient("b"), true, false},
+		"merge that was undone": {patient("c"), true, true},
+	} {
+		for _, start := range []string{"a", "b"} {
+			visits := 0
+			p, err := people.Resolve(t.Context(), linked(t, "a>b bR b<ac cR"), c.caller, number(start),
+				func(record.Reader, people.Holder) error { visits++; return nil })
+			if err != nil || visits != 2 || p.Number != number("b") || p.Security != people.Restricted ||
+				(p.Redaction != nil) != c.redacted || p.OtherPatient != c.other {
+				t.Errorf("%s, from %s: %+v after %d visits, %v", name, start, p, visits, err)
+			}
 		}
 	}
 }

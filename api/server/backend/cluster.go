@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -132,4 +133,10 @@ func HasOlder(c Cluster, version int) bool {
 	}
 	node, ok := c.(interface{ Writes(version int) bool })
 	return ok && !node.Writes(version)
+}
+
+// Update runs a transaction on the server's own records. It does not run the services' OnMutation hooks.
+func Update(ctx context.Context, c Cluster, subject record.Subject, fn txn.Func) error {
+	_, err := c.Decide(ctx, subject, record.RequestID{}, txn.Rule(subject, fn))
+	return err
 }

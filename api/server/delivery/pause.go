@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -38,12 +39,11 @@ func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
 
 // resume resumes webhooks, and reports whether they were paused.
 func (d *Deliverer) resume(ctx context.Context, _ Request) (a Answer, err error) {
-	_, err = d.persistControl(ctx, PauseKey().Subject, func(v record.Reader) (m record.Mutation, err error) {
-		var was record.Record
-		if was, a.Paused, err = v.Get(PauseKey()); a.Paused {
-			m.Reads, m.Writes = []record.Read{{Key: PauseKey(), Version: was.Version}}, []record.Write{{Key: PauseKey()}}
+	err = backend.Update(ctx, d.Cluster, PauseKey().Subject, func(tx *txn.Tx) error {
+		if a.Paused = tx.Version(PauseKey()) != 0; a.Paused {
+			tx.Delete(PauseKey())
 		}
-		return m, err
+		return nil
 	})
 	return a, err
 }

@@ -13,6 +13,8 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -80,19 +82,15 @@ func (s limitStore) change(ctx context.Context, c limitChange) error {
 }
 
 func (s limitStore) write(ctx context.Context, key record.Key, to func(old []byte) ([]byte, error)) error {
-	_, err := s.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, _, err := v.Get(key)
+	return backend.Update(ctx, s.cluster, key.Subject, func(tx *txn.Tx) error {
+		old, _, err := tx.Get(key)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		body, err := to(old.Body)
-		return record.Mutation{
-			Subject: key.Subject,
-			Reads:   []record.Read{{Key: key, Version: old.Version}},
-			Writes:  []record.Write{{Key: key, Version: old.Version + 1, KeepHistory: true, Body: body}},
-		}, err
+		tx.Put(record.Write{Key: key, KeepHistory: true, Body: body})
+		return err
 	})
-	return err
 }
 
 // OperateLimits are the operator's calls about limits:

@@ -3,7 +3,6 @@ package registry
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"io"
 	"net/url"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -124,21 +125,19 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 	}
 	var client access.Client
 	key := applicationKey(change.APIKey)
-	err := r.change(ctx, key, func(old record.Record, found bool) (record.Write, error) {
-		client = access.Client{}
-		if found {
-			if err := json.Unmarshal(old.Body, &client); err != nil {
-				return record.Write{}, err
-			}
-		} else if len(change.RemoveKeys) > 0 {
-			return record.Write{}, service.ErrNoneOfThatName
+	table := txn.Table[access.Client]{ID: key.Table, KeepHistory: true}
+	err := backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+		old, version, err := table.Get(tx, key)
+		if err != nil {
+			return err
 		}
-		var err error
-		if client, err = client.Changed(change); err != nil {
-			return record.Write{}, err
+		if version == 0 && len(change.RemoveKeys) > 0 {
+			return service.ErrNoneOfThatName
 		}
-		body, err := json.Marshal(client)
-		return record.Write{Key: key, Version: old.Version + 1, KeepHistory: true, Body: body}, err
+		if client, err = old.Changed(change); err == nil {
+			table.Put(tx, key, client)
+		}
+		return err
 	})
 	return client, refused(err)
 }

@@ -9,6 +9,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
 	"vertebra/storage/record"
 )
 
@@ -28,7 +29,7 @@ func organisationKey(ods string) record.Key {
 // exactly one owner.
 func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation, remove bool) error {
 	key := organisationKey(o.ODS)
-	_, err := r.Cluster.Decide(ctx, key.Subject, record.RequestID{}, txn.Rule(key.Subject, func(tx *txn.Tx) error {
+	return backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
 		old, version, err := organisationTable.Get(tx, key)
 		switch {
 		case err != nil:
@@ -42,8 +43,7 @@ func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation,
 		}
 		gone := slices.DeleteFunc(old.ASIDs, func(asid string) bool { return slices.Contains(o.ASIDs, asid) })
 		return errors.Join(r.Systems.give(tx, o.ODS, o.ASIDs), r.Systems.take(tx, o.ODS, gone))
-	}))
-	return err
+	})
 }
 
 // give adds writes to m that assign systems to an organisation. It fails if one has another owner.

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -87,30 +88,19 @@ func (r Registry) put(ctx context.Context, key record.Key, value any) error {
 	if err != nil {
 		return err
 	}
-	return r.change(ctx, key, func(old record.Record, _ bool) (record.Write, error) {
-		return record.Write{Key: key, Version: old.Version + 1, KeepHistory: true, Body: body}, nil
+	return backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+		tx.Put(record.Write{Key: key, KeepHistory: true, Body: body})
+		return nil
 	})
 }
 
 // drop deletes a record. It returns service.ErrNoneOfThatName if there is none.
 func (r Registry) drop(ctx context.Context, key record.Key) error {
-	return r.change(ctx, key, func(_ record.Record, found bool) (record.Write, error) {
-		if !found {
-			return record.Write{}, service.ErrNoneOfThatName
+	return backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+		if tx.Version(key) == 0 {
+			return service.ErrNoneOfThatName
 		}
-		return record.Write{Key: key}, nil
+		tx.Delete(key)
+		return nil
 	})
-}
-
-// change updates a record in one transaction, so that concurrent updates are not lost.
-func (r Registry) change(ctx context.Context, key record.Key, to func(old record.Record, found bool) (record.Write, error)) error {
-	_, err := r.Cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, found, err := v.Get(key)
-		if err != nil {
-			return record.Mutation{}, err
-		}
-		write, err := to(old, found)
-		return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: old.Version}}, Writes: []record.Write{write}}, err
-	})
-	return err
 }

@@ -3,7 +3,6 @@ package tokens
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"io"
 	"maps"
 	"net/url"
@@ -13,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -50,11 +50,8 @@ func (e *ends) over(c access.Caller) bool {
 	return e != nil && len(e.Users) > 0 && e.Users[userOf(c)].Number > c.Ends
 }
 
-// readEnds returns the revocations, and the precondition for a mutation that depends on them.
-func readEnds(v record.Reader) (ends, record.Read, error) {
-	e, version, _, err := backend.Read[ends](v, endsKey)
-	return e, record.Read{Key: endsKey, Version: version}, err
-}
+// endsTable has one record, at endsKey.
+var endsTable = txn.Table[ends]{ID: endsKey.Table}
 
 // with returns a copy of e with a revocation for user, and without expired ones.
 func (e ends) with(user string, now time.Time) ends {
@@ -105,22 +102,17 @@ func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 		return fhir.Refused(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
 	}
 	now := c.Now()
-	_, err := c.Decide(ctx, endsKey.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		e, read, err := readEnds(v)
+	return backend.Update(ctx, c, endsKey.Subject, func(tx *txn.Tx) error {
+		e, _, err := endsTable.Get(tx, endsKey)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		if e = e.with(user, now); len(e.Users) > maxEnds {
-			return record.Mutation{}, fhir.Refused(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer")
+			return fhir.Refused(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer")
 		}
-		body, err := json.Marshal(e)
-		return record.Mutation{
-			Subject: endsKey.Subject,
-			Reads:   []record.Read{read},
-			Writes:  []record.Write{{Key: endsKey, Version: read.Version + 1, Body: body, Postings: []record.Posting{record.Due(now.Add(access.SessionLife))}}},
-		}, err
+		endsTable.Put(tx, endsKey, e, record.Due(now.Add(access.SessionLife)))
+		return nil
 	})
-	return err
 }
 
 // endsRead is a cached copy of the revocations, with the time at which it was read.
@@ -151,7 +143,7 @@ func (s Store) readEnds(ctx context.Context, held *endsRead, now time.Time) *end
 	read := &endsRead{read: now}
 	asHere := cluster.Freshness{Level: cluster.Positioned}
 	err := backend.Look(ctx, s.Cluster, endsKey.Subject, asHere, func(v backend.View) (err error) {
-		read.ends, _, err = readEnds(v)
+		read.ends, _, err = endsTable.Get(v, endsKey)
 		return err
 	})
 	if err != nil && held != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/tokens/published"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -92,25 +93,17 @@ func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now tim
 	if _, err := io.ReadFull(e.random, request[:]); err != nil {
 		return fmt.Errorf("tokens: make a request id: %w", err)
 	}
-	_, err := e.cluster.Decide(ctx, key.Subject, request, func(v record.Reader) (record.Mutation, error) {
-		used, found, err := v.Get(key)
-		switch {
-		case err != nil:
-			return record.Mutation{}, err
-		case found:
-			return record.Mutation{}, access.ReusedAssertion()
+	_, err := e.cluster.Decide(ctx, key.Subject, request, txn.Rule(key.Subject, func(tx *txn.Tx) error {
+		if tx.Version(key) != 0 {
+			return access.ReusedAssertion()
 		}
 		if err := a.TooFar(now); err != nil {
-			return record.Mutation{}, err
+			return err
 		}
-		return record.Mutation{
-			Subject: key.Subject,
-			Request: request,
-			Outcome: record.Outcome{Status: http.StatusOK, Subject: key.Subject},
-			Reads:   []record.Read{{Key: key, Version: used.Version}},
-			Writes:  []record.Write{{Key: key, Version: 1, Postings: []record.Posting{record.Due(a.Expires.Add(time.Minute))}}},
-		}, nil
-	})
+		tx.Put(record.Write{Key: key, Postings: []record.Posting{record.Due(a.Expires.Add(time.Minute))}})
+		tx.SetOutcome(request, record.Outcome{Status: http.StatusOK, Subject: key.Subject})
+		return nil
+	}))
 	return err
 }
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"time"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens/published"
@@ -22,12 +22,8 @@ import (
 // The record is written only from cluster.VersionStatedRoles on, because an older node would mistake a token without
 // roles for a gateway's caller.
 
-// statedRoles is a roles record with the precondition for its version.
-type statedRoles struct {
-	read record.Read
-	// last is nil if there is no record.
-	last *access.StatedRoles
-}
+// rolesTable holds the roles that an identity provider last stated for each user.
+var rolesTable = txn.Table[*access.StatedRoles]{ID: record.Sessions}
 
 // rolesKey names the record of a user's roles.
 func rolesKey(issuer, user string) record.Key {
@@ -35,60 +31,47 @@ func rolesKey(issuer, user string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "roles/" + hex.EncodeToString(sum[:])), Table: record.Sessions}
 }
 
-func readStatedRoles(v record.Reader, key record.Key) (statedRoles, error) {
-	last, version, _, err := backend.Read[*access.StatedRoles](v, key)
-	return statedRoles{record.Read{Key: key, Version: version}, last}, err
-}
-
-// stateRoles adds a write to m that keeps the newer of stated and the stored roles for one session lifetime.
-func (e *Endpoint) stateRoles(m *record.Mutation, s statedRoles, stated access.StatedRoles, now time.Time) error {
+// putRoles stores the newer of stated and last, which may be nil, for one session lifetime.
+func (e *Endpoint) putRoles(tx *txn.Tx, key record.Key, last *access.StatedRoles, stated access.StatedRoles, now time.Time) {
 	if backend.HasOlder(e.cluster, cluster.VersionStatedRoles) {
-		return nil
+		return
 	}
-	if s.last != nil {
-		stated = stated.After(*s.last)
+	if last != nil {
+		stated = stated.After(*last)
 	}
-	body, err := json.Marshal(stated)
-	m.Writes = append(m.Writes, record.Write{Key: s.read.Key, Version: s.read.Version + 1, Body: body, Postings: []record.Posting{record.Due(now.Add(access.SessionLife))}})
-	return err
+	rolesTable.Put(tx, key, &stated, record.Due(now.Add(access.SessionLife)))
 }
 
 // rolesStated stores the roles of an ID token whose exchange failed.
 func (e *Endpoint) rolesStated(ctx context.Context, issuer, user string, stated access.StatedRoles, now time.Time) error {
 	key := rolesKey(issuer, user)
-	_, err := e.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		s, err := readStatedRoles(v, key)
-		if err != nil || s.last != nil && stated.Issued < s.last.Issued {
-			return record.Mutation{}, err
+	return backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
+		last, _, err := rolesTable.Get(tx, key)
+		if err == nil && (last == nil || stated.Issued >= last.Issued) {
+			e.putRoles(tx, key, last, stated, now)
 		}
-		m := record.Mutation{Subject: key.Subject, Reads: []record.Read{s.read}}
-		err = e.stateRoles(&m, s, stated, now)
-		return m, err
+		return err
 	})
-	return err
 }
 
-// refreshRoles updates a session's roles and adds the roles record to m's preconditions. It returns an
-// *access.TokenRefusal if the session must end.
-func (e *Endpoint) refreshRoles(v record.Reader, m *record.Mutation, session *access.Session, asked *access.StatedRoles, now time.Time) error {
+// refreshRoles updates a session's roles. It returns an *access.TokenRefusal if the session must end.
+func (e *Endpoint) refreshRoles(tx *txn.Tx, session *access.Session, asked *access.StatedRoles, now time.Time) error {
 	if session.Caller.Mode != access.HealthcareWorker {
 		return nil
 	}
-	s, err := readStatedRoles(v, rolesKey(session.Issuer, session.Caller.User))
+	key := rolesKey(session.Issuer, session.Caller.User)
+	last, _, err := rolesTable.Get(tx, key)
 	if err != nil {
 		return err
 	}
-	m.Reads = append(m.Reads, s.read)
 	if asked != nil {
 		listed := *asked
-		if s.last != nil { // the provider's clock may be ahead of ours
-			listed.Issued = max(listed.Issued, s.last.Issued)
+		if last != nil { // the provider's clock may be ahead of ours
+			listed.Issued = max(listed.Issued, last.Issued)
 		}
-		if err := e.stateRoles(m, s, listed, now); err != nil {
-			return err
-		}
+		e.putRoles(tx, key, last, listed, now)
 	}
-	session.Caller, err = session.Caller.Refreshed(asked, s.last)
+	session.Caller, err = session.Caller.Refreshed(asked, last)
 	return err
 }
 

@@ -3,13 +3,13 @@ package tokens
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"strconv"
 	"strings"
 	"time"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens/published"
@@ -60,44 +60,32 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 	}
 	session.TokenID = access.TokenID(secret)
 	key := sessionKey(id)
-	_, err := e.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, _, err := v.Get(key) // exists if an earlier attempt's outcome was lost
+	err := backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
+		ends, _, err := endsTable.Get(tx, endsKey)
 		if err != nil {
-			return record.Mutation{}, err
-		}
-		ends, _, err := readEnds(v) // makeToken adds the precondition
-		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		session.Caller.Ends = ends.Newest
-		m, err := sessionMutation(v, key, old.Version, session, token, now)
-		if err != nil || stated == nil {
-			return m, err
+		if err := putSession(tx, key, session, token, now); err != nil || stated == nil {
+			return err
 		}
-		last, err := readStatedRoles(v, rolesKey(session.Issuer, session.Caller.User))
+		roles := rolesKey(session.Issuer, session.Caller.User)
+		last, _, err := rolesTable.Get(tx, roles)
 		if err == nil {
-			m.Reads = append(m.Reads, last.read)
-			err = e.stateRoles(&m, last, *stated, now)
+			e.putRoles(tx, roles, last, *stated, now)
 		}
-		return m, err
+		return err
 	})
 	return sessionAnswer(session, token, id+"."+secret, now), err
 }
 
-// sessionMutation writes a session and its access token atomically, so that a refresh token cannot be consumed without
+var sessionTable = txn.Table[access.Session]{ID: record.Sessions}
+
+// putSession writes a session and its access token atomically, so that a refresh token cannot be consumed without
 // producing a token.
-func sessionMutation(v record.Reader, key record.Key, old uint64, session access.Session, token string, now time.Time) (record.Mutation, error) {
-	body, err := json.Marshal(session)
-	if err != nil {
-		return record.Mutation{}, err
-	}
-	m := record.Mutation{
-		Subject: key.Subject,
-		Reads:   []record.Read{{Key: key, Version: old}},
-		Writes:  []record.Write{{Key: key, Version: old + 1, Body: body, Postings: []record.Posting{record.Due(session.Expires)}}},
-	}
-	err = makeToken(v, &m, access.TokenID(token), session.Token(now))
-	return m, err
+func putSession(tx *txn.Tx, key record.Key, session access.Session, token string, now time.Time) error {
+	sessionTable.Put(tx, key, session, record.Due(session.Expires))
+	return putToken(tx, access.TokenID(token), session.Token(now))
 }
 
 // sessionAnswer returns the token response for a session.
@@ -128,49 +116,46 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh string, client acce
 	}
 	var session access.Session
 	var refused error
-	_, err = e.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	err = backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
 		refused = nil
-		held, version, found, err := backend.Read[access.Session](v, key)
-		if err == nil && !found {
+		held, version, err := sessionTable.Get(tx, key)
+		if err == nil && version == 0 {
 			err = access.InvalidRefresh()
 		}
 		if session = held; err != nil || session.TokenID == nextID { // an earlier attempt succeeded, but its outcome was lost
-			return record.Mutation{}, err
+			return err
 		}
-		issuer, vouched, err := v.Get(registry.IssuerKey(session.Issuer))
+		_, vouched, err := tx.Get(registry.IssuerKey(session.Issuer))
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		if !vouched {
-			return record.Mutation{}, access.InvalidRefresh()
+			return access.InvalidRefresh()
 		}
-		ends, _, err := readEnds(v)
+		ends, _, err := endsTable.Get(tx, endsKey)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		var ended bool
-		var roles record.Mutation
 		session, ended, err = session.Renewed(client, access.TokenID(secret), nextID, now)
 		switch {
 		case err != nil:
 		case ends.over(session.Caller):
 			ended, err = true, access.InvalidRefresh()
 		default:
-			err = e.refreshRoles(v, &roles, &session, asked, now)
+			err = e.refreshRoles(tx, &session, asked, now)
 			var refusal *access.TokenRefusal
 			ended = errors.As(err, &refusal)
 		}
 		if ended {
 			refused = err // returned after the deletion commits
-			return record.Mutation{Subject: key.Subject, Reads: append(roles.Reads, record.Read{Key: key, Version: version}), Writes: append(roles.Writes, record.Write{Key: key})}, nil
+			tx.Delete(key)
+			return nil
 		}
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
-		m, err := sessionMutation(v, key, version, session, token, now)
-		m.Reads = append(append(m.Reads, roles.Reads...), record.Read{Key: issuer.Key, Version: issuer.Version})
-		m.Writes = append(m.Writes, roles.Writes...)
-		return m, err
+		return putSession(tx, key, session, token, now)
 	})
 	if err = errors.Join(err, refused); err != nil {
 		return answer{}, err

@@ -2,11 +2,11 @@ package tokens
 
 import (
 	"context"
-	"encoding/json"
 	"sync"
 	"sync/atomic"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -28,35 +28,28 @@ func tokenKey(id string) record.Key {
 
 // PutToken implements access.Tokens.
 func (s Store) PutToken(ctx context.Context, id string, caller access.Caller) error {
-	_, err := s.Cluster.Decide(ctx, tokenKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		err = makeToken(v, &m, id, caller)
-		return m, err
+	return backend.Update(ctx, s.Cluster, tokenKey(id).Subject, func(tx *txn.Tx) error {
+		return putToken(tx, id, caller)
 	})
-	return err
 }
 
-// makeToken adds a write to m that stores a token until it expires.
-func makeToken(v record.Reader, m *record.Mutation, id string, caller access.Caller) error {
+var tokenTable = txn.Table[access.Caller]{ID: record.Tokens}
+
+// putToken stores a token until it expires.
+func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 	if userOf(caller) != "" {
-		ends, read, err := readEnds(v)
+		ends, _, err := endsTable.Get(tx, endsKey)
 		if err != nil {
 			return err
 		}
-		caller.Ends, m.Reads = ends.Newest, append(m.Reads, read)
-	}
-	body, err := json.Marshal(caller)
-	if err != nil {
-		return err
+		caller.Ends = ends.Newest
 	}
 	var due []record.Posting
 	if !caller.Expires.IsZero() {
 		due = []record.Posting{record.Due(caller.Expires)}
 	}
-	key := tokenKey(id)
-	old, _, err := v.Get(key) // exists if an earlier attempt's outcome was lost
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: body, Postings: due})
-	return err
+	tokenTable.Put(tx, tokenKey(id), caller, due...)
+	return nil
 }
 
 // Token implements access.Tokens. It reports expired and revoked tokens as not found.

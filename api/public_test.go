@@ -1,0 +1,43 @@
+package api
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestPublicPackagesKeepTheirNames builds a separate module that uses every released name of the public packages.
+func TestPublicPackagesKeepTheirNames(t *testing.T) {
+	t.Parallel()
+	root, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := func(name string) string {
+		data, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(data)
+	}
+	// The client copies our requirements, so that the build needs no network.
+	header := fmt.Sprintf("module client\n\nrequire vertebra v0.0.0\n\nreplace vertebra => %q", root)
+	dir := t.TempDir()
+	for name, content := range map[string]string{
+		"go.mod":    strings.Replace(read("../go.mod"), "module vertebra", header, 1),
+		"go.sum":    read("../go.sum"),
+		"client.go": read("testdata/client.go.txt"),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	build := exec.CommandContext(t.Context(), "go", "build", ".")
+	build.Dir, build.Env = dir, append(os.Environ(), "GOPROXY=off", "GOWORK=off")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, output)
+	}
+}
