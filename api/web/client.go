@@ -160,14 +160,14 @@ func (a Answer) Resources(resourceType string) []gjson.Result {
 // Reason returns the message of an error response, as a sentence.
 func (a Answer) Reason() string {
 	if a.Cut {
-		return "The answer was too long, or broke off."
+		return "The response was too long or incomplete."
 	}
 	issue := a.Get("issue.0")
 	return Sentence(cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.text").Str, issue.Get("details.coding.0.display").Str,
 		a.Get("error").Str, http.StatusText(a.Status)))
 }
 
-var errTooLong = errors.New("web: the answer is too long for a page")
+var errTooLong = errors.New("web: the response is too long for a page")
 
 // recorder is the http.ResponseWriter of a call.
 type recorder struct{ answer *Answer }

@@ -172,7 +172,7 @@ func TestPagesOfASandbox(t *testing.T) {
 			"o’brien-featherstonehaugh 1931": {"1 person matches", "<script>alert(1)</script>"},
 			"lindqvist":                      {"1 person matches", "Address not shown", "!Secret"},
 			"lindqvist ls1 6ae":              {"No person matches", "!999 500 0032"},
-			"999 500 0009":                   {"No search was made", "last digit"},
+			"999 500 0009":                   {"No search was made", "check digit"},
 			"zz99 4qt":                       {"Add a family name"},
 		} {
 			find(t, line).sees(200, want...)
@@ -197,7 +197,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		if v = find(t, "9995000040"); strings.Contains(v.html, "<script>alert") || strings.Contains(v.html, "<img") {
 			t.Error("stored text is markup")
 		}
-		if v = find(t, "9995000032").sees(200, "This record is restricted", "Nor is it said whether there are any"); hiddenDetail(v.html) != "" {
+		if v = find(t, "9995000032").sees(200, "This record is restricted", "hidden whether or not it has entries"); hiddenDetail(v.html) != "" {
 			t.Errorf("a restricted record tells %s", hiddenDetail(v.html))
 		}
 	})
@@ -234,7 +234,7 @@ func TestPagesOfASandbox(t *testing.T) {
 > Content-Type: application/json-patch+json
 | {"patches":[{"op":"replace","path":"/gender","value":"unknown"}]}
 < 200`)
-		find(t, "9995000016").sees(200, "Gender was", "now unknown", "pds-record-change", "A83008 Is told at A83008OT001", "vaccinations-1")
+		find(t, "9995000016").sees(200, "Gender was", "now unknown", "pds-record-change", "A83008 Notified at A83008OT001", "vaccinations-1")
 		find(t, "9995000008").sees(200, "No subscription names this person")
 		find(t, "9995000032").sees(200, "They are for operators", "!The oldest version")
 	})
@@ -272,7 +272,7 @@ func TestPagesOfASandbox(t *testing.T) {
 	t.Run("a change needs its dry run and a confirmation", func(t *testing.T) {
 		v := newVisitor(t, "http://"+node.admin+"/console/").sees(200, "Healthy", "1 node in 1 data centre, 3 shards")
 		v.open("change?verb=split&shard=0").sees(409, "control group, which is not split")
-		v.open("change?verb=drain&node=n9").sees(409, "This would be refused", "!To do it")
+		v.open("change?verb=drain&node=n9").sees(409, "This would be rejected", "!To confirm")
 		v.open("change?verb=drain&node=n1").sees(200, "no node can take its place", "vertebra cluster drain n1 --wait --admin "+node.admin)
 		seen := v.all(`name="seen" value="([^"]+)"`)[0]
 		v.open("", "seen", seen, "sure", "yes").sees(400, "Nothing was changed")
@@ -280,12 +280,12 @@ func TestPagesOfASandbox(t *testing.T) {
 		if _, status := get(t, "http://"+node.admin+"/cluster/v1/status"); gjson.Get(status, "nodes.0.state").Str != "active" {
 			t.Fatalf("changed without a confirmation: %s", status)
 		}
-		v.open("", "seen", seen, "sure", " N1 ").sees(200, "has taken your change", "n1 (dc1) drains")
+		v.open("", "seen", seen, "sure", " N1 ").sees(200, "has accepted your change", "n1 (dc1) drains")
 		v.open("nodes/n1").sees(200, "n1 in dc1 is draining", "Do not stop it now")
 		v.open("../change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
 		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
 		split := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "1"}
-		v.open("", split...).sees(200, "has taken your change")
+		v.open("", split...).sees(200, "has accepted your change")
 		v.open("change?verb=split&shard=1", split...).sees(409) // the form sent again does not split again
 		for splitting := true; splitting; {
 			_, status := get(t, "http://"+node.admin+"/cluster/v1/status")
@@ -293,7 +293,7 @@ func TestPagesOfASandbox(t *testing.T) {
 		}
 		v.open("change?verb=merge&shard=3&with=2").sees(200, "the longer log", "vertebra cluster merge 3 2 --wait")
 		merge := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "3"}
-		v.open("", merge...).sees(200, "has taken your change")
+		v.open("", merge...).sees(200, "has accepted your change")
 		v.open("change?verb=merge&shard=3&with=2", merge...).sees(409)
 		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 	})
@@ -317,8 +317,8 @@ func TestRecordViewWithStrictAccess(t *testing.T) {
 	v.open("/records/", "q", number).sees(200, "Sign in Access token", "!JONES", "!clinician")
 	v.open("", "persona", "clinician").sees(400, "not an access token")
 	v.open("/records/example", "", "").sees(405, "!OKAFOR").open("/records/sign-in")
-	v.open("", "token", "abc123").sees(401, "not known here")
-	v.open("", "token", tokenOf("app")).sees(403, "an application's own")
+	v.open("", "token", "abc123").sees(401, "invalid or has expired")
+	v.open("", "token", tokenOf("app")).sees(403, "an application token")
 
 	token := tokenOf("user:clinician")
 	v.open("", "token", ` {"access_token": "`+token+`", "token_type": "Bearer"}`).sees(200, "You are user 555254239107 at A83008")
@@ -332,7 +332,7 @@ func TestRecordViewWithStrictAccess(t *testing.T) {
 	if err := issuer.post(node.base()+"/sandbox/v1/clock", "application/json", []byte(`{"advance":"PT11M"}`), new(any)); err != nil {
 		t.Fatal(err)
 	}
-	v.open(record).sees(200, "Your token has ended", "!JONES", "!You are")
+	v.open(record).sees(200, "Your token has expired", "!JONES", "!You are")
 }
 
 func TestGatewayNodeHasNoRecordView(t *testing.T) {

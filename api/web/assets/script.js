@@ -50,19 +50,19 @@ function morph(node, fresh) {
   return changed && !node.matches(".call");
 }
 
-// keepFresh fetches the page again and again while it is visible. With data-rest it stops after that many seconds
+// keepFresh refetches the page periodically while it is visible. With data-rest it stops after that many seconds
 // without a key or pointer: each fetch of a record is an access in the audit log.
 function keepFresh(main) {
   const every = 1000 * main.dataset.every, rest = 1000 * main.dataset.rest;
   const stale = document.getElementById("stale");
   let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false;
   const warn = (why) => {
-    const text = `This page is as it was at ${updated}: ${why}.`;
+    const text = `This page was last updated at ${updated}: ${why}.`;
     if (stale.textContent !== text) stale.textContent = text;
   };
   async function refresh(after) {
     if (busy || document.hidden || Date.now() - fetched < after) return;
-    if (rest && Date.now() - active > rest) return warn("it goes on updating when you use it");
+    if (rest && Date.now() - active > rest) return warn("updates resume when you use it");
     busy = true;
     try {
       const answer = await fetch(location.href, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(20000) });
@@ -75,7 +75,7 @@ function keepFresh(main) {
       updated = clock();
       stale.textContent = "";
     } catch {
-      warn("the node does not answer");
+      warn("the node is not responding");
     } finally {
       busy = false;
       fetched = Date.now();

@@ -19,7 +19,7 @@ import (
 const (
 	// maxRows is how many rows of accesses the page lists.
 	maxRows    = 300
-	notANumber = "That is not an NHS number: it has ten digits, and the last one checks the others."
+	notANumber = "That is not an NHS number. Enter ten digits, ending in a valid check digit."
 )
 
 // auditPage is the body of the page "audit".
@@ -70,7 +70,7 @@ func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		p.Problem = "The first day is not a date such as 2026-11-20."
 	case p.Reason == "" || p.Credential == "":
-		p.Problem = "Say who you are and why you ask: both are written down."
+		p.Problem = "Enter your credentials and a reason. Your identity and the reason are recorded in the audit log."
 	default:
 		header, flag := map[string]string{"Authorization": "Bearer " + web.Token(p.Credential)}, " --token-file T"
 		if p.Gateway {
@@ -88,7 +88,7 @@ func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
 		p.Rows, p.Total = accessesIn(answer.Body)
 		p.Rows, p.More = p.Rows[:min(len(p.Rows), maxRows)], len(p.Rows) > maxRows
 	}
-	c.pages.Render(w, status, "audit", c.page(r, "Who looked", auditPath, p))
+	c.pages.Render(w, status, "audit", c.page(r, "Audit log", auditPath, p))
 }
 
 // accessesIn reads an export into rows, the newest first, and counts its accesses.

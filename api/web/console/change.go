@@ -53,7 +53,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		}
 		line += " --wait"
 	case p.Verb == "transfer" && err == nil:
-		p.Title, p.Subject = fmt.Sprintf("Have %s lead shard %d", to, shard), fmt.Sprint(shard)
+		p.Title, p.Subject = fmt.Sprintf("Make %s the leader of shard %d", to, shard), fmt.Sprint(shard)
 		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]any{"to": to}
 	case p.Verb == "split" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Split shard %d", shard), fmt.Sprint(shard)
@@ -62,7 +62,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		p.Title, p.Subject, p.With = fmt.Sprintf("Merge the shards %d and %d", shard, with), fmt.Sprint(shard), placement.ShardID(with)
 		target, line, body = "shards/"+p.Subject, fmt.Sprintf("%d %d --wait", shard, with), map[string]any{"with": with}
 	default:
-		c.notice(w, r, http.StatusBadRequest, "There is no such change", "Choose one on the page Change.")
+		c.notice(w, r, http.StatusBadRequest, "There is no such change", "Choose one on the Change page.")
 		return
 	}
 	p.Command = command(r, "vertebra cluster "+p.Verb+" "+line)
@@ -83,7 +83,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		p.Problem = "Nothing was changed: type " + p.Subject + " to confirm."
 		answer(http.StatusBadRequest)
 	case r.PostFormValue("seen") != p.Seen:
-		p.Problem = "Nothing was changed: the cluster is no longer as it was in the dry run. This is the new one."
+		p.Problem = "Nothing was changed: the cluster has changed since the dry run. Review the new result and confirm again."
 		answer(http.StatusConflict)
 	default:
 		if done := c.call(r, "/cluster/v1/"+target+"/"+p.Verb, body, nil); !done.OK() {

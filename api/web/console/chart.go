@@ -82,7 +82,7 @@ func charts(points []point, now time.Time, window, lostFor time.Duration) []char
 	for _, p := range points {
 		if p.calls > 0 {
 			return []chart{
-				draw("Requests a second", func(p point, kind int) float64 { return p.rate[kind] }, web.Figure),
+				draw("Requests per second", func(p point, kind int) float64 { return p.rate[kind] }, web.Figure),
 				draw("Latency, p99", func(p point, kind int) float64 { return max(p.p99[kind], min(p.rate[kind], 1e-4)) }, web.Latency),
 			}
 		}

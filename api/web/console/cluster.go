@@ -66,7 +66,7 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 	body.Traffic = c.meter.traffic(time.Now(), lostFor)
 	page := c.page(r, body.Verdict.Heading, Path, body)
 	page.Every = updateEvery
-	page.Foot = fmt.Sprintf("As %s sees it at %s UTC. This page holds nothing about a person.", s.From, s.At.UTC().Format(time.TimeOnly))
+	page.Foot = fmt.Sprintf("As %s sees it at %s UTC. This page contains no patient data.", s.From, s.At.UTC().Format(time.TimeOnly))
 	c.pages.Render(w, http.StatusOK, "cluster", page)
 }
 
@@ -75,7 +75,7 @@ func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Statu
 	rows, _ := c.measured(s)
 	at := slices.IndexFunc(rows, func(n nodeRow) bool { return n.ID == r.PathValue("id") })
 	if at < 0 {
-		c.notice(w, r, http.StatusNotFound, "There is no such node", "It was removed, or never was of this cluster.")
+		c.notice(w, r, http.StatusNotFound, "There is no such node", "It was removed, or was never a member of this cluster.")
 		return
 	}
 	id := rows[at].ID
@@ -107,22 +107,22 @@ func verdictOf(s placement.Status) verdict {
 			needed = append(needed, n.ID)
 		}
 	}
-	lead := "All shards take writes, and any one node may fail."
+	lead := "All shards accept writes, and any one node may fail."
 	if len(needed) > 0 {
-		lead = "All shards take writes. To keep it so, leave these running: " + strings.Join(needed, ", ") + "."
+		lead = "All shards accept writes. Keep these nodes running: " + strings.Join(needed, ", ") + "."
 	}
 	switch {
 	case len(s.Shards) == 0:
-		return verdict{"down", "The cluster is not known here yet", "Start the other nodes. Do not empty a data folder."}
+		return verdict{"down", "The cluster status is not available yet", "Start the other nodes. Do not empty a data directory."}
 	case len(s.Problems) > 0 && s.Problems[0].Severity == placement.Outage:
-		return verdict{"down", "Outage: not all shards take writes", "Bring back the nodes that do not answer. Do not stop or remove a node, and do not empty a data folder. " +
+		return verdict{"down", "Outage: not all shards accept writes", "Bring back the unreachable nodes. Do not stop or remove a node, and do not empty a data directory. " +
 			"If only " + s.From + " is cut off, the console of another node shows a different picture."}
 	case !s.Healthy && missing && len(needed) > 0:
 		return verdict{"at-risk", "Clients are served. Do not stop another node", lead}
 	case !s.Healthy:
 		return verdict{"at-risk", "Clients are served. Something needs attention", lead}
 	case len(s.Members()) == 1:
-		return verdict{"", "Healthy", "All shards take writes. There is one node, so there is no other copy."}
+		return verdict{"", "Healthy", "All shards accept writes. There is one node, so there is no other copy."}
 	}
 	return verdict{"", "Healthy", lead}
 }
@@ -147,7 +147,7 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 				f.Advice = append(f.Advice, "Do not remove it: shards need its vote for a majority.")
 			case n.State == placement.Lost:
 				if wait := n.Replaces.Sub(s.At); wait > 0 {
-					f.Advice = append(f.Advice, fmt.Sprintf("If you do nothing, in %s its places go to other nodes, as far as there are any to take them.", duration(wait)))
+					f.Advice = append(f.Advice, fmt.Sprintf("If you do nothing, in %s its replicas move to other nodes, if any can hold them.", duration(wait)))
 				}
 				f.Advice = append(f.Advice, "Only if it will never return:")
 				f.Command = command(r, "vertebra cluster remove "+web.Quote(n.ID)+" --lost --wait")
@@ -179,7 +179,7 @@ func (c *Console) measured(s placement.Status) (rows []nodeRow, certificates []c
 	slices.SortStableFunc(certificates, func(a, b certificate) int { return cmp.Compare(a.Ends, b.Ends) })
 	var answering []nodeRow
 	for _, n := range s.Members() {
-		row := nodeRow{NodeStatus: n, Word: "serves", Class: "well"}
+		row := nodeRow{NodeStatus: n, Word: "serving", Class: "well"}
 		if entries, known := lag[n.ID]; known {
 			row.Lag = web.Figure(entries)
 		}
@@ -190,7 +190,7 @@ func (c *Console) measured(s placement.Status) (rows []nodeRow, certificates []c
 		case n.State == placement.Lost:
 			row.Word, row.Class = "lost", "outage"
 		case !n.Up && n.State != placement.Removed:
-			row.Word, row.Class = "silent", "outage"
+			row.Word, row.Class = "unreachable", "outage"
 		case n.Busy.ReadOnly:
 			row.Word, row.Class = "read-only", "risk"
 		case n.Busy.Slow:

@@ -107,9 +107,9 @@ func (c *Console) clientsURL() string {
 
 // page returns the layout data for a body.
 func (c *Console) page(r *http.Request, title, current string, body any) web.Page {
-	p := web.Page{Title: title, Current: current, Body: body, Place: c.config.Node, Foot: "Answered by " + c.config.Node + ". Times are UTC, as in the logs.",
+	p := web.Page{Title: title, Current: current, Body: body, Place: c.config.Node, Foot: "Served by " + c.config.Node + ". Times are UTC, as in the logs.",
 		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath}, {Text: "Dead letters", URL: lettersPath},
-			{Text: "Who looked", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
+			{Text: "Audit log", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
 	if url := c.clientsURL(); url != "" && !c.config.Gateway {
 		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"})
 	}
@@ -165,8 +165,8 @@ func (c *Console) withStatus(serve func(http.ResponseWriter, *http.Request, plac
 			serve(w, r, s)
 			return
 		}
-		const heading = "This node cannot tell how the cluster stands"
-		page := c.page(r, heading, Path, web.Notice{Heading: heading, Text: problem + " The console of another node may know more.", Next: web.Link{Text: "Ask again", URL: Path}})
+		const heading = "This node cannot get the cluster status"
+		page := c.page(r, heading, Path, web.Notice{Heading: heading, Text: problem + " Try the console of another node.", Next: web.Link{Text: "Try again", URL: Path}})
 		if r.URL.Path != changePath { // an update would lose the form
 			page.Every = updateEvery
 		}
@@ -182,7 +182,7 @@ func (c *Console) start(w http.ResponseWriter, r *http.Request) {
 		Verdict               verdict
 	}{Node: c.config.Node, Clients: c.clientsURL(), NotReady: c.config.Ready()}
 	if s, problem := c.status(r); problem != "" {
-		body.Verdict = verdict{"down", "The cluster is not known here yet", problem}
+		body.Verdict = verdict{"down", "The cluster status is not available yet", problem}
 	} else {
 		body.Verdict, body.Census = verdictOf(s), s.Census()
 	}

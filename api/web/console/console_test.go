@@ -67,7 +67,7 @@ func TestVerdictAndAdvice(t *testing.T) {
 		{2, 0, "any one node may fail", "Safe to stop now", "Start it again"},
 		{2, 1, "Do not stop another node", "Do not stop it now", "Do not remove it"},
 		{2, 2, "Outage", "Do not stop it now", "cluster remove"},
-		{200, 1, "vertebra cluster remove n1", "201 shards would take no writes", "Outage"},
+		{200, 1, "vertebra cluster remove n1", "201 shards would stop accepting writes", "Outage"},
 	} {
 		s := statusOf(t, c.shards, c.lost)
 		console := consoleOf(s)

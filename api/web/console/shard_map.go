@@ -89,8 +89,8 @@ func mapOf(s placement.Status) (m shardMap) {
 // cell returns the node's most significant state among the column's shards.
 func (c column) cell(node string, moves []placement.MoveStatus) cell {
 	kinds := []cell{
-		{"", "", "none", c.Span}, {"v", "○", "follows without a vote", c.Span}, {"v", "●", "follows", c.Span}, {"l", "L", "leads", c.Span},
-		{"m", "−", "gives it up", c.Span}, {"m", "+", "gets a copy", c.Span}, {"x", "×", "does not answer", c.Span},
+		{"", "", "none", c.Span}, {"v", "○", "non-voting follower", c.Span}, {"v", "●", "follower", c.Span}, {"l", "L", "leader", c.Span},
+		{"m", "−", "being removed", c.Span}, {"m", "+", "being added", c.Span}, {"x", "×", "unreachable", c.Span},
 	}
 	const learns, votes, leads, leaves, arrives, silent = 1, 2, 3, 4, 5, 6
 	kind := 0

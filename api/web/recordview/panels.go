@@ -54,7 +54,7 @@ func readPrescription(task gjson.Result) prescription {
 		{Name: "Dispensed in part", When: p.Dispensed}, {Name: "Dispensed"},
 	}
 	if stage == 0 {
-		p.Steps[0].Name = "Signed, waits for its day"
+		p.Steps[0].Name = "Signed, not yet due"
 	}
 	if stage != 3 {
 		p.Steps = slices.Delete(p.Steps, 3, 4)

@@ -9,9 +9,9 @@ import (
 // issueWords maps data-quality codes to descriptions for users.
 var issueWords = map[string]string{
 	"no-birth-date": "No full birth date", "default-birth-date": "The birth date looks like a default", "placeholder-name": "The name looks like a placeholder",
-	"no-address": "No home address", "no-postcode": "No postcode", "pseudo-postcode": "The postcode stands for none", "no-mobile": "No mobile number",
+	"no-address": "No home address", "no-postcode": "No postcode", "pseudo-postcode": "The postcode is a placeholder", "no-mobile": "No mobile number",
 	"no-email": "No email address", "bad-phone": "A phone number is too short or too long", "no-practice": "No practice", "implausible-age": "Older than 115",
-	"possible-duplicate": "Another record may be of the same person", "unconfirmed": "Not confirmed for three years",
+	"possible-duplicate": "Another record may belong to the same person", "unconfirmed": "Not confirmed for three years",
 }
 
 func findIssues(number string) web.Request {

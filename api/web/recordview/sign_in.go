@@ -56,9 +56,9 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 		problem := info.Reason()
 		switch info.Status {
 		case http.StatusUnauthorized:
-			problem = "The token is not known here, or has ended. Get a new one."
+			problem = "The token is invalid or has expired. Get a new one."
 		case http.StatusForbidden:
-			problem = "The token is an application's own. The record view needs that of a healthcare worker or a patient."
+			problem = "This is an application token. The record view needs the token of a healthcare worker or a patient."
 		}
 		v.askToSignIn(w, r, max(info.Status, http.StatusBadRequest), signInForm{Problem: problem})
 		return
@@ -89,7 +89,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 func (v *view) persona(w http.ResponseWriter, r *http.Request, name string) (s session, ok bool) {
 	answer := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
 	if !answer.OK() {
-		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox gave no token", Text: answer.Reason(), Calls: []web.Answer{answer}})
+		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox could not issue a token", Text: answer.Reason(), Calls: []web.Answer{answer}})
 		return s, false
 	}
 	caller, _ := access.PersonaCaller(name)

@@ -116,7 +116,7 @@ func readTyped(line string, now time.Time) (t typed) {
 	if found := take(numberPattern); found != nil {
 		var ok bool
 		if t.number, ok = fhir.ReadNumber(strings.ReplaceAll(found[0], ".", "")); !ok {
-			t.problem = "That is not an NHS number: its last digit does not fit the others, so one digit is wrong or two changed places. " +
+			t.problem = "That is not an NHS number: the check digit does not match, so a digit may be wrong or two may be swapped. " +
 				"Compare it with the letter or card, or search by name and birth date."
 		}
 		return t

@@ -102,7 +102,7 @@ func Handler(c Config) http.Handler {
 // page returns the layout data for a body.
 func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 	p := web.Page{Title: title, Current: current, Body: body, Links: []web.Link{{Text: "Start", URL: "/"}},
-		Foot: "Answered by " + web.Join(" in ", v.Node, v.DataCentre) + ". Times are British."}
+		Foot: "Served by " + web.Join(" in ", v.Node, v.DataCentre) + ". Times are British."}
 	s, signedIn := sessionOf(r)
 	switch {
 	case s.Patient:
@@ -153,8 +153,8 @@ func (v *view) sealed(serve func(http.ResponseWriter, *http.Request, session, st
 		}
 		text, ok := s.open(r.URL.Path)
 		if !ok {
-			v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "This address is no longer valid",
-				Text: "The address of a record or a search works only in the session that opened it, so that it tells nothing about the person."})
+			v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "This link is no longer valid",
+				Text: "To protect the patient, a link to a record or a search works only in the session that opened it."})
 			return
 		}
 		serve(w, r, s, text)

@@ -121,7 +121,7 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await press(page, "Sign out");
   await page.waitForURL(CLIENTS + "/");
   await page.goto(record);
-  await shows(page, "This address is no longer valid");
+  await shows(page, "This link is no longer valid");
   await inspect(page, "notice");
   await follow(page, "Start");
   await press(page, "open a full record");
@@ -164,9 +164,9 @@ test("without JavaScript a record is found and read, and Back works", async () =
 test("an auditor asks who looked, and an operator what changed", async () => {
   const page = await open(ADMIN);
   await inspect(page, "admin");
-  await follow(page, "Who looked");
+  await follow(page, "Audit log");
   await page.getByLabel("NHS number").fill("999 500 0008");
-  await page.getByLabel("Why you ask").fill("complaint 17");
+  await page.getByLabel("Reason").fill("complaint 17");
   await page.getByLabel("Auditor’s token").fill(await tokenOf("app:auditor"));
   await press(page, "Show accesses");
   await shows(page, "the person agreed to the summary being viewed");
@@ -206,9 +206,9 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   await inspect(page, "change");
   const status = async () => (await fetch(ADMIN + "/cluster/v1/status")).json();
   const confirm = async (subject) => {
-    await page.getByLabel("To do it, type").fill(subject);
+    await page.getByLabel("To confirm, type").fill(subject);
     await press(page, /now$/);
-    await shows(page, "has taken your change");
+    await shows(page, "has accepted your change");
   };
   const dryRun = async (form, choices) => {
     await page.goto(ADMIN + "/console/change");
@@ -217,7 +217,7 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   };
   const { leader, replicas } = (await status()).shards[1];
   const follower = replicas.find(({ node }) => node !== leader).node;
-  await dryRun("Have another node lead", { shard: "1", to: follower });
+  await dryRun("Transfer leadership", { shard: "1", to: follower });
   await confirm("1");
   assert.equal((await status()).shards[1].preferred, follower);
 
@@ -232,17 +232,17 @@ test("a leader is transferred, a node drained and added, a shard split and merge
   await shows(page, "0 moves under way");
 
   await dryRun("Move a replica", { shard: "1", from: "n1", to: "n4" });
-  await shows(page, "This would be refused");
+  await shows(page, "This would be rejected");
   await dryRun("Add a node", { node: "n4" });
   await confirm("n4");
-  await shows(page, "serves", "tr:has-text('dc4')");
+  await shows(page, "serving", "tr:has-text('dc4')");
   await dryRun("Split a shard", { shard: "2" });
-  await shows(page, "A split is not cancelled");
+  await shows(page, "A split cannot be cancelled");
   await confirm("2");
   await shows(page, "6 shards");
   while (!(await status()).settled) await page.waitForResponse(/console/);
   await dryRun("Merge two shards", { shard: "2", with: "5" });
-  await shows(page, "A merge is not cancelled");
+  await shows(page, "A merge cannot be cancelled");
   await confirm("2");
   await shows(page, "5 shards");
   while (!(await status()).settled) await page.waitForResponse(/console/);
