@@ -94,7 +94,7 @@ func TestReloadOfAProcess(t *testing.T) {
 	if err := node.command.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	awaitLong(t, "the signal is logged", func() bool { return strings.Contains(node.log.String(), `level=INFO msg="SIGHUP: the keys`) })
+	awaitLong(t, "the signal is logged", func() bool { return strings.Contains(node.log.String(), `level=INFO msg="SIGHUP: reloaded`) })
 	if !strings.Contains(node.log.String(), "audit-local: 24h0m0s -> 1h0m0s") {
 		t.Error(node.log.String())
 	}
