@@ -94,12 +94,12 @@ type scenarioSettings struct {
 func (p *program) scenarioCommand(one scenario) *cobra.Command {
 	cmd := &cobra.Command{Use: one.name, Short: one.short, Long: cmp.Or(one.whole, one.short+".\n\n"+one.long), Args: cobra.NoArgs}
 	flags := cmd.Flags()
-	flags.Int("nodes", 3, "nodes of the cluster")
-	flags.Int("shards", 4, "data shards of the cluster")
-	flags.Int("replicas", 3, "voters of each shard, as many as nodes at most")
-	flags.Uint64("seed", 1, "what faults and operations are drawn from")
-	flags.String("binary", "", "the vertebra that is run; empty is this one")
-	flags.String("out", "", "folder for the report, and for histories with findings")
+	flags.Int("nodes", 3, "number of nodes")
+	flags.Int("shards", 4, "number of data shards")
+	flags.Int("replicas", 3, "voters per shard, limited to the number of nodes")
+	flags.Uint64("seed", 1, "random seed for faults and operations")
+	flags.String("binary", "", "vertebra binary to run (default this one)")
+	flags.String("out", "", "directory for the report and the histories of failed runs")
 	for _, n := range one.numbers {
 		flags.Int(n.name, n.value, n.usage)
 	}

@@ -19,19 +19,19 @@ func (p *program) scenarios() []scenario {
 		f.check(s.For >= time.Second && s.For <= time.Hour, "for", "%v is not between 1s and 1h", s.For)
 	}
 	patience := func(f *pflag.FlagSet) {
-		f.Duration("patience", 10*time.Minute, "how long moves may take, and a node that catches up")
+		f.Duration("patience", 10*time.Minute, "how long to wait for replicas to move or catch up")
 	}
 	steadyClients := func(f *pflag.FlagSet) {
 		patience(f)
-		f.Duration("think", 20*time.Millisecond, "how long each client waits between two calls")
-		f.Duration("steady", 15*time.Second, "how long phases last in which nothing is going on")
+		f.Duration("think", 20*time.Millisecond, "each client's pause between requests")
+		f.Duration("steady", 15*time.Second, "duration of each steady-state phase")
 	}
 	times := func(s *scenarioSettings, f *faults) {
-		f.check(s.Patience > 0, "patience", "%v is not above 0", s.Patience)
-		f.check(s.Think >= 0, "think", "%v is below 0", s.Think)
-		f.check(s.Steady >= 0, "steady", "%v is below 0", s.Steady)
-		f.check(s.For >= 0, "for", "%v is below 0", s.For)
-		f.check(s.Each >= 0 && s.Cut >= 0, "each", "%v and %v: neither it nor --cut can be below 0", s.Each, s.Cut)
+		f.check(s.Patience > 0, "patience", "%v is not positive", s.Patience)
+		f.check(s.Think >= 0, "think", "%v is negative", s.Think)
+		f.check(s.Steady >= 0, "steady", "%v is negative", s.Steady)
+		f.check(s.For >= 0, "for", "%v is negative", s.For)
+		f.check(s.Each >= 0 && s.Cut >= 0, "each", "%v and %v: --each and --cut must not be negative", s.Each, s.Cut)
 	}
 	oldBinary := func(s *scenarioSettings, f *faults) {
 		if s.OldBinary != "" {
@@ -42,64 +42,65 @@ func (p *program) scenarios() []scenario {
 	}
 	return []scenario{
 		{
-			name: "faults", short: "Break a cluster of real processes and judge what its clients saw", nodes: 1, voters: 1,
-			long: `Each run starts 'vertebra serve' processes on loopback in temporary folders, gives them
-clients at every node, and carries out faults drawn from the seed: the first run has
---seed, the next one more, and so on. Reads, searches and writes are judged by porcupine
-as a register for each person; bounded reads against their bound; in the end everything
-acknowledged has to be there through every node, the same on each.
+			name: "faults", short: "Inject faults into a local cluster and check its consistency", nodes: 1, voters: 1,
+			long: `Each run starts a local cluster in temporary directories, connects clients to every node, and
+injects random faults. The first run uses --seed, and each later run the next seed. Porcupine
+checks each patient's reads, searches and writes for linearizability, and bounded-staleness
+reads are checked against their bound. At the end, every node must return the same data,
+including every acknowledged write.
 
-The mix resize breaks nothing. After an eighth of the run it makes four times as many shards
-and merges them again, one step at a time, spread over most of the rest. It reports the p99 of
-reads before and meanwhile, and no request may fail.
+The resize mix injects no faults. After an eighth of the run, it gradually splits to four times
+as many shards and merges them again. It reports the p99 read latency before and during
+resizing, and no request may fail.
 
-A run below --min-load answered operations a second is void. Histories and logs of runs
-with findings are kept in --out.
+A run that completes fewer than --min-load operations per second is void. Histories and logs of
+runs with findings are saved in --out.
 
-Exit status: 0 all runs passed, 1 stopped, 2 wrong use, 3 a run failed or is void.`,
-			numbers: []numberFlag{{"runs", 1, 1, 10_000, "how many runs"}, {"clients", 4, 1, 64, "clients at each node"},
-				{"writes", 0, 0, 100_000, "writes a second beside those of the clients, in batches of 50 over gRPC"}},
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a run failed or is void.`,
+			numbers: []numberFlag{{"runs", 1, 1, 10_000, "number of runs"}, {"clients", 4, 1, 64, "clients per node"},
+				{"writes", 0, 0, 100_000, "additional writes per second, in batches of 50 over gRPC"}},
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("for", time.Minute, "how long each run lasts")
 				f.String("mix", "all", "faults: "+strings.Join(faultlab.Mixes(), ", "))
-				addLeaseFlag(f, "whether the nodes answer reads by leases: true, false or auto")
-				f.String("old-binary", "", "an older vertebra that forms the cluster, which is upgraded before the run")
-				f.Float64("min-load", 50, "answered operations a second below which a run is void")
+				addLeaseFlag(f, "whether the nodes use read leases: true, false or auto")
+				f.String("old-binary", "", "older binary that bootstraps the cluster, which is upgraded before the run")
+				f.Float64("min-load", 50, "minimum completed operations per second for a valid run")
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				atLeastASecond(s, f)
 				oldBinary(s, f)
-				f.check(s.MinLoad >= 0, "min-load", "%v is below 0", s.MinLoad)
+				f.check(s.MinLoad >= 0, "min-load", "%v is negative", s.MinLoad)
 			},
 			run: p.runFaults,
 		},
 		{
-			name: "restores", short: "Back up real processes under faults, restore them, and judge what comes back", nodes: 3, voters: 3,
-			long: `Clients work at every node of a cluster of 'vertebra serve' processes while nodes are killed,
-paused and cut off, disks are slow or full, and shards are moved, split and merged. The log
-is shipped, and --times backups are taken at random moments, ten of each cluster. For each,
-its own moment or a later one is restored, with --exactly and without, and a node is started
-on it. People have to be as the clients' histories allow for that moment, a mailbox has to
-have each of their changes once, and later restrictions have to stand unless it was exact.
+			name: "restores", short: "Back up a local cluster under faults and verify the restores", nodes: 3, voters: 3,
+			long: `Clients use every node of a local cluster while nodes are killed, paused and partitioned, disks
+are slow or full, and shards are moved, split and merged. Log shipping is on, and --times
+backups are taken at random times, ten per cluster. Each is restored to its own time or a later
+one, with and without --exactly, and a node is started on the result. Patients must match the
+client histories at that time, a mailbox must have each change exactly once, and later
+restrictions must be kept unless --exactly was used.
 
-Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			defaults: map[string]string{"nodes": "4", "shards": "2"},
-			numbers:  []numberFlag{{"times", 100, 1, 10_000, "how many backups"}},
+			numbers:  []numberFlag{{"times", 100, 1, 10_000, "number of backups"}},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.Restores(ctx, c, s.Times)
 			},
 		},
 		{
-			name: "export", short: "Take extracts of real processes beside writes, and while they are killed", nodes: 3, voters: 3,
-			long: `--people are loaded into a cluster of 'vertebra serve' processes. Clients read, change and
-opt them out all the time. One extract of all is measured: its rate, and the p99 of reads before
-and meanwhile. Two more, with and without names, run while the nodes are killed in turn. Each has
-to be the state of one moment within its kick-off, with nobody doubled or missing.
+			name: "export", short: "Run bulk exports on a local cluster during writes and node failures", nodes: 3, voters: 3,
+			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients,
+which clients continuously read, update and opt out. It measures the rate of one full export and
+the p99 read latency before and during it. Two more exports, one of them pseudonymised, run
+while the nodes are killed in turn. Each must be a consistent snapshot taken during its kick-off
+request, with no patient duplicated or missing.
 
-Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
-			numbers: []numberFlag{{"people", 20_000, 1000, 10_000_000, "how many people"}, {"writes", 1000, 0, 100_000, "writes a second, in batches of 50 over gRPC"}},
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
+			numbers: []numberFlag{{"people", 20_000, 1000, 10_000_000, "number of patients"}, {"writes", 1000, 0, 100_000, "writes per second, in batches of 50 over gRPC"}},
 			flags: func(f *pflag.FlagSet) {
-				f.Duration("for", 30*time.Second, "how long reads are measured before the first extract")
+				f.Duration("for", 30*time.Second, "how long to measure reads before the first export")
 			},
 			check: atLeastASecond,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -108,16 +109,15 @@ Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 		},
 		isolationScenario(atLeastASecond, oldBinary),
 		{
-			name: "failover", short: "Lose the leader of real processes and measure until its shards take writes again", nodes: 3, voters: 3,
-			long: `A cluster of 'vertebra serve' processes is started on loopback, and the node that leads
-most shards is killed (--how kill), stopped with SIGSTOP (--how stop), or left with a disk
-from which no write returns (--how hang), --times times.
-Through the other nodes writes are tried every 25 ms on every shard; the time is from
-the loss to when the last shard acknowledged one.`,
-			numbers: []numberFlag{{"times", 20, 1, 10_000, "how often a leader is lost"}},
-			flags:   func(f *pflag.FlagSet) { f.String("how", "kill", "kill, stop or hang") },
+			name: "failover", short: "Measure how long writes are unavailable after a leader fails", nodes: 3, voters: 3,
+			long: `The command starts a local cluster of 'vertebra serve' processes. The node that leads the most
+shards is then killed (--how kill), paused with SIGSTOP (--how stop), or given a hung disk
+(--how hang). Writes to every shard are attempted through the other nodes every 25 ms. The
+result is the time from the failure until every shard has acknowledged a write.`,
+			numbers: []numberFlag{{"times", 20, 1, 10_000, "number of failovers"}},
+			flags:   func(f *pflag.FlagSet) { f.String("how", "kill", "kind of failure: kill, stop or hang") },
 			check: func(s *scenarioSettings, f *faults) {
-				f.check(slices.Contains([]string{"kill", "stop", "hang"}, s.How), "how", "%q is none of kill, stop and hang", s.How)
+				f.check(slices.Contains([]string{"kill", "stop", "hang"}, s.How), "how", "%q is not kill, stop or hang", s.How)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.Failover(ctx, c, s.How, s.Times, func(o faultlab.Outage) { fmt.Fprintln(p.stdout, o) })
@@ -125,21 +125,21 @@ the loss to when the last shard acknowledged one.`,
 			file: func(s scenarioSettings) string { return "failover-" + s.How },
 		},
 		{
-			name: "scale", short: "Grow, shrink and restart a cluster of real processes under load", nodes: 3, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback and given --people. Four
-clients read, two rename people and one searches, each call through any node that is
-ready; one without an answer is tried again for five seconds. Meanwhile two nodes join,
-the first one is drained and removed, and all others are restarted one after the other.
+			name: "scale", short: "Grow, shrink and restart a local cluster under load", nodes: 3, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients.
+Four clients read, two rename patients and one searches, through any ready node, retrying for up
+to five seconds. Two nodes then join, the first node is drained and removed, and the rest get a
+rolling restart.
 
-With --old-binary every second node runs that binary until its restart, so that old and
-new ones work together.
+With --old-binary, every second node runs that binary until its restart, to test a mixed
+cluster.
 
-Exit status: 0 no request failed, 1 stopped, 2 wrong use, 3 requests failed.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			defaults: map[string]string{"shards": "6"},
-			numbers:  []numberFlag{{"people", 5000, 0, maxPatients, "people who are created before, 16 at least"}},
+			numbers:  []numberFlag{{"people", 5000, 0, maxPatients, "number of patients to load, at least 16"}},
 			flags: func(f *pflag.FlagSet) {
 				steadyClients(f)
-				f.String("old-binary", "", "an older vertebra that every second node runs until it is restarted")
+				f.String("old-binary", "", "older binary that every second node runs until it is restarted")
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				times(s, f)
@@ -150,45 +150,43 @@ Exit status: 0 no request failed, 1 stopped, 2 wrong use, 3 requests failed.`,
 			},
 		},
 		{
-			name: "wipe", short: "Take a node's disk away and measure how it comes back", nodes: 3, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback, and the people of --file,
-as 'vertebra generate' makes them, are loaded. While clients read, rename and search
-people through the others, the last node is stopped, its folder emptied, and started
-again. It is back when it votes in all shards, nothing moves, and it answers a search of
-all shards without asking another node.
+			name: "wipe", short: "Erase a node's disk and measure how long the node takes to recover", nodes: 3, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes and loads --file, which comes
+from 'vertebra generate'. While clients read, rename and search through the other nodes, the
+last node is restarted with an empty data directory. It has recovered when it votes in every
+shard, no move is in progress, and it can search all shards locally.
 
-Exit status: 0 no request failed, 1 stopped, 2 wrong use, 3 requests failed.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			defaults: map[string]string{"patience": "1h0m0s"},
-			numbers:  []numberFlag{{"sample", 1000, 0, maxPatients, "how many of them the clients read, rename and search"}},
+			numbers:  []numberFlag{{"sample", 1000, 0, maxPatients, "number of patients that the clients read, rename and search for"}},
 			flags: func(f *pflag.FlagSet) {
 				steadyClients(f)
-				f.String("file", "", "people, one Patient a line; needed")
+				f.String("file", "", "NDJSON file of patients (required)")
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				times(s, f)
-				f.check(s.File != "", "file", "is needed: vertebra generate makes one")
+				f.check(s.File != "", "file", "is required: create one with vertebra generate")
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.WipeNode(ctx, c, faultlab.Wipe{File: s.File, Sample: s.Sample, Think: s.Think, Steady: s.Steady, Patience: s.Patience})
 			},
 		},
 		{
-			name: "wan", short: "Measure clients of three data centres that are apart, and cut one off", nodes: 3, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback, its nodes in three data
-centres that are 10, 20 and 35 ms apart, one way; nodes beyond the third stand beside the
-first ones and hold what they are given. In each data centre reads and searches of
-max-age=5, linearizable reads and writes are measured, beside what the distances alone
-make of them. near and far count what nodes of the same and of other data centres
-answered, proofs the rounds that asked whether something is current.
+			name: "wan", short: "Measure latency across three simulated data centres, then partition one", nodes: 3, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes in three data centres with
+one-way delays of 10, 20 and 35 ms. Further nodes share those data centres. From each one, it
+measures reads and searches with max-age=5, linearizable reads and writes, and compares them
+with the network delay alone. The near and far columns count responses from nodes in the same
+and in other data centres; proofs counts rounds of leadership confirmation.
 
-Then dc3 is cut off from both others, and healed.
+Finally, dc3 is partitioned from the others and reconnected.
 
-Exit status: 0 measured, 1 stopped or not healed, 2 wrong use, 3 a stale read.`,
+Exit status: 0 success, 1 error or no recovery, 2 invalid usage, 3 a stale read.`,
 			defaults: map[string]string{"nodes": "5", "shards": "6"},
 			flags: func(f *pflag.FlagSet) {
 				patience(f)
-				f.Duration("each", 5*time.Second, "how long each kind of call is measured")
-				f.Duration("cut", 20*time.Second, "how long dc3 is cut off")
+				f.Duration("each", 5*time.Second, "how long to measure each kind of request")
+				f.Duration("cut", 20*time.Second, "how long dc3 is partitioned")
 			},
 			check: times,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -196,14 +194,14 @@ Exit status: 0 measured, 1 stopped or not healed, 2 wrong use, 3 a stale read.`,
 			},
 		},
 		{
-			name: "idle", short: "Measure what a cluster of many shards costs that nobody asks for anything", nodes: 1, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback and left alone. Connections
-are those that the other nodes have to a node. An older --binary is given the flags that
-it knows.`,
+			name: "idle", short: "Measure the resource use of an idle cluster with many shards", nodes: 1, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes and sends it no requests. The
+connection count is the number of inbound peer connections per node. An older --binary receives
+only the flags that it supports.`,
 			defaults: map[string]string{"shards": "100"},
 			flags: func(f *pflag.FlagSet) {
 				patience(f)
-				f.Duration("for", 30*time.Second, "how long it is measured")
+				f.Duration("for", 30*time.Second, "how long to measure")
 			},
 			check: times,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -211,18 +209,18 @@ it knows.`,
 			},
 		},
 		{
-			name: "mailbox", short: "Send one large message through a cluster of real processes and compare what comes out", nodes: 3, voters: 3,
-			long: `A cluster of 'vertebra serve' processes is started on loopback in temporary folders. The
-message is sent in chunks, each through another node; half way, with --kill, the node
-that leads the mailbox's shard is killed while a chunk is under way, which is then sent again.
-Small messages are sent beside it and timed. Memory is each process's largest resident
-set. The disk needs about fifteen times the message's size.
+			name: "mailbox", short: "Send a large mailbox message through a local cluster and verify the download", nodes: 3, voters: 3,
+			long: `The command starts a local cluster of 'vertebra serve' processes and uploads the message in
+chunks, each through a different node. With --kill, the leader of the mailbox's shard is killed
+halfway, and the interrupted chunk is resent. Small messages are timed concurrently. Memory is
+each process's peak resident set. The test needs disk space of about fifteen times the message
+size.
 
-Exit status: 0 all right, 1 stopped, 2 wrong use, 3 what was downloaded differs.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 the download differs.`,
 			flags: func(f *pflag.FlagSet) {
-				f.Int64("mib", 2048, "size of the message in MiB")
-				f.Int64("chunk-mib", 100, "size of a chunk in MiB, 100 at most")
-				f.Bool("kill", true, "kill a leader half way")
+				f.Int64("mib", 2048, "message size in MiB")
+				f.Int64("chunk-mib", 100, "chunk size in MiB, up to 100")
+				f.Bool("kill", true, "kill the leader halfway through the upload")
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				f.check(s.Chunk >= 1 && s.Chunk <= 100, "chunk-mib", "%d is not between 1 and 100", s.Chunk)
@@ -233,29 +231,29 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 what was downloaded differs.
 			},
 		},
 		{
-			name: "events", short: "Change people, and compare what subscribers' mailboxes are told with the changes", nodes: 1, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback in temporary folders, where
-organisations subscribe to the people of a practice each, one in a hundred, and some people
-are asked about by themselves. People are changed through all nodes while, with --faults,
-nodes are killed, paused and cut off. Every acknowledged change has to be in every mailbox
-that it is for, once, and those of one person in their order.
+			name: "events", short: "Update patients and verify the events delivered to subscribers", nodes: 1, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes. Each organisation subscribes
+to one practice, which has one patient in a hundred, and some patients have individual
+subscriptions. Patients are updated through all nodes while, with --faults, nodes are killed,
+paused and partitioned. Every acknowledged update must reach every subscribed mailbox exactly
+once, in order for each patient.
 
-Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was lost, twice or out of order.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 lost, duplicated or reordered events.`,
 			numbers: []numberFlag{
-				{"changes", 100_000, 1, 10_000_000, "changes of people"},
-				{"people", 20_000, 32, 1_000_000, "people who are changed"},
-				{"personal", 10_000, 0, 1_000_000, "people who are asked about by themselves"},
-				{"organisations", 200, 0, 9999, "organisations that subscribe"},
-				{"webhooks", 0, 0, 1000, "webhooks, for the people of a practice each"},
+				{"changes", 100_000, 1, 10_000_000, "number of updates"},
+				{"people", 20_000, 32, 1_000_000, "number of patients"},
+				{"personal", 10_000, 0, 1_000_000, "number of patients with an individual subscription"},
+				{"organisations", 200, 0, 9999, "number of subscribing organisations"},
+				{"webhooks", 0, 0, 1000, "number of webhooks, each subscribed to one practice"},
 			},
 			flags: func(f *pflag.FlagSet) {
-				f.Int("rate", 0, "changes a second; 0 is as fast as clients can")
-				f.Float64("refusing", 0.2, "share of its requests that a webhook refuses")
-				f.Bool("faults", true, "kill, pause and cut off nodes meanwhile")
+				f.Int("rate", 0, "updates per second; 0 means unlimited")
+				f.Float64("refusing", 0.2, "fraction of requests that each webhook rejects")
+				f.Bool("faults", true, "kill, pause and partition nodes during the run")
 			},
 			check: func(s *scenarioSettings, f *faults) {
 				f.check(s.Personal <= s.People, "personal", "%d is not between 0 and the people", s.Personal)
-				f.check(s.Rate >= 0, "rate", "%d is below 0", s.Rate)
+				f.check(s.Rate >= 0, "rate", "%d is negative", s.Rate)
 				f.check(s.Refusing >= 0 && s.Refusing < 1, "refusing", "%v is not between 0 and 1", s.Refusing)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -265,24 +263,23 @@ Exit status: 0 all right, 1 stopped, 2 wrong use, 3 something was lost, twice or
 			file: func(s scenarioSettings) string { return fmt.Sprintf("events-%d", s.Seed) },
 		},
 		{
-			name: "release", short: "Have pharmacies release prescriptions through a cluster that is broken meanwhile", nodes: 1, voters: 1,
-			whole: `Have pharmacies release nominated prescriptions through all nodes of a cluster of
-'vertebra serve' processes, while nodes are killed and paused and links are cut.
+			name: "release", short: "Release prescriptions from competing pharmacy tills under faults", nodes: 1, voters: 1,
+			whole: `Release nominated prescriptions through all nodes of a local cluster, while nodes are killed,
+paused and partitioned.
 
---people have a prescription each to begin with; surgeries send more meanwhile. Each
-pharmacy has --tills that release what is nominated to it, hand some over and give some
-back. In the end every prescription has to have been given to exactly one till, every
-till has to know what it was given, the tracker has to show what was done, replicas have
-to be equal, and on each node the log of each prescription has to obey the table of the
-service.
+Each patient starts with one prescription, and surgeries order more during the run. Each
+pharmacy's tills release its nominated prescriptions, dispense some and return others. At the
+end, every prescription must have gone to exactly one till, every till must know which it
+received, the tracker must agree, the replicas must be equal, and each prescription's history
+must follow the allowed state transitions.
 
-Exit status: 0 nothing is wrong, 1 stopped, 2 wrong use, 3 something is.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			numbers: []numberFlag{
-				{"pharmacies", 50, 1, 1000, "pharmacies"}, {"tills", 2, 1, 10, "tills of each pharmacy"}, {"people", 1000, 1, 100_000, "patients"},
+				{"pharmacies", 50, 1, 1000, "number of pharmacies"}, {"tills", 2, 1, 10, "tills per pharmacy"}, {"people", 1000, 1, 100_000, "number of patients"},
 			},
 			flags: func(f *pflag.FlagSet) {
-				f.Duration("for", time.Minute, "how long faults are carried out")
-				f.String("mix", "", "faults, as bench faults has them; empty is kill, pause and cut")
+				f.Duration("for", time.Minute, "how long to inject faults")
+				f.String("mix", "", "fault mix, as in 'bench faults' (default kill, pause and cut)")
 			},
 			check: atLeastASecond,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -291,53 +288,54 @@ Exit status: 0 nothing is wrong, 1 stopped, 2 wrong use, 3 something is.`,
 			},
 		},
 		{
-			name: "aliases", short: "Create pointers of one id twice at the same moment while real processes break", nodes: 2, voters: 1,
-			long: `Two clients upsert the same id through two nodes about different people, --times times,
-while nodes are killed, stopped and cut off. Each asks again with its request id until
-it is told. Exactly one of each pair has to be told that it made the pointer, reads
-have to show that one or none, and in the end every node has exactly that one, by its id
-and by searches for both people.
+			name: "aliases", short: "Check that pointer IDs stay unique under concurrent creation and faults", nodes: 2, voters: 1,
+			long: `Two clients upsert the same pointer ID for different patients through different nodes, while
+nodes are killed, paused and partitioned. Each retries with the same request ID until it gets a
+result. Exactly one of each pair must succeed, and reads must never return the other. At the
+end, every node must have only the winning pointer, both by ID and in searches for the two
+patients.
 
-Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
-			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "how many"}},
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
+			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "number of pointers"}},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.Aliases(ctx, c, s.Times)
 			},
 		},
 		{
-			name: "bookings", short: "Have many clients book one slot at once, and refer people, while real processes break", nodes: 3, voters: 3,
-			long: `--clients book one slot at the same moment through all nodes, --times times and five slots
-at a time, while nodes are killed, stopped and cut off. Every fourth slot is cancelled and
-booked again. Four more clients send and revoke referrals meanwhile. Exactly one client has
-to get each slot. In the end people have to have the bookings that stand and no others, and
-the receiver's mailbox each change once, those of one person in their order.
+			name: "bookings", short: "Check that appointment slots are never double-booked under faults", nodes: 3, voters: 3,
+			long: `--clients clients compete for each of --times slots through all nodes, five slots at a time,
+while nodes are killed, paused and partitioned. Every fourth slot is cancelled and booked again.
+Four more clients send and revoke referrals. Exactly one client must get each slot. At the end,
+patients must have exactly their uncancelled bookings, and the receiver's mailbox must have each
+change exactly once, in order for each patient.
 
-Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
-			numbers: []numberFlag{{"times", 1000, 1, 100_000, "how many slots"}, {"clients", 200, 2, 1000, "clients that want each slot"}},
-			flags:   func(f *pflag.FlagSet) { f.Duration("for", time.Minute, "how long referrals and faults go on at least") },
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
+			numbers: []numberFlag{{"times", 1000, 1, 100_000, "number of slots"}, {"clients", 200, 2, 1000, "number of clients that compete for each slot"}},
+			flags:   func(f *pflag.FlagSet) { f.Duration("for", time.Minute, "minimum duration of the referrals and faults") },
 			check:   atLeastASecond,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.Bookings(ctx, c, faultlab.BookingRun{Slots: s.Times, Clients: s.Clients, For: s.For})
 			},
 		},
 		{
-			name: "submit", short: "Submit a file of activity to real processes: records a second, each stored once with its person", nodes: 1, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback and given --people. A provider
-sends --lines Encounters as one gzip file. One in twenty has a name in place of an NHS number,
-and one in twenty moves an earlier Encounter to another person. The time is from the first byte
-sent to the report. With --kill, the node that works on the file is killed half way.
+			name: "submit", short: "Benchmark a bulk submission and check that each record is stored exactly once", nodes: 1, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients. A
+provider submits --lines Encounters in one gzip file. One in twenty has a name instead of an NHS
+number, and one in twenty moves an earlier Encounter to another patient. The time is measured
+from the first byte to the report. With --kill, the node that processes the file is killed
+halfway.
 
-The report has to count the lines as an undisturbed run does. Then the nodes are stopped and
-their folders read: each Encounter has to be there once, with the person of its last line.
+The report's counts must match those of an undisturbed run. The nodes are then stopped and their
+data is read: each Encounter must be stored once, under the patient in its last line.
 
-Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
-			numbers: []numberFlag{{"lines", 200_000, 1, 10_000_000, "lines of the file"}, {"people", 50_000, 100, maxPatients, "people who are loaded before"}},
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
+			numbers: []numberFlag{{"lines", 200_000, 1, 10_000_000, "number of lines in the file"}, {"people", 50_000, 100, maxPatients, "number of patients to load first"}},
 			flags: func(f *pflag.FlagSet) {
-				f.Bool("kill", false, "kill the node that works on the file, half way")
-				f.Duration("steady", 0, "how long to wait after the load, which data quality works off at 400 people a second")
+				f.Bool("kill", false, "kill the node that processes the file halfway through")
+				f.Duration("steady", 0, "pause after loading, for data quality checks to finish (about 400 patients per second)")
 			},
 			check: func(s *scenarioSettings, f *faults) {
-				f.check(s.Steady >= 0, "steady", "%v is below 0", s.Steady)
+				f.check(s.Steady >= 0, "steady", "%v is negative", s.Steady)
 				f.check(!s.Kill || s.Nodes >= 3 && s.Voters >= 3, "kill", "needs three nodes and three replicas")
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -345,13 +343,13 @@ Exit status: 0 nothing wrong, 1 stopped, 2 wrong use, 3 something was wrong.`,
 			},
 		},
 		{
-			name: "pointers", short: "Create pointers on real processes and search for each at once through every node", nodes: 2, voters: 1,
-			long: `A cluster of 'vertebra serve' processes is started on loopback. --times pointers are
-created through one node after another; as soon as one is acknowledged, a consumer
-searches for it through every node.
+			name: "pointers", short: "Check that new pointers are immediately searchable through every node", nodes: 2, voters: 1,
+			long: `The command starts a local cluster of 'vertebra serve' processes and creates --times pointers
+through each node in turn. As soon as one is acknowledged, a consumer searches for it through
+every node.
 
-Exit status: 0 all found, 1 stopped, 2 wrong use, 3 one was not found.`,
-			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "how many"}},
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a pointer was not found.`,
+			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "number of pointers"}},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				return faultlab.FreshPointers(ctx, c, s.Times)
 			},

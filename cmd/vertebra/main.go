@@ -91,7 +91,7 @@ func (p *program) run(ctx context.Context, args []string) int {
 }
 
 func (p *program) rootCommand() *cobra.Command {
-	root := group("vertebra", "A distributed database for health records, found by NHS number or by searching for the person",
+	root := group("vertebra", "A distributed database for health records, with lookup by NHS number and demographic search",
 		devCommand(p), serveCommand(p), generateCommand(p), loadCommand(p), p.benchCommand(), checkCommand(p), recoverCommand(p), backupCommand(p), historyCommand(p), newClusterCommand(p),
 		accessCommand(p), auditCommand(p), mailboxCommand(p), eventsCommand(p), deathsCommand(p), certsCommand(p), manualCommand(), versionCommand(p))
 	root.SilenceUsage, root.SilenceErrors = true, true

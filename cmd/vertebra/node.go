@@ -79,14 +79,14 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	}
 	failed := ports.failed(ctx)
 	err = unlessFailed(ctx, failed, func(ctx context.Context) (err error) {
-		defer with.awaits("it has not heard from the control group: a majority of its nodes must be up, and reach this one where it says it is")()
+		defer with.awaits("waiting for the control group: a majority of its nodes must be up and able to reach this node's advertised address")()
 		ports.accesses, err = openAccesses(ctx, node, s, with)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	with.waits("it waits until every shard has a leader; vertebra cluster status shows them")
+	with.waits("waiting until every shard has a leader; see vertebra cluster status")
 	if err := ports.open(s, with); err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 
 // openKeys reads the keys of what is on disk. The service behind a command may take its time to answer.
 func (s settings) openKeys(ctx context.Context, with parts) (*sealed.Keyring, error) {
-	defer with.awaits("it has not got its encryption keys")()
+	defer with.awaits("waiting for the encryption keys")()
 	return s.keySource().open(ctx)
 }
 
@@ -193,7 +193,7 @@ func (s *settings) signatures(registry *prometheus.Registry) api.Signatures {
 	}
 	asked.Authorities = s.prescribers
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "vertebra_certs_revocations_overdue_seconds", Help: "For how long a newer list of revoked prescribers has been due.",
+		Name: "vertebra_certs_revocations_overdue_seconds", Help: "Time since the prescriber CRL was due for renewal.",
 	}, func() float64 { return s.prescribers.Overdue(time.Now()).Seconds() }))
 	return asked
 }

@@ -23,35 +23,36 @@ import (
 func serveCommand(p *program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve --config FILE",
-		Short: "Run a node of a real cluster",
-		Long: `Run a node of a real cluster.
+		Short: "Run a production node",
+		Long: `Run a production node.
 
-Every flag is also a VERTEBRA_* variable (--node-id is VERTEBRA_NODE_ID) and a key
-of the YAML file of --config. Flags win over variables, variables over the file.`,
+Every flag can also be set as a VERTEBRA_* environment variable (--node-id is VERTEBRA_NODE_ID)
+or as a key in the --config file. Flags take precedence over variables, and variables over the
+file.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
-	flags.String(configFlag, "", "YAML file of settings")
+	flags.String(configFlag, "", "YAML configuration file")
 	flags.String("node-id", "", "name of this node, unique in the cluster")
-	flags.String("dc", "", "data centre where this node stands")
-	flags.String("data", "", "directory of everything on disk")
-	flags.String("peer", "127.0.0.1:7080", "address for other nodes' traffic")
+	flags.String("dc", "", "name of this node's data centre")
+	flags.String("data", "", "data directory")
+	flags.String("peer", "127.0.0.1:7080", "address for connections from other nodes")
 	flags.String("gossip", "127.0.0.1:7946", "address for gossip")
 	flags.String("advertise-peer", "", "address that other nodes use in place of --peer")
 	flags.String("advertise-gossip", "", "address that other nodes use in place of --gossip")
-	flags.String("advertise-grpc", "", "address that clients are told in place of --grpc, when they ask where people are led")
-	flags.Int("bootstrap-expect", unsetExpect, "how many nodes form the cluster at its first start; 0 joins one that is there (default 1, or 0 with --join)")
+	flags.String("advertise-grpc", "", "address advertised to clients that look up shard leaders, in place of --grpc")
+	flags.Int("bootstrap-expect", unsetExpect, "number of nodes that bootstrap the cluster; 0 joins an existing one (default 1, or 0 with --join)")
 	flags.Lookup("bootstrap-expect").DefValue = "0" // hide the sentinel default from the help text
-	flags.StringSlice("join", nil, "gossip addresses of some other nodes")
-	flags.Int("shards", 6, "data shards that the cluster begins with")
-	flags.Int("replicas", 3, "voters of each shard wanted")
-	flags.StringSlice("reading-dc", nil, "data centre that holds copies which do not vote; repeatable")
+	flags.StringSlice("join", nil, "gossip addresses of one or more other nodes")
+	flags.Int("shards", 6, "number of data shards at bootstrap")
+	flags.Int("replicas", 3, "number of voters per shard at bootstrap")
+	flags.StringSlice("reading-dc", nil, "data centre that holds only non-voting replicas; repeatable")
 	flags.String("certs", "", "directory of certificates for TLS between nodes and to clients")
-	flags.String("prescribers-ca", "", "file of the authorities that certify who signs prescriptions (default anybody signs)")
-	flags.String("prescribers-crl", "", "file of the lists of prescribers' certificates that they revoked (default none)")
-	flags.StringSlice("public-url", nil, "URL under which clients reach this node; repeatable")
-	flags.String("wan", "", "lab only: file that says how far other nodes are and what is cut")
-	flags.String("lab-disk", "", "lab only: file that says what is wrong with the disk")
+	flags.String("prescribers-ca", "", "CA file for verifying prescriber certificates (default accept any certificate)")
+	flags.String("prescribers-crl", "", "revocation list (CRL) file for prescriber certificates (default none)")
+	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
+	flags.String("wan", "", "testing only: file of simulated network delays and partitions")
+	flags.String("lab-disk", "", "testing only: file of simulated disk faults")
 	addNodeFlags(flags, accessStrict)
 	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) error {
 		again := p.settingsAgain(flags)
@@ -87,7 +88,7 @@ func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (e
 	defer end()
 	go s.certificates().watch(ctx, log)
 	if err := machine.ForbidDumps(); err != nil {
-		log.Warn("a crash may leave what is in memory on disk", "error", err)
+		log.Warn("cannot disable core dumps; a crash may write keys and patient data to disk", "error", err)
 	}
 	if err := machine.Check(s.Data, log); err != nil {
 		return err
@@ -111,17 +112,17 @@ func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (e
 func (s *settings) openPrescribers(log *slog.Logger) (*certs.Signers, error) {
 	switch {
 	case s.PrescribersCA == "":
-		log.Warn("anybody's certificate signs prescriptions: --prescribers-ca names the authorities that count")
+		log.Warn("prescriber certificates are not checked against a CA; set --prescribers-ca")
 		return nil, nil
 	case s.PrescribersCRL == "":
-		log.Warn("revoked certificates still sign prescriptions: --prescribers-crl names the list of them")
+		log.Warn("prescriber certificates are not checked for revocation; set --prescribers-crl")
 	}
 	prescribers, err := certs.OpenSigners(s.PrescribersCA, s.PrescribersCRL, log)
 	if err != nil {
 		return nil, &settingError{"prescribers-ca", err.Error()}
 	}
 	if overdue := prescribers.Overdue(time.Now()); overdue > 0 {
-		log.Warn("the list of revoked prescribers is out of date", "file", s.PrescribersCRL, "overdue", overdue)
+		log.Warn("the prescriber CRL is out of date; install a newer one", "file", s.PrescribersCRL, "overdue", overdue)
 	}
 	return prescribers, nil
 }
@@ -130,25 +131,25 @@ func (s *settings) openPrescribers(log *slog.Logger) (*certs.Signers, error) {
 func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("http", "127.0.0.1:8080", "address for FHIR over HTTP")
 	flags.String("grpc", "127.0.0.1:9090", "address for gRPC")
-	flags.String("admin", "127.0.0.1:7070", "address for metrics, profiles and the operator's calls")
+	flags.String("admin", "127.0.0.1:7070", "address for the admin API, metrics and profiles")
 	flags.String(keyFileFlag, "", keyFileUsage)
 	flags.String(keyCommandFlag, "", keyCommandUsage)
-	flags.Bool("encrypt-existing", false, "encrypt a data directory that is in the clear, beside the node's work")
+	flags.Bool("encrypt-existing", false, "encrypt an existing unencrypted data directory in the background")
 	other := accessGateway
 	if access == accessSandbox {
 		other = accessStrict
 	}
-	flags.String("access", access, "how callers are identified: "+access+" or "+other)
-	flags.String("link-url", "", "URL that links to this service begin with (default the first --public-url, or where the node listens)")
-	flags.Duration("election-timeout", 600*time.Millisecond, "silence after which a shard elects another leader")
+	flags.String("access", access, "authentication mode: "+access+" or "+other)
+	flags.String("link-url", "", "base URL for links in responses (default the first --public-url, or the listening address)")
+	flags.Duration("election-timeout", 600*time.Millisecond, "how long a shard waits for an unresponsive leader before electing another")
 	flags.Float64("bulk-share", background.DefaultShare, "part of the cores that background work gets while requests arrive")
 	flags.Int("copy-rate", 32, "limit in MiB per second for snapshot transfers, backups, splits and backfills together")
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
-	addLeaseFlag(flags, "answer linearizable reads without asking other nodes, while writes wait for every replica that does: "+
-		"true, false, or auto for where reads outweigh writes in a cluster of several data centres")
-	flags.Bool("audit", true, "write down every access; false is for measurements only")
-	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long it is kept who looked at whom")
-	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its own log of accesses once their shards have them")
+	addLeaseFlag(flags, "serve linearizable reads locally, at the cost of writes waiting for every lease holder: "+
+		"true, false, or auto (for read-heavy shards in a cluster of several data centres)")
+	flags.Bool("audit", true, "record every access in the audit log; disable only for benchmarks")
+	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long to keep audit entries")
+	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its local copy of audit entries after replicating them")
 	flags.String("otlp", "", "host:port of an OpenTelemetry collector for traces; TLS unless it is on loopback (default no traces)")
 	flags.String("log-format", "text", "text or json")
 	flags.String("log-level", "info", "debug, info, warn or error")
@@ -180,7 +181,7 @@ func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, er
 			continue // expected in an operator's shell
 		}
 		// Omit the value, which may be a secret.
-		fmt.Fprintf(p.stderr, "vertebra: warning: %s is no setting of this command\n", name)
+		fmt.Fprintf(p.stderr, "vertebra: warning: %s is not a setting of this command\n", name)
 	}
 	return s, nil
 }
@@ -191,13 +192,13 @@ func (p *program) nodeLogger(s *settings) *slog.Logger {
 	s.setLogLevel()
 	log := logs.At(p.stderr, s.LogFormat, s.logLevel)
 	if s.LogFormat == "json" {
-		p.complain = func(err error) { log.Error("the process ends", "error", err) }
+		p.complain = func(err error) { log.Error("exiting after an error", "error", err) }
 	}
 	if p.log == nil {
 		return log // tests share the standard logger, so leave it alone
 	}
 	p.log.OnResumed(func(missing uint64) {
-		log.Warn("lines of the log are missing here: they were not read in time", "lines", missing)
+		log.Warn("dropped log lines because the log output was blocked", "lines", missing)
 	})
 	logs.TakeAll(log)
 	return log

@@ -146,7 +146,7 @@ func (e *settingError) Error() string { return "--" + e.Name + ": " + e.Reason }
 
 // notATime returns the error for a flag that is not a valid RFC 3339 time.
 func notATime(name string) error {
-	return &settingError{name, "is no time such as 2026-11-20T12:00:00Z"}
+	return &settingError{name, "is not a time such as 2026-11-20T12:00:00Z"}
 }
 
 // maxNodes limits the number of bootstrap nodes and the number of voters per shard.
@@ -167,7 +167,7 @@ func (s *settings) validate() error {
 	s.checkCommon(&f)
 	if s.Sandbox {
 		f.check(s.Nodes >= 1 && s.Nodes <= maxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, maxNodes)
-		f.check(s.WAN == "" || s.Nodes > 1, "wan", "there is nothing between one node: say --nodes too")
+		f.check(s.WAN == "" || s.Nodes > 1, "wan", "requires more than one node: set --nodes")
 		f.check(s.Access == accessSandbox || s.Access == accessStrict, "access", "%q is neither sandbox nor strict", s.Access)
 		f.check(s.Patients >= 0 && s.Patients <= maxPatients, "patients", "%d is not between 0 and %d", s.Patients, maxPatients)
 	} else {
@@ -180,7 +180,7 @@ func (s *settings) checkCommon(f *faults) {
 	for _, a := range s.addresses() {
 		err := checkAddress(a.value)
 		if a.name == "admin" && strings.Contains(a.value, ",") {
-			err = fmt.Errorf("%q is a list, and a node has one address: for the commands of operators name it VERTEBRA_OPERATOR_ADMIN, and unset VERTEBRA_ADMIN", a.value)
+			err = fmt.Errorf("%q is a list, but a node has one address: use VERTEBRA_OPERATOR_ADMIN for admin commands, and unset VERTEBRA_ADMIN", a.value)
 		}
 		f.check(err == nil, a.name, "%v", err)
 	}
@@ -204,7 +204,7 @@ func (s *settings) checkCommon(f *faults) {
 	f.check(badMemory == nil, "memory", "%v", badMemory)
 	f.check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)
 	f.check(s.OTLP == "" || checkAddress(s.OTLP) == nil, "otlp", "%q is not host:port", s.OTLP)
-	f.check(s.EncryptionKeyFile == "" || s.EncryptionKeyCommand == "", keyCommandFlag, "there is --%s too: say one", keyFileFlag)
+	f.check(s.EncryptionKeyFile == "" || s.EncryptionKeyCommand == "", keyCommandFlag, "cannot be used together with --%s", keyFileFlag)
 	f.check(!s.EncryptExisting || s.EncryptionKeyFile != "" || s.EncryptionKeyCommand != "", "encrypt-existing", "needs --%s or --%s", keyFileFlag, keyCommandFlag)
 	f.check(s.LinkURL == "" || isWebURL(s.LinkURL), "link-url", "%q is not an http(s) URL", s.LinkURL)
 	f.check(s.LogFormat == "text" || s.LogFormat == "json", "log-format", "%q is neither text nor json", s.LogFormat)
@@ -217,7 +217,7 @@ func (s *settings) checkServe(f *faults) {
 	f.check(validName(s.DataCentre), "dc", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.DataCentre)
 	f.check(s.Data != "", "data", "is required")
 	f.check(s.BootstrapExpect >= 0 && s.BootstrapExpect <= maxNodes, "bootstrap-expect", "%d is not between 0 and %d", s.BootstrapExpect, maxNodes)
-	f.check(s.BootstrapExpect > 0 || len(s.Join) > 0, "join", "is required of a node that forms no cluster")
+	f.check(s.BootstrapExpect > 0 || len(s.Join) > 0, "join", "is required with --bootstrap-expect 0")
 	f.check(s.Replicas >= 1 && s.Replicas <= maxNodes, "replicas", "%d is not between 1 and %d", s.Replicas, maxNodes)
 	for _, name := range s.ReadingCentres {
 		f.check(validName(name), "reading-dc", "%q is not a name", name)
@@ -227,7 +227,7 @@ func (s *settings) checkServe(f *faults) {
 	}
 	f.check(s.Access == accessStrict || s.Access == accessGateway, "access", "%q is neither strict nor gateway", s.Access)
 	s.checkReach(f)
-	f.check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca: it is that authority's list")
+	f.check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca")
 	for _, u := range s.PublicURLs {
 		f.check(isWebURL(u), "public-url", "%q is not an http(s) URL", u)
 	}
@@ -241,14 +241,14 @@ func isWebURL(s string) bool {
 // also protects gateway mode, which trusts identity headers.
 func (s *settings) checkReach(f *faults) {
 	for _, a := range append(s.addresses(), s.advertised()...) {
-		f.check(s.Certs != "" || isLoopback(a.value), a.name, "%q is not loopback, which a node without --certs needs", a.value)
+		f.check(s.Certs != "" || isLoopback(a.value), a.name, "%q is not loopback, so --certs is required", a.value)
 	}
 	for _, a := range s.advertised() {
 		err := checkAddress(a.value)
 		f.check(err == nil && !placement.IsEveryHost(a.value), a.name, "%q is not host:port of one host", a.value)
 	}
-	f.check(s.AdvertisePeer != "" || !placement.IsEveryHost(s.Peer), "advertise-peer", "is required: %q is not where others find this node", s.Peer)
-	f.check(s.AdvertiseGossip != "" || !placement.IsEveryHost(s.Gossip), "advertise-gossip", "is required: %q is not where others find this node", s.Gossip)
+	f.check(s.AdvertisePeer != "" || !placement.IsEveryHost(s.Peer), "advertise-peer", "is required: other nodes cannot connect to the wildcard address %q", s.Peer)
+	f.check(s.AdvertiseGossip != "" || !placement.IsEveryHost(s.Gossip), "advertise-gossip", "is required: other nodes cannot connect to the wildcard address %q", s.Gossip)
 }
 
 // checkClients checks that each non-loopback client or admin port has the certificates that protect it.
@@ -258,15 +258,15 @@ func (s *settings) checkClients() error {
 	}
 	var f faults
 	f.check(isLoopback(s.Admin) || s.certs.AsksOperators(), "admin",
-		"%q is not loopback, and operators have to show a certificate there, of which %s names no authority", s.Admin, s.Certs)
+		"%q is not loopback, so operators must present a certificate, but %s has no operators-ca.pem", s.Admin, s.Certs)
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"grpc", s.GRPC}} {
 		if isLoopback(a.value) {
 			continue
 		}
-		f.check(s.certs.ServesTLS(), a.name, "%q is not loopback, and %s has no certificate to show to clients", a.value, s.Certs)
+		f.check(s.certs.ServesTLS(), a.name, "%q is not loopback, but %s has no server certificate for this node", a.value, s.Certs)
 		// Gateway mode trusts identity headers, so the gateway must be authenticated.
 		f.check(s.Access != accessGateway || s.certs.AsksClients(), a.name,
-			"%q is not loopback, and with --access gateway clients have to show a certificate, of which %s names no authority", a.value, s.Certs)
+			"%q is not loopback, so --access gateway requires client certificates, but %s has no clients-ca.pem", a.value, s.Certs)
 	}
 	return errors.Join(f...)
 }
@@ -338,7 +338,7 @@ func (s settings) warnFixed(formed cluster.Formed, log *slog.Logger) {
 			counts = s.given[setting.name] && s.BootstrapExpect > 0 && formed.Founders > 0
 		}
 		if counts && setting.asks != setting.has {
-			log.Warn("a setting counts only when a cluster is formed, and is ignored", "setting", setting.name, "asked", setting.asks, "cluster", setting.has)
+			log.Warn("a setting is ignored because it applies only at bootstrap", "setting", setting.name, "asked", setting.asks, "cluster", setting.has)
 		}
 	}
 }
