@@ -47,7 +47,7 @@ func (r *restores) WithAttrs([]slog.Attr) slog.Handler       { return r }
 func (r *restores) WithGroup(string) slog.Handler            { return r }
 
 func (r *restores) Handle(_ context.Context, line slog.Record) error {
-	if strings.HasPrefix(line.Message, "the state of a shard came") {
+	if strings.HasPrefix(line.Message, "installed a snapshot") {
 		line.Attrs(func(a slog.Attr) bool {
 			if a.Key == "shard" && fmt.Sprint(a.Value.Any()) == "1" {
 				r.mu.Lock()

@@ -297,7 +297,7 @@ func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 		defer cancel()
 		named := map[placement.ShardID]bool{}
 		err := n.CompareReplicas(ctx, func(c control.Comparison) {
-			named[c.Shard] = c.Err != nil && strings.HasPrefix(c.Err.Error(), "n3, silent")
+			named[c.Shard] = c.Err != nil && strings.HasPrefix(c.Err.Error(), "n3 (unreachable)")
 			if len(c.Replicas) != 2 || len(c.Differ) > 0 {
 				t.Errorf("shard %d: %+v", c.Shard, c)
 			}

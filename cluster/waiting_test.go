@@ -29,7 +29,7 @@ func TestStartSaysWhatItWaitsFor(t *testing.T) {
 	}{
 		{"127.0.0.1:1", 0, "no node answers at the gossip addresses to join: failed to join 127.0.0.1:1: dial tcp"},
 		{"", 0, "no other node is known"},
-		{"", 3, "3 nodes are to form the cluster, and here are n1"},
+		{"", 3, "3 nodes are needed to form the cluster; found n1"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		said := make(chan string, 1)

@@ -62,7 +62,7 @@ func (g clockWatch) clockLoop(ctx context.Context) {
 			ahead := others.Ahead(now)
 			g.Clock.Ahead.Store(int64(ahead))
 			if is := g.Clock.IsAhead() || g.Clock.IsBehind(); is != was {
-				g.Log.Warn("this machine's clock and most others'", "differ", is, "ahead_seconds", ahead.Seconds())
+				g.Log.Warn("clock skew against most peers crossed the five-minute limit; check time synchronisation", "differ", is, "ahead_seconds", ahead.Seconds())
 			}
 			wait = clockEvery
 		}

@@ -134,7 +134,7 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 		}
 		c.Slots = int(high-slots.Low) + 1
 		if c.Err == nil && high == slots.High && len(silent) > 0 {
-			c.Err = fmt.Errorf("%s, silent; the other replicas were", strings.Join(silent, ", "))
+			c.Err = fmt.Errorf("%s (unreachable); the other replicas were compared", strings.Join(silent, ", "))
 		}
 		report(c)
 		if c.Err != nil || high == slots.High {
@@ -195,7 +195,7 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 				return
 			}
 			if !g.Connections.Alive(server) {
-				cancel(errors.New("it fell silent"))
+				cancel(errors.New("it became unreachable"))
 			}
 		}
 	}()

@@ -105,7 +105,7 @@ func (g arrival) recallFormation() (formed formation, known bool, err error) {
 		return formed, false, err
 	}
 	if err := json.Unmarshal(raw, &formed); err != nil {
-		return formed, false, fmt.Errorf("cluster: how the folder's cluster was formed: %w", err)
+		return formed, false, fmt.Errorf("cluster: reading the bootstrap record of the data directory: %w", err)
 	}
 	if asked := g.config.Asked; asked != 0 && asked != formed.Shards && len(formed.Founders) > 0 && !formed.Restored {
 		return formed, false, fmt.Errorf("cluster: the data folder began with %d shards, not %d: the setting counts at the first start, and cluster split makes more", formed.Shards, asked)
@@ -180,7 +180,7 @@ func (g arrival) found(members []membership.Member) formation {
 	}
 	// This is the only sign of a mistake if the node should have joined a cluster, or all bootstrap nodes lost their
 	// disks.
-	g.Log.Info("a new cluster is formed, without data: if these nodes had any, their data folders are not what they were", "nodes", ids, "shards", formed.Shards)
+	g.Log.Info("a new cluster is formed, without data: if these nodes had data, check that their data directories are mounted", "nodes", ids, "shards", formed.Shards)
 	return formed
 }
 

@@ -246,13 +246,13 @@ func drawMove(now placement.Placement, shard placement.ShardID, remove, add plac
 	none := placement.Server{}
 	switch {
 	case remove == none && add == none:
-		return placement.Move{}, refuse("say from where or to where")
+		return placement.Move{}, refuse("specify a source node, a target node or both")
 	case remove != none && role[remove] == "":
 		return placement.Move{}, refuse("%s has no replica of shard %d", remove.Node, shard)
 	case add != none && role[add] == placement.Voter:
 		return placement.Move{}, refuse("%s has a replica of shard %d", add.Node, shard)
 	case add == none && role[remove] == placement.Voter && voters == 1:
-		return placement.Move{}, refuse("%s has the only vote of shard %d: say to where", remove.Node, shard)
+		return placement.Move{}, refuse("%s has the only vote of shard %d: specify a target node", remove.Node, shard)
 	}
 	move := placement.Move{
 		Shard: shard, Add: add, Remove: remove, Keep: role[add] == placement.Learner,

@@ -55,7 +55,7 @@ func (g *Control) planLoop(ctx context.Context) {
 		busy, err := p.look(looking)
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			g.Log.Warn("placement is not tended now", "error", err)
+			g.Log.Warn("placement round failed; will retry", "error", err)
 		}
 		if busy {
 			wait = planSoon
@@ -292,7 +292,7 @@ func (p *planner) carryOn(ctx context.Context, now placement.Placement, m placem
 	default:
 		return nil // waiting for a replica or a node
 	}
-	p.node.Log.Info("a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
+	p.node.Log.Info("executing a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
 	return p.node.stepAt(ctx, g.Leader.String(), request)
 }
 

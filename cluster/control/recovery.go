@@ -34,7 +34,7 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	}
 	var formed formation
 	if err := json.Unmarshal(raw, &formed); err != nil {
-		return l, fmt.Errorf("cluster: how the folder's cluster was formed: %w", err)
+		return l, fmt.Errorf("cluster: reading the bootstrap record of the data directory: %w", err)
 	}
 	put := func(key record.Key, version uint64, body []byte, failed error) {
 		err = errors.Join(err, failed)

@@ -54,9 +54,9 @@ func (g arrival) forAnswer() string {
 // forFounders describes the wait for the other bootstrap nodes.
 func (g arrival) forFounders() string {
 	if by := g.Connections.Gossip.Claimant(); by != "" {
-		return by + " belongs to a cluster and looks for what this node was before its data folder was emptied, or not mounted: it forms no other cluster, and waits for " + by + " to let it in"
+		return by + " belongs to a cluster that included this node, whose data directory is now empty or not mounted: this node will not form a new cluster, and waits for " + by + " to let it in"
 	}
-	return fmt.Sprintf("%d nodes are to form the cluster, and here are %s", g.config.Network.Expect, strings.Join(g.others(g.identity.Node), ", "))
+	return fmt.Sprintf("%d nodes are needed to form the cluster; found %s", g.config.Network.Expect, strings.Join(g.others(g.identity.Node), ", "))
 }
 
 // others appends the IDs of the live peers to ids.

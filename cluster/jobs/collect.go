@@ -94,7 +94,7 @@ func (a *All) CollectLoop(ctx context.Context) {
 			}
 			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.Changes.Load())
 			if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
-				a.host.Log.Warn("collection put off", "shard", r.ID, "error", err)
+				a.host.Log.Warn("garbage collection failed; will retry", "shard", r.ID, "error", err)
 			}
 		}
 	}

@@ -14,13 +14,13 @@ type timerMetrics struct {
 func newTimerMetrics() timerMetrics {
 	return timerMetrics{
 		lateness: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "vertebra_cluster_timer_lateness_seconds", Help: "By how much later than due a timer was done, by the cluster's clock.",
+			Name: "vertebra_cluster_timer_lateness_seconds", Help: "Delay from a timer's due time to its completion, in cluster time.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2.5, 15),
 		}, []string{"shard"}),
 		failed: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "vertebra_cluster_timer_failures_total", Help: "Timers whose rule failed and is to be tried again.",
+			Name: "vertebra_cluster_timer_failures_total", Help: "Timer runs that failed and will be retried.",
 		}, []string{"shard"}),
 		overdue: prometheus.NewDesc("vertebra_cluster_timer_overdue_seconds",
-			"For how long the earliest timer of a shard that this node leads has been due and not been done.", []string{"shard"}, nil),
+			"How long the shard's oldest unfinished timer has been due; 0 on followers.", []string{"shard"}, nil),
 	}
 }

@@ -70,7 +70,7 @@ func (t *timerRun) loop(ctx context.Context) {
 		now := j.Clock.Now()
 		batch, more, err := t.find(ctx, now)
 		if err != nil {
-			j.Host.Log.Warn("timers put off", "shard", j.ID, "error", err)
+			j.Host.Log.Warn("timer run failed; will retry", "shard", j.ID, "error", err)
 			select {
 			case <-t.jobs.Clock.Base.After(timerAgain):
 			case <-ctx.Done():
@@ -196,7 +196,7 @@ func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
 	}
 	if failed > 0 {
 		t.jobs.all.timers.failed.WithLabelValues(strconv.Itoa(int(t.jobs.ID))).Add(float64(failed))
-		t.jobs.Host.Log.Warn("timers failed and will be tried again", "shard", t.jobs.ID, "failed", failed, "table", int(first.timer.key.Table), "one", first.err)
+		t.jobs.Host.Log.Warn("timers failed; will retry", "shard", t.jobs.ID, "failed", failed, "table", int(first.timer.key.Table), "one", first.err)
 	}
 }
 

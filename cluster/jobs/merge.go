@@ -148,7 +148,7 @@ func (j *jobs) absorbLoop() {
 			}
 			if err.Error() != said && j.Ctx.Err() == nil {
 				said = err.Error()
-				j.Host.Log.Warn("a frozen shard is not absorbed yet", "shard", frozen.ID, "into", j.ID, "error", err)
+				j.Host.Log.Warn("cannot merge a frozen shard yet; its requests are waiting", "shard", frozen.ID, "into", j.ID, "error", err)
 			}
 			select {
 			case <-j.Clock.Base.After(shard.LeaderPoll):

@@ -46,7 +46,7 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Deli
 		}
 		gone, err := withheld(d, get)
 		if err != nil {
-			return nil, fmt.Errorf("judging a delivery again: %w", err)
+			return nil, fmt.Errorf("rechecking a delivery: %w", err)
 		}
 		if !gone {
 			left = append(left, d)

@@ -17,14 +17,14 @@ func newOutboxMetrics() outboxMetrics {
 	}
 	return outboxMetrics{
 		latency: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "vertebra_cluster_event_delivery_seconds", Help: "From an event's cause to when its targets have it, or it waits for them.",
+			Name: "vertebra_cluster_event_delivery_seconds", Help: "Time from writing an event until it is delivered or queued for retry.",
 			// Four buckets per doubling are enough to distinguish 250 ms from 500 ms.
 			Buckets: prometheus.ExponentialBucketsRange(0.001, 32, 61),
 		}),
-		given:    counter("vertebra_cluster_deliveries_total", "Deliveries that their targets took at once."),
-		Queued:   counter("vertebra_cluster_deliveries_queued_total", "Deliveries that were left to wait for their targets."),
-		failures: counter("vertebra_cluster_outbox_failures_total", "Rounds of an outbox that failed and were done again."),
+		given:    counter("vertebra_cluster_deliveries_total", "Deliveries that succeeded on the first attempt."),
+		Queued:   counter("vertebra_cluster_deliveries_queued_total", "Deliveries that were queued for retry."),
+		failures: counter("vertebra_cluster_outbox_failures_total", "Outbox rounds that failed and were retried."),
 		behind: prometheus.NewDesc("vertebra_cluster_outbox_behind_seconds",
-			"For how long the earliest event of a shard that this node leads has not been delivered.", []string{"shard"}, nil),
+			"Age of the shard's oldest undelivered event; 0 on followers.", []string{"shard"}, nil),
 	}
 }

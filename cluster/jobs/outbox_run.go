@@ -100,7 +100,7 @@ func (o *OutboxRun) loop(ctx context.Context) {
 func (o *OutboxRun) fail(err error) {
 	j := o.Jobs
 	j.all.Outbox.failures.Inc()
-	j.Host.Log.Warn("outbox put off", "shard", j.ID, "error", err)
+	j.Host.Log.Warn("outbox round failed; will retry", "shard", j.ID, "error", err)
 	o.Known = false
 }
 
@@ -120,7 +120,7 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 	if clock.Now().Sub(o.trimmed) >= trimEvery {
 		o.trimmed = clock.Now()
 		if err := o.Trim(ctx); err != nil && ctx.Err() == nil {
-			o.Jobs.Host.Log.Warn("events are not trimmed now", "shard", o.Jobs.ID, "error", err)
+			o.Jobs.Host.Log.Warn("cannot delete expired events; will retry", "shard", o.Jobs.ID, "error", err)
 		}
 	}
 	var due <-chan time.Time
@@ -384,7 +384,7 @@ func (o *OutboxRun) giveLine(ctx context.Context, line *outboxLine) (left []Deli
 			if isNobodys(err) {
 				o.down.note(shard, j.Clock.Base.Now())
 			}
-			j.Host.Log.Warn("deliveries wait for their target", "shard", j.ID, "target", line.to, "error", err)
+			j.Host.Log.Warn("delivery failed; queueing it for retry", "shard", j.ID, "target", line.to, "error", err)
 			return left
 		}
 		j.all.Outbox.given.Add(float64(len(some)))
@@ -416,7 +416,7 @@ func portion(deliveries []Delivery, most int) []Delivery {
 }
 
 // errMoved means that another leader has advanced the cursor.
-var errMoved = errors.New("cluster: the outbox's cursor was moved by another")
+var errMoved = errors.New("cluster: another leader advanced the outbox cursor")
 
 // move stores the cursor. It owns o.version until its result has been received.
 func (o *OutboxRun) move(ctx context.Context, to EventID) error {

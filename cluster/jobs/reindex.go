@@ -74,7 +74,7 @@ func (a *All) ReindexLoop(ctx context.Context) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
 			if failed != nil && !errors.Is(failed, errElsewhere) && ctx.Err() == nil {
-				a.host.Log.Warn("reindexing a shard is put off", "shard", r.ID, "error", failed)
+				a.host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
 				next = min(2*wait, reindexPause)
 			}
 		}

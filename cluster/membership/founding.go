@@ -37,10 +37,10 @@ const exchangesToAgree = 10
 // Errors returned by WaitForExpected.
 var (
 	// ErrNotFounding means that the requested size does not match Config.Expect.
-	ErrNotFounding = errors.New("membership: this node founds no cluster of this size")
+	ErrNotFounding = errors.New("membership: this node is not configured to bootstrap a cluster of this size")
 	// ErrFounded means that a cluster already exists and the caller should join it. The cluster may already list this
 	// node, if the node crashed during bootstrap.
-	ErrFounded = errors.New("membership: a cluster is there already")
+	ErrFounded = errors.New("membership: a cluster already exists")
 )
 
 // WaitForExpected blocks until n bootstrap nodes, including this one, agree on the initial members, and returns them
@@ -134,7 +134,7 @@ func (g *Gossip) exchange(ctx context.Context) {
 		if len(seen) < 2 || seen[0] { // they agree, or some do not see enough nodes yet
 			differing = 0
 		} else if differing++; differing == exchangesToAgree {
-			g.config.Logger.Warn("the nodes that are to form the cluster do not agree: each must be started with the same settings", "here", g.config.Terms)
+			g.config.Logger.Warn("the bootstrap nodes do not agree; start them all with the same settings", "here", g.config.Terms)
 		}
 		others := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Liveness != Alive || m.ID == g.config.Node.ID })
 		if len(others) > 0 {
@@ -221,6 +221,6 @@ func digest(founders []Member, terms string) uint64 {
 func (g *Gossip) announce(f founding) {
 	g.voice.change(func(c *card) { c.founding = f })
 	if err := g.list.UpdateNode(announceTimeout); err != nil {
-		g.config.Logger.Debug("founding announced late", "error", err)
+		g.config.Logger.Debug("timed out announcing the bootstrap state", "error", err)
 	}
 }

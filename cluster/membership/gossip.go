@@ -219,7 +219,7 @@ func (g *Gossip) Close() (err error) {
 			missed := g.list.UpdateNode(farewellTimeout)
 			left := max(farewellTimeout-time.Since(began), time.Millisecond) // zero would mean no timeout
 			if missed = errors.Join(missed, g.list.Leave(left)); missed != nil {
-				g.config.Logger.Debug("nobody heard the goodbye", "error", missed)
+				g.config.Logger.Debug("no peer received the leave announcement", "error", missed)
 			}
 		}
 		err = g.list.Shutdown()

@@ -52,7 +52,7 @@ func (g *Gossip) Rotate(keys [][]byte) error {
 		return err
 	}
 	if g.ring == nil {
-		return fmt.Errorf("%w: this node gossips in the open", ErrKeys)
+		return fmt.Errorf("%w: gossip is not encrypted on this node", ErrKeys)
 	}
 	g.rotating.Lock()
 	defer g.rotating.Unlock()

@@ -68,7 +68,7 @@ const cardFormat = 1
 
 // The errors of the codec.
 var (
-	ErrTooLarge = fmt.Errorf("membership: what a node says about itself takes more than %d bytes", memberlist.MetaMaxSize)
+	ErrTooLarge = fmt.Errorf("membership: node metadata exceeds %d bytes", memberlist.MetaMaxSize)
 	errCard     = errors.New("membership: malformed message")
 )
 

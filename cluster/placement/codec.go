@@ -15,7 +15,7 @@ const format = 1
 // Errors returned by the decoders.
 var (
 	// ErrFormat means that a newer release wrote the record.
-	ErrFormat = errors.New("placement: record of a later build")
+	ErrFormat = errors.New("placement: record was written by a newer release")
 	// ErrMalformed means that the record is invalid.
 	ErrMalformed = errors.New("placement: malformed record")
 )

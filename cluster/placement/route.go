@@ -92,11 +92,11 @@ func (r *Route) hops(centre string) {
 		refused := fmt.Sprintf("refused: %d of %d voters %s, no majority", r.Alive, r.Voters, verb(r.Alive, "answers", "answer"))
 		r.Linearizable, r.Write = refused, refused
 	case r.Leader == r.From:
-		r.Linearizable = "here, when a majority has said its term"
+		r.Linearizable = "here, when a majority has confirmed its term"
 		r.Write = "here, when a majority has it on disk"
 	default:
 		leader := r.Replicas[led].name()
-		r.Linearizable = "at " + nearest.name() + ", when the leader " + leader + " has said V"
+		r.Linearizable = "at " + nearest.name() + ", when the leader " + leader + " has confirmed its visible index"
 		if nearest.Node == r.Leader {
 			r.Linearizable = "forwarded to the leader " + leader
 		}

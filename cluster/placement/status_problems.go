@@ -33,7 +33,7 @@ type Problem struct {
 // problems lists the cluster's problems, worst first. A problem that many shards share is reported once.
 func (s Status) problems() []Problem {
 	if len(s.Shards) == 0 { // for example, the first node to restart after a power failure
-		return []Problem{{Severity: Outage, Text: "which nodes and shards there are is not known here yet: the node waits for a majority of the control group"}}
+		return []Problem{{Severity: Outage, Text: "the cluster's nodes and shards are not known here yet: the node waits for a majority of the control group"}}
 	}
 	found := append([]Problem{}, s.shardProblems()...)
 	found = append(found, s.centreProblems()...)
@@ -207,14 +207,14 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	held := len(s.Held(n.ID))
 	switch {
 	case n.State == Removed && held > 0:
-		say(Note, "is removed, and named by %s until others have them", count(held, "shard"))
+		say(Note, "is removed, but stays a member of %s until it is replaced", count(held, "shard"))
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
 		say(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
 	case n.State == Lost && s.At.Before(n.Replaces):
 		say(Risk, "is lost since %s (%s); at %s others get its places", clock(n.Since), lasted(n.Since, s.At), clock(n.Replaces))
 	case n.State == Lost:
-		say(Risk, "is lost since %s (%s); others get its places, %d left", clock(n.Since), lasted(n.Since, s.At), held)
+		say(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), lasted(n.Since, s.At), held)
 	case !n.Up && held == 0:
 		say(Note, "does not answer and holds nothing: remove it with --lost, unless it comes back")
 	case !n.Up:
@@ -227,17 +227,17 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 		say(Note, "is joining: it gets shards when it is added")
 	}
 	if n.Busy.ReadOnly && n.Up && n.State != Removed {
-		say(Risk, "is read-only: its disk is full or failing, %s free; it needs a reserve of room to take writes", size(n.Busy.DiskFreeBytes))
+		say(Risk, "is read-only: its disk is full or failing, %s free; free up disk space so that it can accept writes", size(n.Busy.DiskFreeBytes))
 	}
 	if n.Busy.ClockAhead && n.Up && n.State != Removed {
-		say(Risk, "has a clock over five minutes ahead of most others, and goes by theirs: set it right")
+		say(Risk, "has a clock over five minutes ahead of most others, and uses their time: correct the clock")
 	}
 	switch {
 	case !n.Up || n.State == Removed:
 	case n.Busy.Slow && len(s.Nodes) == 1:
 		say(Note, "is slow to write: look at its disk")
 	case n.Busy.ClockBehind:
-		say(Risk, "has a clock over five minutes behind most others, and others lead in its place: set it right")
+		say(Risk, "has a clock over five minutes behind most others, and others lead in its place: correct the clock")
 	case n.Busy.Slow:
 		say(Note, "is slow to write: others lead in its place")
 	}
@@ -270,7 +270,7 @@ func (s Status) heldMoves() (found []Problem) {
 		case m.Step.Server != m.Remove && known && !on.Up:
 			why = "waits for %s, which does not answer"
 		case m.Step.Server != m.Add && m.Step.Server != m.Remove:
-			why = "waits for %s, which has not heard yet who votes: if it goes on, look at its disk and network, or drain it"
+			why = "waits for %s, which lacks the latest raft configuration: if this persists, check its disk and network, or drain it"
 		}
 		found = append(found, Problem{Severity: Risk, Shards: []ShardID{m.Shard}, Text: fmt.Sprintf(
 			"move %d of shard %d "+why, m.ID, m.Shard, m.Step.Server.Node)})

@@ -37,8 +37,8 @@ func TestProblems(t *testing.T) {
 			"risk: the control group and shard 2 have lost n03: one failure more stops writes",
 			"risk: shards 1 3 have lost n05: one failure more stops writes",
 			"risk: data centre exeter: none of its 2 nodes answers",
-			"risk: n03 (exeter) is lost since 12:00:00 (11m0s); others get its places, 2 left",
-			"risk: n05 (exeter) is lost since 12:00:00 (11m0s); others get its places, 2 left",
+			"risk: n03 (exeter) is lost since 12:00:00 (11m0s); its replicas are being replaced, 2 left",
+			"risk: n05 (exeter) is lost since 12:00:00 (11m0s); its replicas are being replaced, 2 left",
 		}},
 		{"a drain", []func(*world){drain("n01")}, []string{
 			"note: n01 (leeds) drains: 2 replicas and 2 leaders left",
@@ -60,7 +60,7 @@ func TestProblems(t *testing.T) {
 		}}, []string{
 			"risk: shard 1 has 2 voters until n03 has a copy: one failure more stops writes",
 			"risk: shard 3 has lost n05: one failure more stops writes",
-			"note: n05 (exeter) is removed, and named by 1 shard until others have them",
+			"note: n05 (exeter) is removed, but stays a member of 1 shard until it is replaced",
 		}},
 		{"mixed builds", []func(*world){func(w *world) { w.set("n03", func(n *Node) { n.Version = "v1.3" }) }}, []string{
 			"note: builds are mixed: v1.2 on n01 n02 n04 n05; v1.3 on n03",
@@ -79,7 +79,7 @@ func TestProblems(t *testing.T) {
 			w.step(w.placement.Moves[0])
 			w.groups[1].Behind = voters[1:2]
 		}}, []string{
-			"risk: move 1 of shard 1 waits for n04, which has not heard yet who votes: if it goes on, look at its disk and network, or drain it",
+			"risk: move 1 of shard 1 waits for n04, which lacks the latest raft configuration: if this persists, check its disk and network, or drain it",
 		}},
 		{"away, and not yet noticed", []func(*world){func(w *world) { w.set("n01", func(n *Node) { n.Down, n.Load.ReadOnly = true, true }) }}, []string{
 			"risk: the control group and shard 2 have lost n01: one failure more stops writes",
@@ -89,8 +89,8 @@ func TestProblems(t *testing.T) {
 			w.set("n01", func(n *Node) { n.Load.ClockAhead = true })
 			w.set("n02", func(n *Node) { n.Load.ClockBehind, n.Load.Slow = true, true })
 		}}, []string{
-			"risk: n01 (leeds) has a clock over five minutes ahead of most others, and goes by theirs: set it right",
-			"risk: n02 (london) has a clock over five minutes behind most others, and others lead in its place: set it right",
+			"risk: n01 (leeds) has a clock over five minutes ahead of most others, and uses their time: correct the clock",
+			"risk: n02 (london) has a clock over five minutes behind most others, and others lead in its place: correct the clock",
 		}},
 		{"joining", []func(*world){func(w *world) { w.set("n01", func(n *Node) { n.State = Joining }) }}, []string{
 			"note: n01 (leeds) is joining: it gets shards when it is added",
@@ -102,7 +102,7 @@ func TestProblems(t *testing.T) {
 		}},
 		{"removed", []func(*world){func(w *world) { w.set("n05", func(n *Node) { n.State = Removed }) }}, []string{
 			"risk: shards 1 3 have lost n05: one failure more stops writes",
-			"note: n05 (exeter) is removed, and named by 2 shards until others have them",
+			"note: n05 (exeter) is removed, but stays a member of 2 shards until it is replaced",
 		}},
 	} {
 		w := busyWorld(t)

@@ -123,7 +123,7 @@ func (s *Shard) askNear(ctx context.Context, kind byte, question []byte) (answer
 }
 
 // ErrNotHeld means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
-var ErrNotHeld = errors.New("cluster: the node gives no answer for the shard")
+var ErrNotHeld = errors.New("cluster: the node cannot serve the shard")
 
 // final reports whether every replica would return the same error.
 func final(err error) bool {

@@ -31,7 +31,7 @@ func NewCounts() Counts {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{"shard"})
 	}
 	by := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "vertebra_cluster_readings_total", Help: "Readings by who answered: this node, one in its data centre, one in another.",
+		Name: "vertebra_cluster_readings_total", Help: "Reads by where they were served: on this node (here), in its data centre (near) or in another (far).",
 	}, []string{"answered"})
 	return Counts{
 		by: by, here: by.WithLabelValues("here"), near: by.WithLabelValues("near"), far: by.WithLabelValues("far"),
@@ -42,21 +42,21 @@ func NewCounts() Counts {
 			Name: "vertebra_cluster_hedged_reads_total", Help: "Reads that were also sent to a second replica.",
 		}),
 		leased: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "vertebra_cluster_leased_readings_total", Help: "Linearizable readings and searches of a shard that a read lease answered without asking another node.",
+			Name: "vertebra_cluster_leased_readings_total", Help: "Linearizable reads and shard searches served under a read lease, without contacting another node.",
 		}),
 		shunned: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "vertebra_cluster_leases_withdrawn_total", Help: "Times that a replica got no further read lease because it held up writes.",
+			Name: "vertebra_cluster_leases_withdrawn_total", Help: "Times that a replica lost its read lease because it delayed writes.",
 		}),
 		pulledBytes: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "What has come of a shard's state that is being pulled from another node.",
+			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "Uncompressed bytes received in the shard's latest snapshot transfer.",
 		}, []string{"shard"}),
 		slowApplies: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_cluster_slow_applies_total", Help: "Batches of log entries that took a second or more to apply.",
 		}, []string{"cause"}),
 		fsync: histogram("vertebra_consensus_fsync_seconds", "Time of a synced append to the raft log.", seconds),
 		apply: histogram("vertebra_consensus_apply_seconds", "Time to apply a batch of entries to the state.", seconds),
-		proof: histogram("vertebra_consensus_proof_seconds", "Time of a round that proves leadership for reads.", seconds),
-		pack:  histogram("vertebra_consensus_entry_payloads", "Mutations that travelled in one raft entry.", prometheus.ExponentialBuckets(1, 2, 9)),
+		proof: histogram("vertebra_consensus_proof_seconds", "Time to confirm leadership for linearizable reads.", seconds),
+		pack:  histogram("vertebra_consensus_entry_payloads", "Mutations per raft entry.", prometheus.ExponentialBuckets(1, 2, 9)),
 	}
 }
 

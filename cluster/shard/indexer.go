@@ -187,7 +187,7 @@ func (x *Indexer) Run(ctx context.Context) {
 			return
 		}
 		if _, err := x.drain(ctx, true); err != nil && ctx.Err() == nil {
-			x.host.Log.Error("the search index cannot be kept current now", "error", err)
+			x.host.Log.Error("cannot update the search index; will retry", "error", err)
 			x.wake()
 		}
 		select {
@@ -390,6 +390,6 @@ func (x *Indexer) Persisted(id uint16, upTo uint64) {
 		err = r.State.DropQueue(upTo)
 	}
 	if err != nil && !errors.Is(err, storage.ErrDropped) {
-		x.host.Log.Error("index queue kept", "shard", id, "error", err)
+		x.host.Log.Error("cannot truncate the search index queue", "shard", id, "error", err)
 	}
 }

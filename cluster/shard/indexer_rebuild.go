@@ -37,7 +37,7 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 		return documents, !r.paused, nil
 	}
 	r.walk = nil
-	x.host.Log.Info("the search index of a shard is rebuilt", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
+	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
 	return documents, true, errors.Join(r.State.SetQueueContinues(x.host.Index.Name(), w.generation), x.recall(r))
 }
 

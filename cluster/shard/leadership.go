@@ -33,7 +33,7 @@ func (r *Replica) Transfer(ctx context.Context, to string) error {
 	}
 	server, err := placement.ParseServer(to)
 	if err != nil {
-		return fmt.Errorf("%w: nobody can take leadership over", ErrStep)
+		return fmt.Errorf("%w: no voter can take over leadership", ErrStep)
 	}
 	_, connected := r.Host.Peers.RoundTrip(to)
 	has := r.Matches.In(r.Group().Term(), raft.ServerID(to))
@@ -43,7 +43,7 @@ func (r *Replica) Transfer(ctx context.Context, to string) error {
 	case has+CaughtUpBy < r.Group().LastIndex():
 		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
 	case !r.Transfers.May(to, r.Clock.Base.Now()):
-		return fmt.Errorf("%w: %s has just failed to take leadership over", ErrStep, server.Node)
+		return fmt.Errorf("%w: %s recently failed to take over leadership", ErrStep, server.Node)
 	}
 	if err := r.Group().Transfer(ctx, to); err != nil {
 		r.Transfers.Note(to, r.Clock.Base.Now())
@@ -69,7 +69,7 @@ func (t *transfers) Note(to string, now time.Time) {
 }
 
 // ErrStep means that a step of a move failed and can be retried.
-var ErrStep = errors.New("cluster: a step was not done")
+var ErrStep = errors.New("cluster: raft membership or leadership change failed")
 
 // CaughtUpBy is how many entries a replica may lack and still count as caught up. They fit in one append.
 const CaughtUpBy = 64
@@ -103,7 +103,7 @@ func (r *Replica) Successor() (best raft.Server) {
 // cheaper than sending, applying and indexing a long log.
 func (r *Replica) AddLearner(ctx context.Context, server, address string, at uint64) error {
 	if err := r.Group().Snapshot(); err != nil {
-		r.Host.Log.Info("the log was not compacted for a new replica, which gets it whole", "shard", r.ID, "error", err)
+		r.Host.Log.Info("cannot compact the log; the new replica will receive all of it", "shard", r.ID, "error", err)
 	}
 	// Progress left over from an earlier replica on the same server would get the empty one promoted immediately.
 	r.Matches.forget(raft.ServerID(server))

@@ -148,7 +148,7 @@ func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest
 		case <-late:
 			waited = q.Frozen != 0
 		case <-ctx.Done():
-			return errors.New("not all replicas answer")
+			return errors.New("some replicas are not responding")
 		}
 	}
 	if 2*votes <= voters {

@@ -11,7 +11,7 @@ import (
 )
 
 // errStuck means that the replica is waiting for its disk or for the log, and another replica should serve the request.
-var errStuck = errors.New("cluster: the replica is held up")
+var errStuck = errors.New("cluster: the replica is stalled")
 
 // pace tracks a replica's operations in progress so that the watchdog can detect stalls.
 type pace struct {

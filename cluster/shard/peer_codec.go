@@ -10,7 +10,7 @@ import (
 )
 
 // ErrPeerCodec means that a peer sent a malformed message.
-var ErrPeerCodec = errors.New("cluster: malformed answer of a peer")
+var ErrPeerCodec = errors.New("cluster: malformed message from a peer")
 
 // Verdict is the status byte that starts an RPC response. Its values are part of the wire format.
 type Verdict byte

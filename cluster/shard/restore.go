@@ -61,7 +61,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 			return err
 		}
 	}
-	r.Host.Log.Info("the state of a shard came from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes())
+	r.Host.Log.Info("installed a snapshot from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes())
 	r.Expose()
 	return nil
 }

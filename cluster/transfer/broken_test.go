@@ -73,7 +73,7 @@ func TestBrokenAtEveryFrame(t *testing.T) {
 			}
 		}
 	}
-	if text := log.String(); strings.Contains(text, "900000") || !strings.Contains(text, "pull is interrupted") {
+	if text := log.String(); strings.Contains(text, "900000") || !strings.Contains(text, "snapshot transfer interrupted; will retry") {
 		t.Fatalf("logged:\n%s", text)
 	}
 }

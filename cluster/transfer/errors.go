@@ -30,7 +30,7 @@ var (
 	// ErrLost means that the connection broke or timed out.
 	ErrLost = errors.New("transfer: connection lost")
 	// ErrProtocol means that the peer violated the protocol.
-	ErrProtocol = errors.New("transfer: protocol broken")
+	ErrProtocol = errors.New("transfer: protocol violation")
 )
 
 // refusals lists the errors that a source can send. The index is the wire code, so only append to it.

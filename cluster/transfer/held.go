@@ -177,7 +177,7 @@ func (s *Source) drop(h *held) {
 	s.held = slices.DeleteFunc(s.held, func(other *held) bool { return other == h })
 	if err := h.snapshot.Close(); err != nil {
 		s.failed = err
-		s.config.Logger.Warn("closing a snapshot", "shard", h.shard, "index", h.index, "error", err)
+		s.config.Logger.Warn("cannot close a snapshot", "shard", h.shard, "index", h.index, "error", err)
 	}
 }
 

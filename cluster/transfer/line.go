@@ -120,7 +120,7 @@ func (l *line) read() (kind, []byte, error) {
 		case k == kindWait:
 			// This is some other frame with a corrupt kind. If it were skipped, both sides would exchange keepalives
 			// forever.
-			return 0, nil, fmt.Errorf("%w: a sign of life of %d bytes", ErrProtocol, len(l.body))
+			return 0, nil, fmt.Errorf("%w: keepalive with a body of %d bytes", ErrProtocol, len(l.body))
 		case k == kindRefusal:
 			return 0, nil, decodeRefusal(l.body)
 		default:
@@ -152,7 +152,7 @@ func (l *line) readAny() (kind, error) {
 // collect reads the chunks of a message of the given size.
 func (l *line) collect(size, limit uint64) ([]byte, error) {
 	if size > limit {
-		return nil, fmt.Errorf("%w: %d bytes where %d are the most", ErrProtocol, size, limit)
+		return nil, fmt.Errorf("%w: message of %d bytes exceeds the limit of %d", ErrProtocol, size, limit)
 	}
 	content := make([]byte, 0, size)
 	for uint64(len(content)) < size {

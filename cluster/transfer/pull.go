@@ -109,7 +109,7 @@ func (p *pulling) run(ctx context.Context) error {
 			}
 			return err
 		}
-		p.request.Logger.Info("pull is interrupted", "shard", p.request.Shard, "error", err)
+		p.request.Logger.Info("snapshot transfer interrupted; will retry", "shard", p.request.Shard, "error", err)
 		p.state.Problem = err
 		p.report(p.state)
 		if p.state.Received > received {

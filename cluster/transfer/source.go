@@ -115,12 +115,12 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 	log := s.config.Logger.With("shard", r.shard, "peer", peer)
 	h, err := s.acquire(r)
 	if err != nil {
-		log.Info("snapshot refused", "at-least", r.atLeast, "error", err)
+		log.Info("rejected a snapshot request", "at-least", r.atLeast, "error", err)
 		l.farewell(err)
 		return err
 	}
 	log = log.With("index", h.index)
-	log.Info("snapshot is pulled")
+	log.Info("sending a snapshot")
 	err = (&serving{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}).run(ctx)
 	how := broken
 	switch {
@@ -130,7 +130,7 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 		how = failed
 	}
 	s.release(h, how)
-	log.Info("snapshot is no longer pulled", "error", err)
+	log.Info("stopped sending a snapshot", "error", err)
 	return err
 }
 
