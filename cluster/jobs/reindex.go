@@ -25,8 +25,8 @@ const (
 	reindexEvery, reindexPause = shard.Tick, time.Minute
 	// reindexAtOnce is the approximate number of records per view and of transactions per batch.
 	reindexAtOnce = 256
-	// lookedBytes and reindexedBytes are what a record counts for with the node's scheduler:
-	// reading its search record, and writing it on all replicas.
+	// lookedBytes and reindexedBytes are the scheduler's charges for reading a search record and for rewriting it on
+	// all replicas.
 	lookedBytes, reindexedBytes = 128, 4 << 10
 )
 

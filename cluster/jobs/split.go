@@ -30,7 +30,7 @@ import (
 const (
 	// splitEvery is how often a leader retries a waiting split.
 	splitEvery = 200 * time.Millisecond
-	// sortBytes is what one sort command counts for with the node's scheduler.
+	// sortBytes is the scheduler's charge for one sort command.
 	sortBytes = 128 << 10
 	// holdPatience limits how long writes with events are paused while the outbox drains. holdRest is the delay after a
 	// failed attempt.

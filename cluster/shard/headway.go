@@ -2,8 +2,8 @@ package shard
 
 import "time"
 
-// headway tells how fast a shard's log grows, by what its leader says is visible. It is
-// for one goroutine.
+// headway estimates the growth rate of a shard's log from the leader's visible index. It is not safe for concurrent
+// use.
 type headway struct {
 	at        time.Time
 	visible   uint64
@@ -13,7 +13,7 @@ type headway struct {
 // headwaySpan is how long growth is measured for.
 const headwaySpan = time.Second
 
-// note takes what is visible now, and returns how many entries a second were added.
+// note records the current visible index and returns the rate in entries per second.
 func (h *headway) note(now time.Time, visible uint64) (perSecond float64) {
 	if h.at.IsZero() {
 		h.at, h.visible = now, visible

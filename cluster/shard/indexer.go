@@ -16,18 +16,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// Indexer keeps a node's search index current, beside the write path. Applying an entry leaves what changed in the store's queue,
-// and nothing more. One loop for all replicas then
+// Indexer updates a node's search index asynchronously. Applying an entry only adds its changes to the shard's
+// index queue in the store. One loop for all replicas then repeats these steps:
 //
-//  1. follows: gives the engine what is visible of each queue, a portion at a time
-//  2. rebuilds: where a queue does not continue the index (storage.Shard.QueueContinues), walks through the shard's records
-//  3. rests, so that it stays within the share of background work
+//  1. Feed the visible part of each queue to the engine, in batches.
+//  2. Rebuild from the shard's records if the queue does not continue the index (storage.Shard.QueueContinues).
+//  3. Pause, to stay within the node's budget for background work.
 //
-// A search that needs the index takes step 1 itself, up to its views (catchUp). If that would be too much, the replica is behind
-// until the loop has caught up, and searches do without it.
+// A search that needs the index performs step 1 itself, up to its views (catchUp). If the backlog is too large, the
+// replica is marked as lagging, and searches avoid its index until the loop catches up.
 //
-// mu is held for each portion, from reading it to appending it. So the engine gets the states of a record in their order, also
-// where a split or a merge has moved the record from one queue to another.
+// mu is held from reading a batch until it is appended. The engine therefore receives each record's versions in
+// order, even if a split or merge moves the record to another queue.
 type Indexer struct {
 	host *Host
 	kick chan struct{}

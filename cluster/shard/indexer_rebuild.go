@@ -18,7 +18,8 @@ type walk struct {
 	progress
 }
 
-// rebuildBytes is what indexing a document counts for with the scheduler: it takes about as long as copying a person's records.
+// rebuildBytes is the scheduler's charge for indexing a document, which takes about as long as copying a patient's
+// records.
 const rebuildBytes = 2 << 10
 
 // rebuild performs one step of reindexing a shard from its records. It returns the number of documents indexed and
