@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/control"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/folder"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -43,6 +44,10 @@ type Remains struct {
 	Others []placement.Node
 	// Removed are the ids of its former nodes.
 	Removed []string
+	// Cluster is the cluster's id in archives, or empty if it has none yet.
+	Cluster string
+	// Archives are the locations of the schedule and of the last backup.
+	Archives []string
 }
 
 // ShardRemains is what a stopped node has of one shard.
@@ -125,6 +130,9 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	}
 	if r.Shards[0].Missing {
 		return r, nil
+	}
+	if err := r.readArchives(log, states[0]); err != nil {
+		return r, err
 	}
 	known, err := controlIn(log, states[0])
 	for _, of := range known.Nodes {
@@ -302,9 +310,11 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	if err != nil {
 		return err
 	}
+	faultpoint.Reach(ctx, faultpoint.RecoveryBegun)
 	if states, err = refoundAll(store, goal, nil); err != nil {
 		return err
 	}
+	faultpoint.Reach(ctx, faultpoint.RecoveryRefounded)
 	if err := thaw(states); err != nil {
 		return err
 	}
@@ -329,6 +339,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	if err != nil {
 		return fmt.Errorf("cluster: the control group: %w", err)
 	}
+	faultpoint.Reach(ctx, faultpoint.RecoveryAdopted)
 	if notes[holdingsNote], err = json.Marshal(has); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/folder"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -38,6 +39,8 @@ import (
 type Restoration struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
+	// Request identifies the options that selected Moment. folder.UnfinishedRestore returns it to a retry.
+	Request string
 	// Dir is the data folder, on FS; nil is the machine's. Keys encrypt it, and may be nil.
 	Dir  string
 	FS   storage.FS
@@ -65,18 +68,18 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 		return err
 	}
 	of := fmt.Sprintf("the cluster %s at %s", r.Moment.Backup.Cluster, archive.Stamp(cut.Time))
-	var laterChains []archive.Contents
 	if r.Later != nil {
-		if laterChains, err = chainsOf(ctx, r.Archive, r.Later.Moment, r.Later.Moment.Cut.Shards); err != nil {
-			return err
-		}
 		of += " with later protections"
 	}
-	store, goal, err := folder.BeginRestore(r.FS, r.Dir, r.Keys, r.NodeID, of, era)
+	store, goal, err := folder.BeginRestore(r.FS, r.Dir, r.Keys, folder.Restore{
+		Recovery: folder.Recovery{Self: folder.Identity{Node: r.NodeID}, Era: era}, Of: of,
+		Source: folder.RestoreSource{Request: r.Request, Cluster: r.Moment.Backup.Cluster, Time: cut.Time, Later: r.Later != nil},
+	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	faultpoint.Reach(ctx, faultpoint.RestoreBegun)
 
 	states := make([]*storage.Shard, len(chains))
 	loading, loadCtx := errgroup.WithContext(ctx)
@@ -92,21 +95,24 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	if err := loading.Wait(); err != nil {
 		return err
 	}
+	faultpoint.Reach(ctx, faultpoint.RestoreLoaded)
 	if err := thaw(states); err != nil {
 		return err
 	}
-	if err := r.compareLater(ctx, laterChains, states); err != nil {
+	if err := r.compareLater(ctx, states); err != nil {
 		return err
 	}
 	notes, err := r.adopt(store, states, goal)
 	if err != nil {
 		return fmt.Errorf("the control group: %w", err)
 	}
+	faultpoint.Reach(ctx, faultpoint.RestoreAdopted)
 	has := holdings{}
 	for _, state := range states {
 		if err := foundOn(store, state, goal.Self, goal.Era); err != nil {
 			return err
 		}
+		faultpoint.Reach(ctx, faultpoint.RestoreShardFounded)
 		has[ShardID(state.ID())] = holding{How: added}
 	}
 	if notes[holdingsNote], err = json.Marshal(has); err != nil {
@@ -177,6 +183,7 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 		if state, err = importer.Commit(nil); err != nil {
 			return nil, err
 		}
+		faultpoint.Reach(ctx, faultpoint.RestoreBaseImported)
 	}
 	err = chain.Replay(ctx, to, func(logged []consensus.Logged) error {
 		entries, err := backup.Decode(slices.DeleteFunc(slices.Clone(logged), func(l consensus.Logged) bool { return l.Index <= state.AppliedIndex() }))

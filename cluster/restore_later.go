@@ -19,10 +19,20 @@ import (
 // time into a scratch store, and compared with those that stay. Reading the log alone would be cheaper, but the log has changes
 // that were refused, and it has gaps where a shard was copied anew.
 type Later struct {
-	// Moment is of the same cluster.
+	// Sources are compared in order: first the restored cluster itself, then its successors.
+	Sources []LaterSource
+	Tables  []Compared
+	// Omissions describe, for the operator, the later data whose protections are not reapplied. Restore adds the shards
+	// that it cannot read in full.
+	Omissions []string
+}
+
+// LaterSource is the newest point in time of one cluster.
+type LaterSource struct {
 	Moment archive.Moment
-	// Tables are those that are compared.
-	Tables []Compared
+	// Records written before Since are ignored. A successor may have inherited older versions than the restored ones,
+	// and must not bring back a password that was replaced.
+	Since time.Time
 }
 
 // Compared is a table whose changes since the restored moment are counted.
@@ -38,13 +48,61 @@ type Compared struct {
 // clocksApart is far more than the clocks of two leaders may differ.
 const clocksApart = time.Hour
 
-// compareLater goes through the later moment.
-func (r Restoration) compareLater(ctx context.Context, chains []archive.Contents, states []*storage.Shard) error {
-	for i, chain := range chains {
-		err := folder.WithScratch(r.FS, r.Dir, r.Keys, func(scratch *storage.Store) error {
-			return readShard(ctx, scratch, chain, r.Later.Moment.Cut.Shards[i], func(later *storage.View) error {
-				for j := range r.Later.Tables {
-					if err := r.compare(ctx, &r.Later.Tables[j], later, states, i == 0); err != nil {
+// compareLater compares every shard of every later source with the restored shards.
+func (r Restoration) compareLater(ctx context.Context, states []*storage.Shard) error {
+	if r.Later == nil {
+		return nil
+	}
+	for _, source := range r.Later.Sources {
+		for _, s := range source.Moment.Cut.Shards {
+			err := r.compareSlots(ctx, source, s, states)
+			if archive.IsFinding(err) {
+				err = r.compareIntact(ctx, source, s, states, err)
+			}
+			if err != nil {
+				return fmt.Errorf("shard %d as it was at %s: %w", s.Shard, archive.Stamp(source.Moment.Cut.Time), err)
+			}
+		}
+	}
+	return nil
+}
+
+// compareIntact falls back to the newest point in time at which the slots of a damaged shard can be read, and records
+// what that leaves out.
+func (r Restoration) compareIntact(
+	ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard, damage error,
+) error {
+	cluster, upTo := source.Moment.Backup.Cluster, r.Moment.Cut.Time
+	needed := func(s archive.ShardCut) bool { return sharesSlots(s, slots) }
+	intact, found, err := r.Archive.Cluster(cluster).NewestIntact(ctx, source.Moment.Cut.Time, needed)
+	if found && intact.Cut.Time.After(upTo) {
+		source.Moment, upTo = intact, intact.Cut.Time
+		err = r.compareSlots(ctx, source, slots, states)
+	}
+	r.Later.omit("shard %d of cluster %s after %s, which cannot be read: %v", slots.Shard, cluster, archive.Stamp(upTo), damage)
+	return err
+}
+
+func (l *Later) omit(format string, args ...any) {
+	l.Omissions = append(l.Omissions, fmt.Sprintf(format, args...))
+}
+
+func sharesSlots(a, b archive.ShardCut) bool { return a.Low <= b.High && b.Low <= a.High }
+
+// compareSlots loads each shard of a source that has some of the slots, and compares the records in those slots.
+func (r Restoration) compareSlots(ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard) error {
+	for _, s := range source.Moment.Cut.Shards {
+		if !sharesSlots(s, slots) {
+			continue
+		}
+		chains, err := chainsOf(ctx, r.Archive, source.Moment, []archive.ShardCut{s})
+		if err != nil {
+			return err
+		}
+		err = folder.WithScratch(r.FS, r.Dir, r.Keys, func(scratch *storage.Store) error {
+			return readShard(ctx, scratch, chains[0], s, func(later *storage.View) error {
+				for i := range r.Later.Tables {
+					if err := r.compare(ctx, &r.Later.Tables[i], later, slots, source.Since, states); err != nil {
 						return err
 					}
 				}
@@ -52,17 +110,19 @@ func (r Restoration) compareLater(ctx context.Context, chains []archive.Contents
 			})
 		})
 		if err != nil {
-			return fmt.Errorf("shard %d as it was at %s: %w", r.Later.Moment.Cut.Shards[i].Shard, archive.Stamp(r.Later.Moment.Cut.Time), err)
+			return err
 		}
 	}
 	return nil
 }
 
-// compare holds one table of one later shard against the restored shards, whose slots may be cut in another way.
-func (r Restoration) compare(ctx context.Context, c *Compared, later *storage.View, states []*storage.Shard, control bool) error {
-	cuts, old := r.Moment.Cut.Shards, r.Moment.Cut.Time.Add(-clocksApart).UnixMicro()
-	records := []iter.Seq2[record.Record, error]{later.Records(c.Table, later.Bounds().Low, later.Bounds().High)}
-	if control {
+// compare compares one table of a later shard with the restored shards, whose boundaries may differ.
+func (r Restoration) compare(
+	ctx context.Context, c *Compared, later *storage.View, slots archive.ShardCut, since time.Time, states []*storage.Shard,
+) error {
+	cuts, old := r.Moment.Cut.Shards, since.UnixMicro()
+	records := []iter.Seq2[record.Record, error]{later.Records(c.Table, slots.Low, slots.High)}
+	if slots.Shard == 0 {
 		restored, err := states[0].View(states[0].AppliedIndex())
 		if err != nil {
 			return err

@@ -27,6 +27,8 @@ type ShardRestoration struct {
 	Keys *sealed.Keyring
 	// DryRun: all is checked, and nothing is changed.
 	DryRun bool
+	// DiscardNewer allows replacing a replica that has entries after Moment.
+	DiscardNewer bool
 }
 
 // RestoreShard refuses a shard that has not lost its majority, and a moment before the shard's last split or merge. A copy of the
@@ -88,11 +90,7 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 	if r.Shard == 0 || remains.Shards[0].Missing {
 		return chain, cut, errors.New("the control group is not restored by itself, and the folder must have it")
 	}
-	own, err := clusterIDIn(log, store.Opened(0))
-	if err != nil {
-		return chain, cut, err
-	}
-	if own != r.Moment.Backup.Cluster {
+	if remains.Cluster != r.Moment.Backup.Cluster {
 		return chain, cut, fmt.Errorf("the backup is of the cluster %s, and the folder is of another", r.Moment.Backup.Cluster)
 	}
 	known, err := controlIn(log, store.Opened(0))
@@ -121,6 +119,12 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 	if at < 0 {
 		return chain, cut, otherSlots
 	}
+	for _, s := range remains.Shards {
+		if s.isAhead(r.Moment.Cut.Shards[at]) && !r.DiscardNewer {
+			return chain, cut, fmt.Errorf("the data directory has newer entries of shard %d than the archive, up to %s: "+
+				"keep them with `vertebra recover --shard %[1]d`, or discard them with --exactly", r.Shard, archive.Stamp(s.CompleteTo))
+		}
+	}
 	chains, err := chainsOf(ctx, r.Archive, r.Moment, r.Moment.Cut.Shards[at:at+1])
 	if err != nil {
 		return chain, cut, err
@@ -129,26 +133,6 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 		return chain, cut, otherSlots
 	}
 	return chains[0], r.Moment.Cut.Shards[at], nil
-}
-
-// clusterIDIn is the id by which archives know the cluster of a stopped node. It is written once, and may be in the log only.
-func clusterIDIn(log *storage.Log, state *storage.Shard) (string, error) {
-	view, err := state.View(state.AppliedIndex())
-	if err != nil {
-		return "", err
-	}
-	defer view.Close()
-	stored, found, err := view.Get(control.ClusterIDKey())
-	if err != nil || found {
-		return string(stored.Body), err
-	}
-	later, err := laterSettings(log, state)
-	for _, w := range later {
-		if w.Key == control.ClusterIDKey() {
-			return string(w.Body), err
-		}
-	}
-	return "", err
 }
 
 // foundOn begins the history of an era on a restored state, with this server as its only voter.

@@ -180,7 +180,7 @@ func (f *Folder) moveAside(folders []string) error {
 		return nil
 	}
 	fs, root := f.below, filepath.Join(f.config.Dir, damagedFolder)
-	if err := fs.MkdirAll(root, 0o700); err != nil {
+	if err := storage.MakeFolder(fs, root); err != nil {
 		return err
 	}
 	for _, folder := range folders {
@@ -189,7 +189,7 @@ func (f *Folder) moveAside(folders []string) error {
 			if folder != storage.LogFolder {
 				continue
 			}
-			if err := fs.MkdirAll(to, 0o700); err != nil { // founds looks for it
+			if err := storage.MakeFolder(fs, to); err != nil { // founds looks for it
 				return err
 			}
 			continue

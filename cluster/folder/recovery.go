@@ -37,6 +37,9 @@ func OpenStopped(dir string, keys *sealed.Keyring) (*storage.Store, error) {
 
 // OpenStoppedOn is OpenStopped for a folder of any file system.
 func OpenStoppedOn(fs storage.FS, dir string, keys *sealed.Keyring) (*storage.Store, error) {
+	if err := CheckOwner(fs, dir); err != nil {
+		return nil, err
+	}
 	err := ReadOn(fs, dir, keys, func(store *storage.Store) error { // opening another folder would make a store there
 		_, err := IdentityIn(store.Log(0))
 		return err

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"vertebra/storage"
 	"vertebra/storage/sealed"
@@ -20,7 +21,32 @@ import (
 type Restore struct {
 	Recovery
 	// Of names what is restored.
-	Of string `json:"of"`
+	Of     string        `json:"of"`
+	Source RestoreSource `json:"source,omitzero"`
+}
+
+// RestoreSource records how a restore's request was resolved. The archive may grow before a retry, and the same
+// request would then select a different point in time.
+type RestoreSource struct {
+	Request string    `json:"request"`
+	Cluster string    `json:"cluster"`
+	Time    time.Time `json:"time"`
+	// Later is true if the restore reapplies later protections.
+	Later bool `json:"later,omitempty"`
+}
+
+// UnfinishedRestore returns the source of the restore in progress in dir. It reports false if there is none, or if the
+// directory cannot be read, in which case BeginRestore reports the reason.
+func UnfinishedRestore(dir string, keys *sealed.Keyring) (RestoreSource, bool) {
+	if _, err := os.Stat(filepath.Join(dir, restoreMarker)); err != nil {
+		return RestoreSource{}, false
+	}
+	var r Restore
+	err := Read(dir, keys, func(store *storage.Store) error {
+		raw, err := store.Log(0).Stable(restoreNote)
+		return errors.Join(err, json.Unmarshal(raw, &r))
+	})
+	return r.Source, err == nil
 }
 
 const restoreNote = "restore"
@@ -29,9 +55,13 @@ const restoreNote = "restore"
 var ErrRestoring = errors.New("cluster: the restore into the data folder is not over: run the same `vertebra backup restore` again")
 
 // BeginRestore opens the store of a folder that is empty, or in which the same restore has begun. fs is nil for the machine's.
-func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, node, of string, era uint64) (_ *storage.Store, r Restore, err error) {
+// It returns want with a new incarnation and cluster id.
+func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore) (_ *storage.Store, r Restore, err error) {
 	if fs == nil {
 		fs = storage.MachineFS()
+	}
+	if err := CheckOwner(fs, dir); err != nil {
+		return nil, r, err
 	}
 	names, err := fs.List(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -66,7 +96,7 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, node, of stri
 		return nil, r, err
 	}
 	if len(raw) > 0 {
-		if err = json.Unmarshal(raw, &r); err == nil && (r.Of != of || r.Self.Node != node) {
+		if err = json.Unmarshal(raw, &r); err == nil && (r.Of != want.Of || r.Self.Node != want.Self.Node) {
 			err = fmt.Errorf("%s has a part of %s for the node %s: ask for that again, or empty the folder", dir, r.Of, r.Self.Node)
 		}
 		return store, r, err
@@ -76,7 +106,8 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, node, of stri
 	}
 	var random [16]byte
 	_, _ = rand.Read(random[:]) // which never fails
-	r = Restore{Recovery{Identity{node, hex.EncodeToString(random[:8])}, binary.LittleEndian.Uint64(random[8:]) | 1, era}, of}
+	r = want
+	r.Self.Incarnation, r.Cluster = hex.EncodeToString(random[:8]), binary.LittleEndian.Uint64(random[8:])|1
 	raw, err = json.Marshal(r)
 	self, failed := json.Marshal(r.Self)
 	if err := errors.Join(err, failed); err != nil {

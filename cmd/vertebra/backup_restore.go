@@ -16,6 +16,7 @@ import (
 	"vertebra/api"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/folder"
 	"vertebra/storage/sealed"
 )
 
@@ -28,18 +29,27 @@ func (f *momentFlags) flags(flags *pflag.FlagSet) {
 	flags.StringVar(&f.cluster, "cluster", "", "id of the cluster, where the archive has several")
 }
 
-func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Moment, error) {
+// choice parses the flags.
+func (f momentFlags) choice() (archive.Choice, error) {
 	want := archive.Choice{Backup: strings.TrimSpace(f.backup), Cluster: strings.ToLower(strings.TrimSpace(f.cluster))}
 	if f.at != "" && f.backup != "" {
-		return archive.Moment{}, misuse(&settingError{"at", "there is --backup too: say one"})
+		return want, misuse(&settingError{"at", "there is --backup too: say one"})
 	}
 	if f.at != "" {
 		// As logs and statuses print it, too. A time without a zone is refused: a guess might be an hour out.
 		text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(f.at), " ")), " UTC", "Z", 1)
 		var err error
 		if want.At, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil {
-			return archive.Moment{}, misuse(&settingError{"at", "is a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
+			return want, misuse(&settingError{"at", "is a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
 		}
+	}
+	return want, nil
+}
+
+func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Moment, error) {
+	want, err := f.choice()
+	if err != nil {
+		return archive.Moment{}, err
 	}
 	m, err := a.Find(ctx, want)
 	if errors.Is(err, archive.ErrSeveral) {
@@ -56,6 +66,7 @@ type restoring struct {
 	newKeys         string
 	shard           uint16
 	exactly, dryRun bool
+	successors      []string
 }
 
 func restoreCommand(p *program) *cobra.Command {
@@ -73,13 +84,10 @@ func restoreCommand(p *program) *cobra.Command {
 					return misuse(&settingError{"new-encryption-key-file", err.Error()})
 				}
 			}
-			if r.Moment, err = r.moment.find(ctx, a); err != nil {
-				return err
-			}
 			if ofShard {
-				return r.oneShard(ctx)
+				return r.suggestIntact(ctx, r.oneShard(ctx), func(s archive.ShardCut) bool { return s.Shard == r.shard })
 			}
-			return r.whole(ctx)
+			return r.suggestIntact(ctx, r.whole(ctx), nil)
 		})
 	flags := cmd.Flags()
 	flags.StringVar(&r.Dir, "data", "", "empty directory that becomes the node's data directory; with --shard that of a node that is not running")
@@ -89,6 +97,7 @@ func restoreCommand(p *program) *cobra.Command {
 	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are made again")
 	flags.Uint16Var(&r.shard, "shard", 0, "put back only this shard, which has lost its majority, while the rest of the cluster stays")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "say which moment it would be and how large, and write nothing")
+	flags.StringSliceVar(&r.successors, "successor", nil, "id of a cluster that took over from this one, whose protections are reapplied too (default: detected)")
 	r.moment.flags(flags)
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
 	return cmd
@@ -100,6 +109,12 @@ func (r *restoring) check(ofShard bool) error {
 	}
 	if ofShard && r.moment.at+r.moment.backup != "" && !r.exactly {
 		return &settingError{"shard", "with --at or --backup undoes the shard's later restrictions and opt-outs: say --exactly, or take the newest moment"}
+	}
+	if len(r.successors) > 0 && (ofShard || r.exactly) {
+		return &settingError{"successor", "cannot be combined with --shard or --exactly"}
+	}
+	for i, id := range r.successors {
+		r.successors[i] = strings.ToLower(strings.TrimSpace(id))
 	}
 	for _, f := range [][2]string{{"node-id", r.NodeID}, {"dc", r.DataCentre}} {
 		switch flag, name := f[0], f[1]; {
@@ -114,7 +129,62 @@ func (r *restoring) check(ofShard bool) error {
 	return nil
 }
 
+// selectMoment sets Moment. If the directory has an unfinished restore with the same options, it selects the point in
+// time that the restore began with, and returns its source.
+func (r *restoring) selectMoment(ctx context.Context) (resumed *folder.RestoreSource, err error) {
+	want, err := r.moment.choice()
+	if err != nil {
+		return nil, err
+	}
+	r.Request = fmt.Sprintf("%s %q %q %t", archive.Stamp(want.At), want.Backup, want.Cluster, r.exactly)
+	flags := r.moment
+	if begun, ok := folder.UnfinishedRestore(r.Dir, r.Keys); ok && begun.Request == r.Request {
+		if resumed, flags.cluster = &begun, begun.Cluster; want.Backup == "" {
+			flags.at = archive.Stamp(begun.Time)
+		}
+		fmt.Fprintf(r.stdout, "resuming the restore of %s; for a newer point in time, empty the directory\n", archive.Stamp(begun.Time))
+	}
+	r.Moment, err = flags.find(ctx, r.Archive)
+	return resumed, err
+}
+
+// suggestIntact extends an error about a missing or corrupt object with the newest point in time that can still be
+// restored. The choice is left to the operator, who may have another copy of the object.
+func (r *restoring) suggestIntact(ctx context.Context, damage error, include func(archive.ShardCut) bool) error {
+	if !archive.IsFinding(damage) {
+		return damage
+	}
+	fmt.Fprintln(r.stderr, "the archive is damaged; searching for the newest intact point in time")
+	want, _ := r.moment.choice() // validated before the archive was read
+	if !r.Moment.Cut.Time.IsZero() {
+		want.Cluster, want.At = r.Moment.Backup.Cluster, r.Moment.Cut.Time
+	}
+	clusters, err := r.Archive.Clusters(ctx)
+	advice := []error{damage, err}
+	for _, c := range clusters {
+		if want.Cluster != "" && c.ID != want.Cluster {
+			continue
+		}
+		m, found, err := c.NewestIntact(ctx, want.At, include)
+		if found {
+			option := "--at " + archive.Stamp(m.Cut.Time)
+			if m.Cut.Time.Equal(m.Backup.Time) {
+				option += " (or --backup " + m.Backup.ID + ")"
+			}
+			err = fmt.Errorf("the newest intact point in time before the damage is --cluster %s %s", c.ID, option)
+		} else if err == nil {
+			err = fmt.Errorf("cluster %s has no earlier intact point in time", c.ID)
+		}
+		advice = append(advice, err)
+	}
+	return errors.Join(advice...)
+}
+
 func (r *restoring) whole(ctx context.Context) error {
+	resumed, err := r.selectMoment(ctx)
+	if err != nil {
+		return err
+	}
 	m := r.Moment
 	bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
 	if err != nil {
@@ -122,10 +192,12 @@ func (r *restoring) whole(ctx context.Context) error {
 	}
 	fmt.Fprintf(r.stdout, "cluster %s as it was at %s, from backup %s: %d shards, up to %s to read\n",
 		m.Backup.Cluster, archive.Stamp(m.Cut.Time), m.Backup.ID, len(m.Cut.Shards), bytesText(bytes))
-	if err := r.findLater(ctx); err != nil {
+	later, err := r.findLater(ctx, resumed)
+	if err != nil {
 		return fmt.Errorf("what came later cannot be read, and --exactly restores without it: %w", err)
 	}
 	if r.dryRun {
+		printOmissions(r.stdout, later)
 		_, err := fmt.Fprintln(r.stdout, "Nothing was written.")
 		return err
 	}
@@ -144,10 +216,11 @@ func (r *restoring) whole(ctx context.Context) error {
 		return err
 	}
 	known := m.Cut.Time
-	if r.Later != nil {
-		known = r.Later.Moment.Cut.Time
-		tellUndone(r.stdout, r.Later.Tables)
+	if len(later.Sources) > 0 {
+		known = later.Sources[len(later.Sources)-1].Moment.Cut.Time
+		tellUndone(r.stdout, later.Tables)
 	}
+	printOmissions(r.stdout, later)
 	_, err = fmt.Fprintf(r.stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
 Restrictions, opt-outs and revocations after %s are undone: make those again before clients come.
 Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
@@ -156,22 +229,41 @@ No backups are taken until: vertebra backup schedule
 	return err
 }
 
-// findLater looks for a newer moment of the cluster, unless the restore is to be exact.
-func (r *restoring) findLater(ctx context.Context) error {
-	if r.exactly || r.moment.at+r.moment.backup == "" {
-		return nil
+// findLater finds and prints the sources of later protections, and sets Later if there are any. A resumed restore
+// reapplies protections only if its first attempt did.
+func (r *restoring) findLater(ctx context.Context, resumed *folder.RestoreSource) (*cluster.Later, error) {
+	if r.exactly {
+		return &cluster.Later{}, nil
 	}
-	newest, err := r.Archive.Find(ctx, archive.Choice{Cluster: r.Moment.Backup.Cluster})
-	if err != nil || !newest.Cut.Time.After(r.Moment.Cut.Time) {
-		return err
-	}
-	bytes, err := cluster.RestoreBytes(ctx, r.Archive, newest)
+	later, err := cluster.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r.Later = &cluster.Later{Moment: newest, Tables: api.Comparisons(r.Moment.Cut.Version)}
-	_, err = fmt.Fprintf(r.stdout, "restrictions, opt-outs and revocations up to %s are made again: up to %s more to read\n", archive.Stamp(newest.Cut.Time), bytesText(bytes))
-	return err
+	if resumed != nil && !resumed.Later && len(r.successors) == 0 {
+		later.Sources = nil
+	}
+	if len(later.Sources) > 0 || resumed != nil && resumed.Later {
+		r.Later, later.Tables = later, api.Comparisons(r.Moment.Cut.Version)
+	}
+	for _, source := range later.Sources {
+		m := source.Moment
+		bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
+		size := "up to " + bytesText(bytes) + " more to read"
+		if archive.IsFinding(err) {
+			size = "only in part, because of " + err.Error()
+		} else if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(r.stdout, "reapplying the restrictions, opt-outs and revocations of cluster %s up to %s: %s\n",
+			m.Backup.Cluster, archive.Stamp(m.Cut.Time), size)
+	}
+	return later, nil
+}
+
+func printOmissions(out io.Writer, later *cluster.Later) {
+	for _, omission := range later.Omissions {
+		fmt.Fprintln(out, "WARNING: restrictions, opt-outs and revocations are not reapplied from", omission)
+	}
 }
 
 // tellUndone prints a line for each kind of record that has changed since the moment. It names nobody.
@@ -190,10 +282,16 @@ func tellUndone(out io.Writer, compared []cluster.Compared) {
 	_ = table.Flush() // the lines that follow fail as well
 }
 
-func (r *restoring) oneShard(ctx context.Context) error {
+func (r *restoring) oneShard(ctx context.Context) (err error) {
+	if r.Moment, err = r.moment.find(ctx, r.Archive); err != nil {
+		return err
+	}
 	m := r.Moment
 	fmt.Fprintf(r.stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
-	err := cluster.RestoreShard(ctx, cluster.ShardRestoration{Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys, DryRun: r.dryRun})
+	err = cluster.RestoreShard(ctx, cluster.ShardRestoration{
+		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
+		DryRun: r.dryRun, DiscardNewer: r.exactly,
+	})
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ func recoverCommand(p *program) *cobra.Command {
 	var yes, force bool
 	var shards, lost []string
 	var source keySource
+	var archives archiveCheck
 	cmd := command("recover --data DIR", "Go on from one stopped node's folder after a majority of nodes is lost for good", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var ids []cluster.ShardID
 		for _, name := range shards {
@@ -47,6 +48,12 @@ func recoverCommand(p *program) *cobra.Command {
 		}
 		if err := remains.MayRecover(ids, lost); err != nil {
 			return fmt.Errorf("recover: %w", err)
+		}
+		if behind := archives.compare(ctx, p.stdout, remains, ids, keys); behind != nil && yes {
+			return fmt.Errorf("recover: %w", behind)
+		} else if behind != nil {
+			_, err := fmt.Fprintf(p.stdout, "Nothing was changed, and --yes would be refused: %v\n", behind)
+			return err
 		}
 		what, givenUp := "the cluster goes", remains.Others
 		if len(ids) > 0 {
@@ -79,6 +86,7 @@ func recoverCommand(p *program) *cobra.Command {
 	cmd.Flags().BoolVar(&force, "force", false, "go on although something answers at the address of another node")
 	cmd.Flags().StringSliceVar(&shards, "shard", nil, "shards that go on from this folder while the other nodes stay, by number or as control (default all, without the other nodes)")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil, "with --shard control: the nodes that are given up")
+	archives.flags(cmd.Flags())
 	source.flags(cmd.Flags())
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
 	return cmd

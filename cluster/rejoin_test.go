@@ -1,0 +1,27 @@
+package cluster
+
+import "testing"
+
+// Every disk is replaced in turn, as soon as the previous node is ready.
+func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const people = 20
+		nodes := startCluster(t, 3, compactOften)
+		populate(t, nodes[0], people)
+		settle(t, nodes[0])
+		for i, old := range nodes {
+			closeNode(t, old)
+			n := follow(t, nodes[(i+1)%3], networkConfig(t, t.TempDir(), old.config.NodeID, compactOften))
+			until(t, "the node has rejoined", func() bool { return n.Rejoining() == nil })
+			for _, s := range n.Shards() {
+				if r := s.Held.Load(); r == nil || !r.Votes() {
+					t.Fatalf("%s is ready, but does not vote in shard %d", old.config.NodeID, s.ID)
+				}
+			}
+			nodes[i] = n
+		}
+		everyone(t, nodes, people)
+		waiting := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", compactOften))
+		until(t, "a node that waits to be added is ready", func() bool { return waiting.Rejoining() == nil })
+	})
+}

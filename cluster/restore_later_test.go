@@ -1,0 +1,172 @@
+package cluster
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/cluster/backup"
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/placement"
+	"vertebra/storage/record"
+)
+
+// backUpChange writes a record, takes a backup and returns the backup's id.
+func backUpChange(t *testing.T, n *Node, location string, subject record.Subject, name string) string {
+	t.Helper()
+	pause(t, time.Second)
+	decide(t, n, subject, record.RequestID{}, put(subject, name, "york"))
+	return takeBackup(t, n, backup.Job{Archive: location, Full: true}).ID
+}
+
+// laterChanges restores a backup. It returns the names in the later records that were offered for reapplying, sorted,
+// and the omissions.
+func laterChanges(t *testing.T, location, id string, confirmed ...string) (changes string, omissions []string) {
+	t.Helper()
+	r := restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: id})
+	var err error
+	if r.Later, err = FindLater(t.Context(), r.Archive, r.Moment, false, confirmed); err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	r.Later.Tables = []Compared{{Table: record.Demographics, Again: func(_ record.Reader, later record.Record) (record.Mutation, error) {
+		names = append(names, strings.TrimSuffix(string(later.Body), "|york"))
+		return record.Mutation{}, nil
+	}}}
+	if err := Restore(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(names)
+	return strings.Join(names, " "), r.Later.Omissions
+}
+
+func TestLaterChangesComeFromSuccessors(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		first, location := aloneWithPeople(t, 1), t.TempDir()
+		early := backUpChange(t, first, location, "a", "replaced")
+		restoreEarly := func() *Node {
+			return restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: early}), backsUp)
+		}
+		wanted := backUpChange(t, first, location, "a", "current")
+		trial := restoreEarly()
+		trialBackup := backUpChange(t, trial, location, "b", "trial")
+		backUpChange(t, first, location, "c", "first")
+		closeNode(t, first)
+
+		second := restoreEarly() // it inherits a version of "a" that is older than the wanted one
+		backUpChange(t, second, location, "d", "second")
+		closeNode(t, second)
+		if err := Recover(t.Context(), second.config.Dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		backUpChange(t, startNode(t, second.config), location, "e", "third")
+
+		trialID := restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: trialBackup}).Moment.Backup.Cluster
+		changes, omissions := laterChanges(t, location, wanted)
+		if changes != "first second third" || len(omissions) != 1 || !strings.Contains(omissions[0], trialID) {
+			t.Errorf("changes %q, omissions %q", changes, omissions)
+		}
+		if changes, omissions = laterChanges(t, location, wanted, trialID); changes != "first second third trial" || len(omissions) != 0 {
+			t.Errorf("with a confirmed successor: changes %q, omissions %q", changes, omissions)
+		}
+	})
+}
+
+// archiveFiles lists the objects in an archive directory.
+func archiveFiles(t *testing.T, location string) (files []string) {
+	err := filepath.WalkDir(location, func(path string, entry os.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			files = append(files, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// Each object written after some point is corrupted in turn. The point in time that NewestIntact returns must restore,
+// and a restore of an earlier one must see every later change or report an omission.
+func TestRestoreAroundADamagedObject(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n, location := aloneWithPeople(t, 1, func(c *Config) { c.Shards = 1 }), t.TempDir()
+		wanted := backUpChange(t, n, location, "a", "restored")
+		backUpChange(t, n, location, "b", "intact")
+		old := archiveFiles(t, location)
+		backUpChange(t, n, location, "c", "newer")
+		schedule := &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}
+		if err := n.Backups.SetSchedule(t.Context(), schedule); err != nil {
+			t.Fatal(err)
+		}
+		pause(t, 3*time.Second)
+		decide(t, n, "d", record.RequestID{}, put("d", "newest", "york"))
+		pause(t, 3*time.Second)
+		closeNode(t, n)
+
+		newest, outcomes := restorationOf(t, openArchive(t, location, nil), archive.Choice{}).Moment, map[string]bool{}
+		for _, file := range archiveFiles(t, location) {
+			if slices.Contains(old, file) {
+				continue
+			}
+			flip := func() {
+				content, err := os.ReadFile(file)
+				if err != nil {
+					t.Fatal(err)
+				}
+				content[len(content)/2] ^= 1
+				if err := os.WriteFile(file, content, 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			flip()
+			a := openArchive(t, location, nil)
+			intact, found, err := a.Cluster(newest.Backup.Cluster).NewestIntact(t.Context(), time.Time{}, nil)
+			if !found {
+				t.Fatalf("%s: no intact point in time: %v", file, err)
+			}
+			want := archive.Choice{At: intact.Cut.Time}
+			if intact.Cut.Time.Equal(intact.Backup.Time) {
+				want = archive.Choice{Backup: intact.Backup.ID}
+			}
+			if err := Restore(t.Context(), restorationOf(t, a, want)); err != nil {
+				t.Errorf("%s: %v", file, err)
+			}
+			changes, omissions := laterChanges(t, location, wanted)
+			if !strings.HasPrefix(changes, "intact") || len(omissions) == 0 && (changes != "intact newer newest" || !intact.Cut.Time.Equal(newest.Cut.Time)) {
+				t.Errorf("%s: intact up to %v of %v, changes %q, omissions %q", file, intact.Cut.Time, newest.Cut.Time, changes, omissions)
+			}
+			outcomes[changes] = true
+			flip()
+		}
+		if len(outcomes) != 3 {
+			t.Errorf("outcomes %v: want damage to a base, to the log, and to neither", outcomes)
+		}
+	})
+}
+
+func TestARestoredClusterReportsTheOldNodes(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		old, location := startCluster(t, 1, backsUp)[0], t.TempDir()
+		until(t, "the node knows its cluster", func() bool { return hasRegistered(old) })
+		takeBackup(t, old, backup.Job{Archive: location})
+		restored := restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{}), func(c *Config) {
+			c.Network = testNetwork(t)
+			c.Network.Join = []string{old.Connections.Gossip.Address()}
+		})
+		warns := func(n *Node) bool {
+			status, _ := n.Status(t.Context())
+			return slices.ContainsFunc(status.Problems, func(p placement.Problem) bool {
+				return p.Severity == placement.Risk && strings.Contains(p.Text, "from which this one was restored")
+			})
+		}
+		pause(t, 2*time.Minute) // longer than gossip remembers a foreign node that it hears only once
+		if !warns(restored) || warns(old) {
+			t.Errorf("the restored cluster warns: %v; the original: %v", warns(restored), warns(old))
+		}
+		everyoneAlive(t, []*Node{old, restored})
+	})
+}
