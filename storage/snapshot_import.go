@@ -88,7 +88,7 @@ func (i *Importer) open() error {
 			return err
 		}
 	}
-	if err := fs.MkdirAll(i.dir, 0o700); err != nil {
+	if err := MakeFolder(fs, i.dir); err != nil {
 		return err
 	}
 	if err := i.adopt(alike); err != nil {
