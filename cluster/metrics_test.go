@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/shard"
 )
 
 // A series that came and went with the leadership would leave alerts without a value on most nodes.
@@ -21,9 +23,11 @@ func TestFollowersHaveTheSeriesOfLeaders(t *testing.T) {
 				series[f.GetName()] = len(f.GetMetric())
 			}
 			for name, want := range map[string]int{
-				"vertebra_cluster_timer_overdue_seconds": len(n.Shards()),
-				"vertebra_cluster_outbox_behind_seconds": len(n.Shards()),
-				"vertebra_cluster_follower_lag_entries":  2 * len(n.Shards()),
+				"vertebra_cluster_timer_overdue_seconds":        len(n.Shards()),
+				"vertebra_cluster_outbox_behind_seconds":        len(n.Shards()),
+				"vertebra_cluster_follower_lag_entries":         2 * len(n.Shards()),
+				"vertebra_cluster_watchdog_handovers_total":     len(shard.Causes()),
+				"vertebra_transport_rejected_connections_total": 3,
 			} {
 				if series[name] != want {
 					t.Errorf("node %d: %d series of %s, want %d", k+1, series[name], name, want)

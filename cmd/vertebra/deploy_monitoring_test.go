@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	"github.com/tidwall/gjson"
 	"go.yaml.in/yaml/v3"
 )
@@ -43,9 +44,10 @@ func monitoringQueries(t *testing.T) (queries []string) {
 // name. Of a metric that appears only with its cause, TestDocumentedMetricsExist checks the name.
 func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	t.Parallel()
-	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_requests_shed_|storage_damage_|transport_refused_|cluster_watchdog_|cluster_peer_|cluster_follower_)`)
+	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_requests_shed_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_)`)
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "10")
 	_, page := get(t, "http://"+node.admin+"/metrics")
+	lintMetrics(t, page)
 	labels := regexp.MustCompile(`(?:by|without) \(([^)]*)\)|(\w+)=~?"`)
 	for _, query := range monitoringQueries(t) {
 		var series string
@@ -85,6 +87,20 @@ func TestDeployRulesWithPromtool(t *testing.T) {
 	for _, arguments := range [][]string{{"check", "rules", file, filepath.Join(deployDir, "alerts.yaml")}, {"test", "rules", filepath.Join(deployDir, "alerts_test.yaml")}} {
 		if out, err := exec.CommandContext(t.Context(), "promtool", arguments...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %s: %v\n%s", arguments[0], err, out)
+		}
+	}
+}
+
+// lintMetrics applies the linter behind `promtool check metrics` to a metrics page. Two released metrics are exempt:
+// they keep their names and types, and have correctly named successors.
+func lintMetrics(t *testing.T, page string) {
+	problems, err := promlint.New(strings.NewReader(page)).Lint()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range problems {
+		if p.Metric != "vertebra_cluster_hedged_readings" && p.Metric != "vertebra_transport_refused_connections" {
+			t.Errorf("%s: %s", p.Metric, p.Text)
 		}
 	}
 }

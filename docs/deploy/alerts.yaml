@@ -90,7 +90,7 @@ groups:
           summary: "The round trip from {{ $labels.instance }} to {{ $labels.peer }} is twice the usual."
           description: "Look at the network."
       - alert: VertebraPeersRefused
-        expr: increase(vertebra_transport_refused_connections[10m]) > 0
+        expr: increase(vertebra_transport_rejected_connections_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections of other nodes."

@@ -22,7 +22,7 @@ tests:
       - {series: 'vertebra_cluster_clock_ahead_seconds{job="vertebra",instance="n1"}', values: -11x90}
       - {series: 'vertebra_cluster_follower_lag_entries{job="vertebra",instance="n1",shard="1",peer="n2"}', values: 2000+9x90}
       - {series: 'vertebra_cluster_peer_round_trip_seconds{job="vertebra",instance="n1",peer="n2"}', values: 0.02x70 0.05x20}
-      - {series: 'vertebra_transport_refused_connections{job="vertebra",instance="n1"}', values: 0+1x90}
+      - {series: 'vertebra_transport_rejected_connections_total{job="vertebra",instance="n1"}', values: 0+1x90}
       - {series: 'vertebra_consensus_queue_payloads{job="vertebra",instance="n1",shard="1"}', values: 1001x90}
       - {series: 'vertebra_index_lag_seconds{job="vertebra",instance="n1"}', values: 11x90}
       - {series: 'vertebra_api_requests_shed_total{job="vertebra",instance="n1",class="read"}', values: 0+1x90}
@@ -90,7 +90,7 @@ tests:
       - {series: 'vertebra_cluster_clock_ahead_seconds{job="vertebra",instance="n1"}', values: -2x90}
       - {series: 'vertebra_cluster_follower_lag_entries{job="vertebra",instance="n1",shard="1",peer="n2"}', values: 9000-9x90}
       - {series: 'vertebra_cluster_peer_round_trip_seconds{job="vertebra",instance="n1",peer="n2"}', values: 0.0002x70 0.0005x20}
-      - {series: 'vertebra_transport_refused_connections{job="vertebra",instance="n1"}', values: 3x90}
+      - {series: 'vertebra_transport_rejected_connections_total{job="vertebra",instance="n1"}', values: 3x90}
       - {series: 'vertebra_consensus_queue_payloads{job="vertebra",instance="n1",shard="1"}', values: 20x90}
       - {series: 'vertebra_index_lag_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_api_requests_shed_total{job="vertebra",instance="n1",class="read"}', values: 3x90}
