@@ -68,9 +68,9 @@ func isAskedFor(s shape) bool {
 
 // totals are those of a campaign.
 type totals struct {
-	runs, failed    int
-	simulated, cpu  time.Duration
-	faults, checked map[string]int
+	runs, failed            int
+	simulated, cpu          time.Duration
+	faults, checked, points map[string]int
 }
 
 func (all *totals) add(r result, cpu time.Duration) {
@@ -78,6 +78,9 @@ func (all *totals) add(r result, cpu time.Duration) {
 	all.simulated, all.cpu = all.simulated+r.Simulated, all.cpu+cpu
 	for kind, count := range r.Faults {
 		all.faults[kind] += count
+	}
+	for name, count := range r.Points {
+		all.points[name] += count
 	}
 	for name, count := range r.Checked {
 		all.checked[name] += count
@@ -94,9 +97,10 @@ func (all *totals) text(took time.Duration) string {
 		return fmt.Sprintf("%d of %d kinds: %s", sum, len(counts), strings.Join(parts, ", "))
 	}
 	return fmt.Sprintf("runs       %d, of which %d failed\nsimulated  %.2f days (%v) in %v with %d processes: %.0f to 1; CPU %v: %.0f to 1\n"+
-		"faults     %s\nchecked    %s\n",
+		"faults     %s\nchecked    %s\npoints     %s\n",
 		all.runs, all.failed, all.simulated.Hours()/24, all.simulated.Round(time.Second), took.Round(time.Second), *processes,
-		all.simulated.Seconds()/took.Seconds(), all.cpu.Round(time.Second), all.simulated.Seconds()/all.cpu.Seconds(), list(all.faults), list(all.checked))
+		all.simulated.Seconds()/took.Seconds(), all.cpu.Round(time.Second), all.simulated.Seconds()/all.cpu.Seconds(),
+		list(all.faults), list(all.checked), list(all.points))
 }
 
 // A campaign runs the saved plans and the fixed seeds, and then one new seed after another. It prints each run that
@@ -127,7 +131,7 @@ func TestCampaign(t *testing.T) {
 		}
 	}
 	var mu sync.Mutex
-	all, began := totals{faults: map[string]int{}, checked: map[string]int{}}, time.Now()
+	all, began := totals{faults: map[string]int{}, checked: map[string]int{}, points: map[string]int{}}, time.Now()
 	seed, told := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
 	if fmt.Printf("%d saved plans and fixed seeds\n", len(fixed)); !*fixedOnly {
 		fmt.Printf("then new seeds from %d on\n", seed)

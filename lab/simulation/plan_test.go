@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 )
 
@@ -50,6 +51,8 @@ type fault struct {
 	Machine, Shard int
 	// Rush: clients hurry while it begins and while it ends.
 	Rush bool
+	// If set, Point is where the operation that this fault starts is disrupted.
+	Point faultpoint.Point `json:",omitempty"`
 	// Seed draws the details.
 	Seed uint64
 }
@@ -147,6 +150,7 @@ func (o planOptions) draw(seed uint64) plan {
 	if o.backups {
 		p.Shape.Backups, p.Faults = true, withBackups(seed, s, p.Faults)
 	}
+	addPoints(p)
 	return p
 }
 

@@ -50,7 +50,9 @@ type result struct {
 	Simulated time.Duration
 	// Faults are counted by kind, and the operations that were checked by workload.
 	Faults, Checked map[string]int
-	Findings        []finding
+	// Points counts how often each fault point was reached.
+	Points   map[string]int
+	Findings []finding
 }
 
 // Clients of the services work at every node while machines, disks, links and clocks fail. What they were told keeps the
@@ -83,7 +85,7 @@ func TestFaults(t *testing.T) {
 				writeJSON(t, filepath.Join(*out, historyName), history)
 				writeJSON(t, filepath.Join(*out, resultName), r)
 			}
-			t.Logf("%+v\n%v simulated; faults %v; checked %v", p.Shape, r.Simulated.Round(time.Second), r.Faults, r.Checked)
+			t.Logf("%+v\n%v simulated; faults %v; checked %v; points %v", p.Shape, r.Simulated.Round(time.Second), r.Faults, r.Checked, r.Points)
 			for _, f := range r.Findings {
 				t.Error(f)
 			}
@@ -119,7 +121,7 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 			history["backups"].(*backups).succeed(w)
 		}
 	})
-	r.Faults, r.Findings = ran.suffered, ran.findings
+	r.Faults, r.Points, r.Findings = ran.suffered, ran.points, ran.findings
 	checked, found := judge(history)
 	r.Checked, r.Findings = checked, append(r.Findings, found...)
 	if checked["records"] == 0 {

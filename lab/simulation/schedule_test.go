@@ -109,7 +109,7 @@ func (w *world) suffer() {
 		}
 		under.Go(func() {
 			w.say("FAULT %s %s begins", f.Kind, b.m.name)
-			if kind.strike(b) {
+			if b.inject(kind) {
 				w.count(f.Kind)
 			}
 			w.say("FAULT %s %s ends", f.Kind, b.m.name)

@@ -17,6 +17,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
 )
@@ -94,8 +95,8 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 	}
 	w.say("SUCCESSOR %s", s.Name)
 	m.emptyDisk()
-	err := m.withLossOfPower(d, "power while restoring", func(again bool) error {
-		err := cluster.Restore(w.ctx, cluster.Restoration{
+	err := m.withLossOfPower(d, "power while restoring", func(ctx context.Context, again bool) error {
+		err := cluster.Restore(ctx, cluster.Restoration{
 			Archive: w.openArchive(), Moment: moment, Dir: m.dir, FS: m.bad.FS, NodeID: m.name, DataCentre: w.plan.Shape.centreOf(m.number),
 		})
 		if again && err != nil && (strings.Contains(err.Error(), "already") || strings.Contains(err.Error(), "not empty")) {
@@ -124,7 +125,9 @@ func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from surv
 	remains, err := cluster.InspectOn(m.bad.FS, m.dir, nil)
 	if err == nil {
 		w.say("it has %+v", remains.Shards)
-		err = m.withLossOfPower(d, "power while recovering", func(bool) error { return cluster.RecoverOn(w.ctx, m.bad.FS, m.dir, nil, accessFolder) })
+		err = m.withLossOfPower(d, "power while recovering", func(ctx context.Context, _ bool) error {
+			return cluster.RecoverOn(ctx, m.bad.FS, m.dir, nil, accessFolder)
+		})
 	}
 	if lacks := slices.ContainsFunc(remains.Shards, func(s cluster.ShardRemains) bool { return s.Missing }); lacks && err != nil {
 		w.count("recovery refused")
@@ -144,30 +147,38 @@ func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from surv
 
 // withLossOfPower runs a command on the disk of a machine that is off. Every other time the disk then goes back to what a loss
 // of power at one of the command's syncs had left, and the command is run again.
-func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(again bool) error) error {
+func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx context.Context, again bool) error) error {
 	var mu sync.Mutex
 	var crashed *labdisk.Volatile
+	var struck string
 	syncs, each := 0, dice(d.Uint64(), kind)
-	crash := func() {
+	crash := func(label string) {
 		mu.Lock()
 		defer mu.Unlock()
 		if syncs++; each.IntN(syncs) == 0 { // in the end each sync is as likely as any other
 			var err error
 			crashed, err = m.disk.AfterCrash(oneOf(each, 0, each.IntN(100), 100), each.Uint64())
 			m.world.check(err)
+			struck = label
 		}
 	}
-	if d.IntN(2) == 0 {
-		m.onSync.Store(&crash)
+	atSync := d.IntN(2) == 0
+	if atSync {
+		m.onSync.Store(new(func() { crash(kind) }))
 	}
-	err := command(false)
+	atPoint := !atSync && each.IntN(2) == 0
+	err := command(faultpoint.With(m.world.ctx, func(point faultpoint.Point) {
+		if m.world.countPoint(point); atPoint {
+			crash("at " + string(point))
+		}
+	}), false)
 	m.onSync.Store(nil)
 	if err != nil || crashed == nil {
 		return err
 	}
-	m.world.count(kind)
+	m.world.count(struck)
 	m.insert(crashed)
-	return command(true)
+	return command(m.world.ctx, true)
 }
 
 // goOn starts a successor on the first of some machines, which the others join empty. It notes what clients find there, and checks

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
@@ -40,6 +41,8 @@ type world struct {
 	mu       sync.Mutex
 	findings []finding
 	suffered map[string]int // faults by kind
+	points   map[string]int // how often each fault point was reached
+	traps    []*trap
 	losses   []loss
 	skews    []skew
 	// asked is when faults asked for backups, in true time and by id.
@@ -88,6 +91,8 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 		time.Sleep(time.Until(today)) // a bubble begins in 2000
 		w := &world{ctx: t.Context(), plan: p, bus: simnet.NewBus(nil), log: log, healed: make(chan struct{}), suffered: map[string]int{}, rush: make(chan struct{})}
 		w.archive, w.asked = filepath.Join(dir, "archive"), map[string]time.Duration{}
+		w.points = newPointCounts(p)
+		w.check(os.Mkdir(w.archive, 0o700))
 		if *traced {
 			w.bus, w.level = simnet.NewBus(log), slog.LevelDebug
 		}
