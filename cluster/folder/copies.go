@@ -15,33 +15,33 @@ import (
 	"vertebra/storage"
 )
 
-// When a replica has diverged from its group, what the node has on disk is kept in a copy, which may be the only place with
-// writes that were acknowledged. A copy is of the whole store: disks go back for all shards of a node at once. The status
-// names it until an operator has removed its folder; the node removes none.
+// When a replica diverges from its group, the node keeps a copy of its store, which may be the only place that has some
+// acknowledged writes. The copy covers the whole store, because a disk that is rolled back affects all shards at once.
+// The cluster status reports the copy until an operator removes it.
 
-// divergedFolder is the last copy's, below damagedFolder; those of earlier ones have the time of the next behind that
-// name. divergedNote in them says what they are of.
+// divergedFolder holds the latest copy, under damagedFolder. Earlier copies are renamed with the time at which they
+// were superseded. The file divergedNote in each copy describes it.
 const (
 	divergedFolder = "diverged"
 	divergedNote   = "diverged.json"
 )
 
-// sameDivergence is how long after a copy was made other shards are taken to have diverged for the same reason: it
-// has what they had.
+// sameDivergence is how long after a copy is made further divergences are assumed to have the same cause, and so to be
+// covered by that copy.
 const sameDivergence = time.Hour
 
-// divergence is what a copy was made for.
+// divergence records why a copy was made.
 type divergence struct {
 	At time.Time `json:"at"`
-	// Shards are those that have diverged, each with the log index that its replica had applied.
+	// Shards maps each diverged shard to the log index that its replica had applied.
 	Shards map[shard.ShardID]uint64 `json:"shards"`
 }
 
-// Copies are problems that name the copies of diverged replicas.
+// Copies returns a status problem for each copy of diverged replicas.
 func (f *Folder) Copies() (notices []placement.Problem) {
 	folders, err := f.below.List(filepath.Join(f.config.Dir, damagedFolder))
 	if err != nil {
-		return nil // nothing was ever put there
+		return nil // the directory was never created
 	}
 	slices.Sort(folders)
 	for _, folder := range folders {
@@ -59,12 +59,12 @@ func (f *Folder) Copies() (notices []placement.Problem) {
 	return notices
 }
 
-// CopyPath is where the last copy is.
+// CopyPath returns the path of the latest copy.
 func (f *Folder) CopyPath() string {
 	return filepath.Join(f.config.Dir, damagedFolder, divergedFolder)
 }
 
-// divergence returns what the copy in a folder is of; the zero value when there is none, or no more.
+// divergence returns the description of the copy in a directory, or the zero value if there is none.
 func (f *Folder) divergence(folder string) (d divergence) {
 	raw, err := storage.ReadFile(f.below, filepath.Join(f.config.Dir, damagedFolder, folder, divergedNote))
 	if err == nil {
@@ -76,7 +76,7 @@ func (f *Folder) divergence(folder string) (d divergence) {
 	return d
 }
 
-// KeepDiverged keeps what the store has, unless the copy that there is has it.
+// KeepDiverged copies the store, unless the latest copy already has the replica's data.
 func (f *Folder) KeepDiverged(id shard.ShardID, applied uint64) error {
 	now := f.Clock.Base.Now()
 	d := f.divergence(divergedFolder)

@@ -16,33 +16,29 @@ import (
 	"vertebra/storage"
 )
 
-// What is on disk and is not what was written: noticed when the node starts, when it is
-// read, or when the scrub comes by; never answered with. A node that notices it while it
-// runs notes the file and ends, since nobody can say what else of it was read before. When
-// it starts again, what is damaged is put aside and comes anew from others:
+// Corruption is detected at startup, on a read, or by the scrub. A running node records the file and exits, because it
+// cannot know what else it has read from that file. On the next start it moves the corrupt part aside:
 //
-//	search index   is made from state; the folder is removed.
-//	state          comes from the log, and where that begins later from another replica
-//	               (restore.go). The log is kept, and with it every vote.
-//	log            what it forgets nobody can say: the node must not vote with it. All is
-//	               put aside, and the node comes back as one whose disk was emptied, as
-//	               another raft server. It forms no cluster then, whatever it is told.
+//   - The search index is deleted and rebuilt from the state.
+//   - The state is rebuilt from the log, or from another replica if the log has been compacted. The log and its votes
+//     are kept.
+//   - A corrupt log may have lost votes, so everything is moved aside, and the node rejoins as a new raft server with
+//     an empty disk. It then never bootstraps a cluster, whatever its settings are.
 //
-// A node without others has nobody to get anything from: it refuses to start, and names
-// the file.
+// A standalone node cannot rebuild its state or log. It refuses to start and names the file.
 
-// ErrDamaged: a file of the data folder is damaged.
+// ErrDamaged means that a file in the data directory is corrupt.
 var ErrDamaged = errors.New("cluster: the data folder is damaged")
 
-// indexFolder has the search index, damagedFolder what was put aside, damageNote what a
-// node noticed that then ended.
+// indexFolder holds the search index, and damagedFolder the data that was moved aside. damageNote is the file in which
+// a node records corruption before it exits.
 const (
 	indexFolder   = "index"
 	damagedFolder = "damaged"
 	damageNote    = "damage.json"
 )
 
-// damage is what was noticed.
+// damage describes detected corruption.
 type damage struct {
 	Folder string    `json:"folder"`
 	File   string    `json:"file"`
@@ -50,7 +46,7 @@ type damage struct {
 	At     time.Time `json:"at"`
 }
 
-// Noticed is told of damage while the node runs. It returns at once: databases call it.
+// Noticed records corruption and stops the node. It does not block, because it is called from database callbacks.
 func (f *Folder) Noticed(folder, file, reason string) {
 	d := damage{folder, file, reason, f.Clock.Base.Now()}
 	if !f.damaged.CompareAndSwap(nil, &d) {
@@ -68,7 +64,7 @@ func (f *Folder) Noticed(folder, file, reason string) {
 	})
 }
 
-// OrDamaged says of an error that damage is behind it, when some was noticed.
+// OrDamaged wraps err in ErrDamaged if corruption has been detected.
 func (f *Folder) OrDamaged(err error) error {
 	if d := f.damaged.Load(); d != nil {
 		return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, d.File, d.Reason, err)
@@ -76,8 +72,8 @@ func (f *Folder) OrDamaged(err error) error {
 	return err
 }
 
-// recallDamage reads the note of a node that ended. A note that cannot be read says that
-// there was damage, and not where: all is put aside.
+// recallDamage returns the corruption that an earlier process recorded. If the record cannot be parsed, the location is
+// unknown, so it reports the log, which causes everything to be moved aside.
 func (f *Folder) recallDamage() (*storage.DamageError, error) {
 	note, err := f.below.Open(filepath.Join(f.config.Dir, damageNote))
 	if errors.Is(err, os.ErrNotExist) {
@@ -97,7 +93,7 @@ func (f *Folder) recallDamage() (*storage.DamageError, error) {
 	return &storage.DamageError{Folder: d.Folder, File: d.File, Reason: d.Reason}, nil
 }
 
-// openSound opens the store, after what is damaged of it was put aside.
+// openSound moves any corrupt data aside and opens the store.
 func (f *Folder) openSound() error {
 	found, err := f.openDisk()
 	if err != nil {
@@ -110,12 +106,12 @@ func (f *Folder) openSound() error {
 	if found == nil {
 		found = noted
 	}
-	if found != nil { // by a process that may not have come to its end: what it has open stays there
+	if found != nil { // the process that found it may still have the files open
 		if err := storage.InUse(f.below, f.config.Dir); err != nil {
 			return fmt.Errorf("cluster: %w", err)
 		}
 	}
-	for tries := 0; tries < 3; tries++ { // state may be damaged, and then the log
+	for tries := 0; tries < 3; tries++ { // first the state may turn out corrupt, then the log
 		if found != nil {
 			if err := f.putAside(found); err != nil {
 				return err
@@ -129,7 +125,7 @@ func (f *Folder) openSound() error {
 			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.Noticed(d.Folder, d.File, d.Reason) }},
 		})
 		found = nil
-		if errors.Is(err, syscall.ENOSPC) && f.config.AwaitRoom != nil { // of a sync, which is never repeated: the store is opened anew
+		if errors.Is(err, syscall.ENOSPC) && f.config.AwaitRoom != nil { // a failed sync cannot be retried: reopen
 			f.config.AwaitRoom()
 			tries--
 			continue
@@ -141,7 +137,7 @@ func (f *Folder) openSound() error {
 	return fmt.Errorf("%w: %w", ErrDamaged, found)
 }
 
-// putAside takes what is damaged out of the way, and what does not go without it.
+// putAside moves the corrupt part aside, with everything that depends on it.
 func (f *Folder) putAside(d *storage.DamageError) error {
 	f.Log.Error("damage on disk", "file", d.File, "reason", d.Reason, "part", d.Folder)
 	f.Count(d.Folder)
@@ -153,14 +149,14 @@ func (f *Folder) putAside(d *storage.DamageError) error {
 	case indexFolder:
 		folders = nil
 	case storage.LogFolder:
-		// What others keep beside it is the former raft server's, too: an audit log cannot be
-		// opened under another name, and the node could not start.
+		// The directories in Config.Beside belong to the former raft server too. The audit log cannot be opened under a
+		// new identity, and would keep the node from starting.
 		folders = append(append(folders, f.config.Beside...), storage.LogFolder)
 	}
 	if err := f.moveAside(folders); err != nil {
 		return fmt.Errorf("cluster: putting aside what is damaged: %w", err)
 	}
-	// The search index is of the state that went: its positions would be too far.
+	// The search index would be ahead of the rebuilt state.
 	if err := os.RemoveAll(filepath.Join(f.config.Dir, indexFolder)); err != nil {
 		return err
 	}
@@ -172,9 +168,8 @@ func (f *Folder) putAside(d *storage.DamageError) error {
 	return nil
 }
 
-// moveAside keeps what was put aside last, for who wants to know what happened. The log
-// goes last: while it is there, so are the votes, and what became of the rest is seen
-// at the next start.
+// moveAside moves directories into damagedFolder for later diagnosis, replacing earlier ones. The log must come last:
+// while it is in place the votes are kept, and the next start detects an interrupted move.
 func (f *Folder) moveAside(folders []string) error {
 	if len(folders) == 0 {
 		return nil
@@ -189,7 +184,7 @@ func (f *Folder) moveAside(folders []string) error {
 			if folder != storage.LogFolder {
 				continue
 			}
-			if err := storage.MakeFolder(fs, to); err != nil { // founds looks for it
+			if err := storage.MakeFolder(fs, to); err != nil { // [Founds] looks for it
 				return err
 			}
 			continue
@@ -201,15 +196,15 @@ func (f *Folder) moveAside(folders []string) error {
 			return err
 		}
 	}
-	// The checksums of an orderly end are of files that are not there any more.
+	// The checksums written at a clean shutdown describe files that have just been moved.
 	if err := fs.Remove(filepath.Join(f.config.Dir, "sums")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return storage.SyncFolders(fs, root, f.config.Dir)
 }
 
-// Founds reports whether the node may form a cluster with others. One whose log was put aside may not: were all of
-// them in that state, they would form one without any data.
+// Founds reports whether the node may bootstrap a cluster. It may not if its log was moved aside: if that happened on
+// every node, they would form an empty cluster.
 func (f *Folder) Founds() (bool, error) {
 	_, err := f.below.Stat(filepath.Join(f.config.Dir, damagedFolder, storage.LogFolder))
 	if errors.Is(err, os.ErrNotExist) {
@@ -218,8 +213,8 @@ func (f *Folder) Founds() (bool, error) {
 	return false, err
 }
 
-// openIndex opens the search index. Where its files are not what was written, or not
-// encrypted as they ought to be, it is made anew from state.
+// openIndex opens the search index. If the index is corrupt, outdated or wrongly encrypted, it is deleted and later
+// rebuilt from the state.
 func (f *Folder) openIndex(o index.Options) error {
 	err := f.openSoundIndex(o)
 	if err == nil {
@@ -237,8 +232,8 @@ func (f *Folder) openIndex(o index.Options) error {
 	return f.openSoundIndex(o)
 }
 
-// openSoundIndex opens the search index, which reads all of it. What bleve makes of damaged
-// bytes may be a panic.
+// openSoundIndex opens the search index, which reads all of its files. It recovers from the panics that corrupt data
+// can cause in bleve.
 func (f *Folder) openSoundIndex(o index.Options) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -251,10 +246,10 @@ func (f *Folder) openSoundIndex(o index.Options) (err error) {
 	return err
 }
 
-// scrubEvery is how long a node rests between two readings of all that it has on disk.
+// scrubEvery is the pause between two scrubs.
 const scrubEvery = 24 * time.Hour
 
-// Scrub reads everything on disk, and notes what is not what was written.
+// Scrub reads all data on disk and records any corruption.
 func (f *Folder) Scrub(ctx context.Context) {
 	began := f.Clock.Base.Now()
 	pace := func(ctx context.Context, bytes int) error {

@@ -8,7 +8,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// keptFolders are the folders of the store, and those beside it.
+// keptFolders returns the store's directories and those of Config.Beside.
 func (f *Folder) keptFolders() []string {
 	folders := storeFolders(f.config.Dir)
 	for _, name := range f.config.Beside {
@@ -17,11 +17,11 @@ func (f *Folder) keptFolders() []string {
 	return folders
 }
 
-// placeEvery is how often a node looks whether its data folder is still the one that it has open.
+// placeEvery is how often a node checks that its data directory is still in place.
 const placeEvery = time.Second
 
-// placeLoop ends a node whose data folder was taken away: it would go on acknowledging writes that are gone
-// when it ends. It looks twice: a link to the folder may just be made anew.
+// placeLoop stops the node if its data directory is deleted or unmounted, since it would acknowledge writes that vanish
+// when it exits. Two checks in a row must fail, because a symbolic link may be in the middle of being replaced.
 func (f *Folder) placeLoop(ctx context.Context) {
 	for missed := false; ; {
 		select {

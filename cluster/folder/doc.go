@@ -1,5 +1,6 @@
-// Package folder is a node's data folder: whose it is, the stores in it, their encryption, and what is done about damage.
+// Package folder manages a node's data directory: its identity, its stores, their encryption, and the handling of
+// corruption.
 //
-// What is on disk and is not what was written is never answered with. It is put aside, with all that does not go without
-// it, and comes anew from other nodes. A copy of what a diverged replica had stays until an operator removes it.
+// Corrupt data is never served. It is moved aside, together with everything that depends on it, and rebuilt from other
+// nodes. The data of a diverged replica is kept until an operator removes it.
 package folder

@@ -13,22 +13,22 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// resealEvery is how often a node looks whether files need an older version of the key,
-// beside whenever the keys were read anew.
+// resealEvery is how often a node looks for files that are encrypted with an old key. It also looks after each reload
+// of the keys.
 const resealEvery = time.Minute
 
-// EncryptionStatus says how a node's files are encrypted.
+// EncryptionStatus describes how a node's files are encrypted.
 type EncryptionStatus struct {
-	// On: there are keys.
+	// On is true if the node has keys.
 	On bool `json:"on"`
-	// Newest is the version that encrypts.
+	// Newest is the key version used for new files.
 	Newest uint32 `json:"newest,omitempty"`
-	// Files counts files by the version that they need; 0 stands for those that are in the
-	// clear still. A version that no file of any node needs can be destroyed.
+	// Files counts files by key version, with 0 for unencrypted files. A version can be destroyed once no node counts
+	// it.
 	Files map[uint32]int `json:"files,omitempty"`
 }
 
-// storeFolders are what the store keeps, below the data folder.
+// storeFolders returns the store's subdirectories of a data directory.
 func storeFolders(dir string) (folders []string) {
 	for _, folder := range []string{storage.StateFolder, storage.LogFolder, storage.ImportFolder} {
 		folders = append(folders, filepath.Join(dir, folder))
@@ -36,9 +36,8 @@ func storeFolders(dir string) (folders []string) {
 	return folders
 }
 
-// openDisk is what the store is opened on: the file system of the config, or one that
-// encrypts what is on it. Keys that do not fit the folder are an error, and nothing is
-// changed. damaged is a file that has lost its header.
+// openDisk sets up the store's file system, with encryption if there are keys. It fails without changing anything if
+// the keys do not match the directory. damaged reports a file whose encryption header is missing.
 func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
 	f.disk = f.config.FS
 	if f.disk == nil {
@@ -63,7 +62,7 @@ func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
 	return nil, nil
 }
 
-// ReloadKeys reads the keys anew, and has files brought to the newest version.
+// ReloadKeys reloads the keys and starts re-encrypting files with the newest version.
 func (f *Folder) ReloadKeys(ctx context.Context) error {
 	if f.config.Keys == nil {
 		return nil
@@ -89,7 +88,7 @@ func (f *Folder) ReloadKeys(ctx context.Context) error {
 	return nil
 }
 
-// Encryption says how the node's files are encrypted now.
+// Encryption returns the current encryption status.
 func (f *Folder) Encryption() (EncryptionStatus, error) {
 	if f.sealed == nil {
 		return EncryptionStatus{}, nil
@@ -110,18 +109,18 @@ func (f *Folder) Encryption() (EncryptionStatus, error) {
 		return s, shard.FromIndex(err)
 	}
 	for _, id := range ids {
-		if id != "" { // one in memory still
+		if id != "" { // segments in memory have no id
 			s.Files[uint32(sealed.VersionOf(id))]++
 		}
 	}
 	return s, nil
 }
 
-// resealLoop brings files to the newest version of the key.
+// resealLoop re-encrypts files with the newest key.
 func (f *Folder) resealLoop(ctx context.Context) {
 	const soon = 250 * time.Millisecond
 	for wait := soon; ; wait = min(2*wait, resealEvery) {
-		// A file that is renamed meanwhile is passed over, so what is left is tried again soon.
+		// A file that is renamed during a pass is skipped, so the remainder is retried soon.
 		if err := f.resealAll(ctx); err != nil && ctx.Err() == nil {
 			f.Log.Error("files are not all encrypted with the newest key yet", "error", err)
 			wait = resealEvery
@@ -163,7 +162,7 @@ func (f *Folder) resealAll(ctx context.Context) error {
 	return err
 }
 
-// older counts the files that the newest version does not encrypt.
+// older counts the files that are not encrypted with the newest key.
 func (s EncryptionStatus) older() (count int) {
 	for v, files := range s.Files {
 		if v != s.Newest {

@@ -14,7 +14,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Config says where a data folder is, and how it is kept. What has the name of a member of the node's config is that.
+// Config configures a data directory. Undocumented fields are those of cluster.Config.
 type Config struct {
 	NodeID, Dir     string
 	FS              storage.FS
@@ -23,32 +23,32 @@ type Config struct {
 	EncryptExisting bool
 	CacheBytes      int64
 	MemTableBytes   int64
-	// Alone: no other node has the data.
+	// Alone is true for a standalone node, which cannot rebuild data from others.
 	Alone bool
-	// UnsafeSkipLogSync is the bug that the power-loss test plants.
+	// UnsafeSkipLogSync injects the bug that the power-loss test must find.
 	UnsafeSkipLogSync bool
-	// Fail is told that the node cannot go on, and AwaitRoom returns when there is room on the disk.
+	// Fail is called with a fatal error. AwaitRoom blocks until the disk has free space.
 	Fail      func(error)
 	AwaitRoom func()
 }
 
-// Folder is a node's data folder: whose it is, the stores in it, their encryption, and what is done about damage.
+// Folder is a node's data directory.
 type Folder struct {
-	*shard.Host // its Store and Index
+	*shard.Host // Open sets its Store and Index
 	config      Config
-	// below is the file system of the config and disk the one that the store is on, which is
-	// sealed where there are keys. reseal wakes the loop that brings files to the newest key.
+	// below is the configured file system. disk is the one that the store uses: sealed if there are keys, and otherwise
+	// below. reseal wakes resealLoop.
 	below, disk storage.FS
 	sealed      *sealed.FS
 	reseal      chan struct{}
-	// damaged is what was noticed since the start.
+	// damaged is the first corruption detected since startup.
 	damaged atomic.Pointer[damage]
 
-	found    *prometheus.CounterVec // damage, by part
+	found    *prometheus.CounterVec // corruption, by part
 	scrubbed prometheus.Gauge
 }
 
-// New returns a data folder that is not open yet.
+// New returns an unopened Folder.
 func New(h *shard.Host, c Config) *Folder {
 	return &Folder{
 		Host: h, config: c, reseal: make(chan struct{}, 1),
@@ -61,7 +61,7 @@ func New(h *shard.Host, c Config) *Folder {
 	}
 }
 
-// Open opens the stores, after what is damaged was put aside, and returns whose they are.
+// Open moves any corrupt data aside, opens the stores and returns the directory's identity.
 func (f *Folder) Open() (Identity, error) {
 	if err := f.openSound(); err != nil {
 		return Identity{}, err
@@ -72,15 +72,16 @@ func (f *Folder) Open() (Identity, error) {
 	}
 	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.Indexer.Profiles(), Logger: f.Log, OnPersisted: f.Indexer.Persisted}
 	options.Spend = func(worked time.Duration) { _ = f.Scheduler.Spend(f.Ctx, background.Index, worked) }
-	if f.config.Keys != nil { // a nil pointer would make a Sealer that is not nil
+	if f.config.Keys != nil { // avoid a non-nil interface that holds a nil pointer
 		options.Sealer = f.config.Keys
 	}
 	return identity, f.openIndex(options)
 }
 
-// Tend begins what goes on until the node closes. changed is told when the cluster version may be another one.
+// Tend starts the background tasks, which run until the node closes. changed signals that the cluster version may have
+// changed.
 func (f *Folder) Tend(changed <-chan struct{}, version func() int) {
-	f.Run(func() { // what is never read would otherwise be found damaged when it is needed, on several nodes at once
+	f.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
 		for {
 			f.Scrub(f.Ctx)
 			select {
@@ -97,13 +98,13 @@ func (f *Folder) Tend(changed <-chan struct{}, version func() int) {
 	}
 }
 
-// FS is the file system that the data is on, which encrypts it where there are keys.
+// FS returns the file system of the data, which encrypts if there are keys.
 func (f *Folder) FS() storage.FS { return f.disk }
 
-// Count counts damage to a part.
+// Count increments the corruption metric for a part.
 func (f *Folder) Count(part string) { f.found.WithLabelValues(part).Inc() }
 
-// Collectors are the folder's metrics.
+// Collectors returns the metrics for registration.
 func (f *Folder) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{f.found, f.scrubbed}
 }

@@ -2,13 +2,13 @@ package folder
 
 import "context"
 
-// formatLoop has the store write its files in the newest format that every node's build reads.
+// formatLoop upgrades the store to the newest file format that every node's release can read.
 func (f *Folder) formatLoop(ctx context.Context, changed <-chan struct{}, version func() int) {
 	told := 0
 	for {
 		if knows := version(); knows > told {
 			if err := f.Store.AllKnow(knows); err != nil {
-				f.Log.Error("the store keeps its format", "error", err) // until another change, or the next start
+				f.Log.Error("the store keeps its format", "error", err) // retried on the next change or restart
 			} else {
 				told = knows
 			}

@@ -13,23 +13,22 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Identity is the node that a data folder belongs to. The incarnation is made when the
-// folder is first used, so that a node whose disk was emptied comes back as another
-// raft server: a voter that forgot its vote must not vote again.
+// Identity identifies the owner of a data directory. A node whose disk was emptied gets a new incarnation and so
+// becomes a different raft server, because a voter that has forgotten its vote must not vote again.
 type Identity struct {
 	// Node is the node's id.
 	Node string `json:"node"`
-	// Incarnation is made when the folder is first used.
+	// Incarnation is generated when the directory is first used.
 	Incarnation string `json:"incarnation"`
 }
 
 const identityKey = "identity"
 
-// ErrNoNode: the folder is not a node's.
+// ErrNoNode means that a directory is not a data directory.
 var ErrNoNode = errors.New("cluster: not a node's data folder")
 
-// ReadIdentity returns the node that a data folder belongs to; keys are nil for one in the clear. No
-// node may run on it: that is storage.ErrInUse. It makes nothing: a folder that holds no store is ErrNoNode.
+// ReadIdentity returns the identity of a data directory, and creates nothing. keys is nil if the directory is
+// unencrypted. It returns storage.ErrInUse if a node is running there, and ErrNoNode if there is no store.
 func ReadIdentity(dir string, keys *sealed.Keyring) (found Identity, err error) {
 	err = Read(dir, keys, func(store *storage.Store) error {
 		found, err = IdentityIn(store.Log(0))
@@ -38,7 +37,7 @@ func ReadIdentity(dir string, keys *sealed.Keyring) (found Identity, err error) 
 	return found, err
 }
 
-// IdentityIn is ReadIdentity for the log of the control group in a folder that is open.
+// IdentityIn reads the identity from the control group's log in an open store.
 func IdentityIn(log *storage.Log) (found Identity, err error) {
 	raw, err := log.Stable(identityKey)
 	if err != nil || raw == nil {
@@ -47,8 +46,8 @@ func IdentityIn(log *storage.Log) (found Identity, err error) {
 	return found, json.Unmarshal(raw, &found)
 }
 
-// ReadReplicas has a function look at each replica in the folder of a node that does not run, as far as it has applied its log. It needs no
-// other node. Errors as ReadIdentity's, and the function's.
+// ReadReplicas calls look for each replica of a stopped node, with a view at its applied index. It returns the errors
+// of ReadIdentity and of look.
 func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *storage.Shard) error) error {
 	return Read(dir, keys, func(store *storage.Store) error {
 		shards, err := store.Stored()
@@ -70,12 +69,13 @@ func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *st
 	})
 }
 
-// Read has a function read the store of a node that does not run. Errors as ReadIdentity's, and the function's.
+// Read calls read with the store of a stopped node, opened read-only. It returns the errors of ReadIdentity and of
+// read.
 func Read(dir string, keys *sealed.Keyring, read func(*storage.Store) error) error {
 	return ReadOn(storage.MachineFS(), dir, keys, read)
 }
 
-// ReadOn is Read for a folder of any file system.
+// ReadOn is like Read on the given file system.
 func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.Store) error) (err error) {
 	if _, err := sealed.Check(fs, keys, false, storeFolders(dir)...); err != nil {
 		return fmt.Errorf("cluster: %w", err)
@@ -94,8 +94,8 @@ func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.
 	return read(store)
 }
 
-// identify reads the folder's identity, or makes one on first use. A folder of
-// another node is refused.
+// identify reads the directory's identity, or creates one on first use. It rejects another node's directory, and one
+// with an unfinished restore or recovery.
 func (f *Folder) identify() (Identity, error) {
 	log := f.Store.Log(0)
 	raw, err := log.Stable(identityKey)
@@ -133,5 +133,5 @@ func (f *Folder) identify() (Identity, error) {
 	return found, nil
 }
 
-// String names the node with its incarnation: what no other folder has ever been.
+// String returns the node id with the incarnation, which is unique to the directory.
 func (i Identity) String() string { return i.Node + "@" + i.Incarnation }

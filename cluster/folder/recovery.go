@@ -14,33 +14,33 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Recovery is what becomes of a folder from which a cluster goes on that has lost its majority. It is noted in the folder until
-// it is over: no node starts there meanwhile, and another try after a crash goes by the same.
+// Recovery describes the cluster that a recovery creates. It is stored in the directory until the recovery ends, so
+// that no node starts there and a retry after a crash uses the same values.
 type Recovery struct {
-	// Self is the node with the incarnation that it gets.
+	// Self is the node's new identity.
 	Self Identity `json:"self"`
 	// Cluster is the cluster's new id.
 	Cluster uint64 `json:"cluster"`
-	// Era counts the histories that the cluster has had.
+	// Era is the number of the cluster's new history.
 	Era uint64 `json:"era"`
 }
 
 const recoveryNote = "recovery"
 
-// ErrRecovering: a recovery of the folder has begun and is not over.
+// ErrRecovering means that the directory has an unfinished recovery.
 var ErrRecovering = errors.New("cluster: the recovery of the data folder is not over: run `vertebra recover` again")
 
-// OpenStopped opens the store of a node that does not run, to change it. Errors as ReadIdentity's.
+// OpenStopped opens the store of a stopped node for writing. It returns the errors of ReadIdentity and CheckOwner.
 func OpenStopped(dir string, keys *sealed.Keyring) (*storage.Store, error) {
 	return OpenStoppedOn(storage.MachineFS(), dir, keys)
 }
 
-// OpenStoppedOn is OpenStopped for a folder of any file system.
+// OpenStoppedOn is like OpenStopped on the given file system.
 func OpenStoppedOn(fs storage.FS, dir string, keys *sealed.Keyring) (*storage.Store, error) {
 	if err := CheckOwner(fs, dir); err != nil {
 		return nil, err
 	}
-	err := ReadOn(fs, dir, keys, func(store *storage.Store) error { // opening another folder would make a store there
+	err := ReadOn(fs, dir, keys, func(store *storage.Store) error { // opening for writing would create a store
 		_, err := IdentityIn(store.Log(0))
 		return err
 	})
@@ -53,13 +53,13 @@ func OpenStoppedOn(fs storage.FS, dir string, keys *sealed.Keyring) (*storage.St
 	return storage.Open(dir, storage.Options{FS: fs})
 }
 
-// BeforeRecovery is the folder, below a data folder, that has what was there before the recovery into an era.
+// BeforeRecovery returns the subdirectory that keeps the data from before the recovery into an era.
 func BeforeRecovery(dir string, era uint64) string {
 	return filepath.Join(dir, damagedFolder, fmt.Sprintf("before-recovery-%d", era))
 }
 
-// BeginRecovery notes a recovery into an era, or returns the one that has begun. A copy of the store, which is links, is made
-// first.
+// BeginRecovery copies the store with hard links and records a recovery into an era. If one is already in progress, it
+// returns that one.
 func BeginRecovery(store *storage.Store, dir string, was Identity, era uint64) (r Recovery, err error) {
 	log := store.Log(0)
 	raw, err := log.Stable(recoveryNote)
@@ -88,7 +88,8 @@ func BeginRecovery(store *storage.Store, dir string, was Identity, era uint64) (
 	return r, log.SetStable(recoveryNote, raw)
 }
 
-// End puts folders aside that belong to the former identity, and gives the folder its new one together with other notes.
+// End moves aside the directories that belong to the former identity. It then stores the new identity and the notes in
+// one atomic write.
 func (r Recovery) End(fs storage.FS, store *storage.Store, dir string, notes map[string][]byte, beside ...string) error {
 	kept := BeforeRecovery(dir, r.Era)
 	for _, name := range beside {

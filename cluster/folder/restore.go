@@ -16,11 +16,11 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Restore is what becomes of a folder that a backup is restored into. It is noted in the folder until it is over: no node starts
-// there meanwhile, and another try after a crash goes by the same.
+// Restore describes a restore in progress. It is stored in the directory until the restore ends, so that no node starts
+// there and a retry after a crash uses the same values.
 type Restore struct {
 	Recovery
-	// Of names what is restored.
+	// Of describes the cluster and the point in time.
 	Of     string        `json:"of"`
 	Source RestoreSource `json:"source,omitzero"`
 }
@@ -51,11 +51,11 @@ func UnfinishedRestore(dir string, keys *sealed.Keyring) (RestoreSource, bool) {
 
 const restoreNote = "restore"
 
-// ErrRestoring: a restore into the folder has begun and is not over.
+// ErrRestoring means that the directory has an unfinished restore.
 var ErrRestoring = errors.New("cluster: the restore into the data folder is not over: run the same `vertebra backup restore` again")
 
-// BeginRestore opens the store of a folder that is empty, or in which the same restore has begun. fs is nil for the machine's.
-// It returns want with a new incarnation and cluster id.
+// BeginRestore opens the store in a directory that is empty or has an unfinished attempt at the same restore. It
+// returns want with the incarnation and cluster id filled in. A nil fs means the operating system's.
 func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore) (_ *storage.Store, r Restore, err error) {
 	if fs == nil {
 		fs = storage.MachineFS()
@@ -67,7 +67,7 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, r, err
 	}
-	// The marker comes first and goes last, so no store is opened that is not a restore's own.
+	// The marker is created first and removed last, so a restore never opens a store that it did not create.
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" })
 	if len(names) > 0 && !slices.Contains(names, restoreMarker) {
 		return nil, r, fmt.Errorf("%s is not empty: a backup is restored into an empty folder", dir)
@@ -105,7 +105,7 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore)
 		return nil, r, fmt.Errorf("%s is the data folder of %s already", dir, self.Node)
 	}
 	var random [16]byte
-	_, _ = rand.Read(random[:]) // which never fails
+	_, _ = rand.Read(random[:]) // never fails
 	r = want
 	r.Self.Incarnation, r.Cluster = hex.EncodeToString(random[:8]), binary.LittleEndian.Uint64(random[8:])|1
 	raw, err = json.Marshal(r)
@@ -116,16 +116,16 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore)
 	return store, r, log.SetStables(map[string][]byte{restoreNote: raw, identityKey: self})
 }
 
-// restoreMarker is an empty folder in a data folder that a restore has made.
+// restoreMarker is a subdirectory that exists while a restore is in progress.
 const restoreMarker = "restoring"
 
-// WithScratch gives a function an empty store inside a folder that is being restored, and removes it afterwards.
+// WithScratch calls use with a temporary store inside a directory that is being restored.
 func WithScratch(fs storage.FS, dir string, keys *sealed.Keyring, use func(*storage.Store) error) error {
 	if fs == nil {
 		fs = storage.MachineFS()
 	}
 	scratch := filepath.Join(dir, restoreMarker, "scratch")
-	if err := fs.RemoveAll(scratch); err != nil { // of a try that crashed
+	if err := fs.RemoveAll(scratch); err != nil { // left by a crash
 		return err
 	}
 	if keys != nil {
@@ -138,7 +138,7 @@ func WithScratch(fs storage.FS, dir string, keys *sealed.Keyring, use func(*stor
 	return errors.Join(use(store), store.Close(), fs.RemoveAll(scratch))
 }
 
-// End takes the note away, with one write that sets others.
+// End marks the restore as finished and stores the notes, in one atomic write.
 func (Restore) End(fs storage.FS, store *storage.Store, dir string, notes map[string][]byte) error {
 	notes[restoreNote] = nil
 	if err := store.Log(0).SetStables(notes); err != nil {
