@@ -21,22 +21,22 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// A cluster that has lost the majority of its nodes for good goes on from one node's data folder. The folder becomes that of a
-// new cluster with one node, to which others are added:
+// A cluster that has permanently lost its majority can be recovered from one node's data directory. The directory
+// becomes a new single-node cluster, to which other nodes are then added:
 //
-//  1. keep a copy of the store, which is links, and note what is under way: no node starts on the folder until it is done
-//  2. make each shard's replica the beginning of a new history (consensus.Refound)
-//  3. have the control group say that this node holds all shards, and that the others were removed
-//  4. give the folder a new identity, and take the note away, with one write
+//   1. Copy the store with hard links, and record that a recovery is in progress, so that no node starts there.
+//   2. Make each replica the start of a new history of its shard (consensus.Refound).
+//   3. Record in the control group that this node holds all shards and that the other nodes are removed.
+//   4. Store the new identity and clear the record of step 1, in one atomic write.
 //
-// After a crash the same steps are taken again, and those that were done change nothing. The node gets a new incarnation, so
-// what the lost nodes send to the old one reaches nobody if they should run again, and they end when gossip tells them of the
-// new cluster. RecoverShards is for a cluster that has lost the majority of some shards only.
+// Every step is idempotent, so a recovery is simply repeated after a crash. The node gets a new incarnation, so
+// messages from lost nodes that come back never reach it. Those nodes exit when they learn of the new cluster through
+// gossip. RecoverShards handles the case in which only some shards have lost their majority.
 
-// eraBits: the log indexes of an era, the n-th history of a cluster, begin at n << eraBits. No log gets so long.
+// eraBits separates the histories of a cluster: the log indexes of era n start at n << eraBits. No log grows that long.
 const eraBits = 40
 
-// Remains is what a stopped node has of its cluster.
+// Remains describes the data that survives on a stopped node.
 type Remains struct {
 	Identity folder.Identity
 	Shards   []ShardRemains
@@ -50,32 +50,31 @@ type Remains struct {
 	Archives []string
 }
 
-// ShardRemains is what a stopped node has of one shard.
+// ShardRemains describes a stopped node's replica of one shard.
 type ShardRemains struct {
 	Shard ShardID
-	// Missing: the node has no copy, or had begun to get one and has not all of it.
+	// Missing is true if the node has no replica, or only part of one.
 	Missing bool
-	// BeforeSplit: the folder knows of a split or a merge of the shard that its copy lacks.
+	// BeforeSplit is true if the placement shows a split or merge that the replica has not applied.
 	BeforeSplit bool
-	// Term and Last are of the last entry in the log. Of several copies the one with the later term has more, and of one term
-	// the one with the later entry.
+	// Term and Last identify the last log entry. Replicas are ranked by term first and by index second.
 	Term, Last uint64
-	// CompleteTo is when the newest change was made that the copy has. It lacks nothing that was acknowledged before.
+	// CompleteTo is the time of the newest committed change. The replica has every write acknowledged before it.
 	CompleteTo time.Time
-	// Seats is how many voters the shard has, and Voters are the nodes of those that still belong to the cluster.
+	// Seats is the shard's number of voters. Voters lists those that are still members of the cluster.
 	Seats  int
 	Voters []string
 }
 
-// errIncomplete: the folder lacks shards, so the cluster cannot go on from it.
+// errIncomplete means that a recovery is impossible because the directory lacks shards.
 var errIncomplete = errors.New("cluster: the data folder does not have all shards")
 
-// Inspect says what the data folder of a node that does not run has, and changes nothing. Errors as ReadIdentity's.
+// Inspect describes the data directory of a stopped node without changing it. It returns the errors of ReadIdentity.
 func Inspect(dir string, keys *sealed.Keyring) (Remains, error) {
 	return InspectOn(storage.MachineFS(), dir, keys)
 }
 
-// InspectOn is Inspect for a folder of any file system.
+// InspectOn is like Inspect on the given file system.
 func InspectOn(fs storage.FS, dir string, keys *sealed.Keyring) (remains Remains, err error) {
 	err = folder.ReadOn(fs, dir, keys, func(store *storage.Store) error {
 		remains, err = remainsIn(store)
@@ -107,11 +106,11 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	whole := shard.Covers(shard.ClaimsOf(stored))
 	states := map[ShardID]*storage.Shard{}
 	for id := range ShardID(shards + 1) {
-		if !whole { // otherwise one that is not there was absorbed
+		if !whole { // if all slots are covered, an absent shard was merged
 			states[id] = nil
 		}
 	}
-	for _, s := range stored { // with the shards that splits have made
+	for _, s := range stored { // includes shards created by splits
 		states[ShardID(s.ID())] = s
 	}
 	for _, id := range slices.Sorted(maps.Keys(states)) {
@@ -170,8 +169,8 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	return r, err
 }
 
-// statesIn opens the states of a stopped node's shards. A state is written to disk only now and then, so a node that was
-// killed may have nothing of a young shard but its log, from the first entry on.
+// statesIn opens the states of a stopped node's shards. States are flushed only occasionally, so after a kill a young
+// shard may consist of nothing but its complete log.
 func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 	states, err := store.Stored()
 	if err != nil {
@@ -193,7 +192,7 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 		state, err := store.Shard(id, slots.Low, slots.High)
 		if err == nil {
 			states = append(states, state)
-		} else if !errors.Is(err, storage.ErrShardRange) { // it was split, and another part of it is here
+		} else if !errors.Is(err, storage.ErrShardRange) { // it was split, and the other half is here
 			return nil, err
 		}
 	}
@@ -201,8 +200,8 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 	return states, nil
 }
 
-// lackingMerges finds the shards whose logs go on behind a merge that the store cannot make: the node has missed the freeze, and
-// had not got its copy of the merged shard yet.
+// lackingMerges returns the shards whose logs contain a merge that this store cannot apply, because the node missed the
+// freeze and had not yet received a snapshot of the merged shard.
 func lackingMerges(store *storage.Store, states []*storage.Shard) (map[ShardID]bool, error) {
 	frozen, absorbs := map[record.Merge]bool{}, map[record.Merge]ShardID{}
 	for _, s := range states {
@@ -231,7 +230,7 @@ func lackingMerges(store *storage.Store, states []*storage.Shard) (map[ShardID]b
 	return lacking, nil
 }
 
-// loggedCommands returns the commands of an entry of a log; none for an entry of raft's own.
+// loggedCommands returns the commands in a log entry. Raft's internal entries have none.
 func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
 	logged, _, err := consensus.ReadLogged(log, index)
 	if err != nil || len(logged.Data) == 0 {
@@ -248,8 +247,8 @@ func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
 	return entries[0].Commands, nil
 }
 
-// laterSettings are the writes of the cluster's own records that the control group's log has behind its state. The state may
-// still be of the era before the log's.
+// laterSettings returns the unapplied writes to control records in the control group's log. The state may still belong
+// to the era before the log's.
 func laterSettings(log *storage.Log, state *storage.Shard) (later []record.Write, err error) {
 	first, last, err := log.Bounds()
 	for index := max(first, state.AppliedIndex()+1); index <= last && err == nil; index++ {
@@ -262,7 +261,7 @@ func laterSettings(log *storage.Log, state *storage.Shard) (later []record.Write
 	return later, err
 }
 
-// controlIn is what a stopped node knows of nodes and placement: the control group's state, and what its log has behind that.
+// controlIn returns the nodes and the placement known to a stopped node, including unapplied log entries.
 func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) {
 	later, err := laterSettings(log, state)
 	if err != nil {
@@ -276,14 +275,14 @@ func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) 
 	return control.Stored(view, later...)
 }
 
-// Recover makes the data folder of a node that does not run the beginning of its cluster, whose majority is lost for good. The
-// node is then the only one. beside are folders below dir that belong to the identity that the node had: they are put
-// aside with the copy that is kept. A folder that lacks a shard is refused, and nothing is changed.
+// Recover turns the data directory of a stopped node into a single-node cluster, after the majority has been lost for
+// good. beside names subdirectories that belong to the node's former identity, which are moved next to the copy of the
+// store. If the directory lacks a shard, Recover fails without changing anything.
 func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...string) error {
 	return RecoverOn(ctx, storage.MachineFS(), dir, keys, beside...)
 }
 
-// RecoverOn is Recover for a folder of any file system.
+// RecoverOn is like Recover on the given file system.
 func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyring, beside ...string) (err error) {
 	store, err := folder.OpenStoppedOn(fs, dir, keys)
 	if err != nil {
@@ -322,7 +321,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	if raw, err := store.Log(0).Stable(holdingsNote); err != nil || len(raw) > 0 && json.Unmarshal(raw, &has) != nil {
 		return errors.Join(err, fmt.Errorf("%w: the note of its replicas", folder.ErrDamaged))
 	}
-	for id := range has { // what has no state was absorbed, and the node erases the rest of it when it starts
+	for id := range has { // a shard without a state was merged; the node erases its log at startup
 		has[id] = holding{How: erasing}
 	}
 	for _, state := range states {
@@ -346,8 +345,9 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	return goal.End(fs, store, dir, notes, beside...)
 }
 
-// refoundAll refounds some shards of a store, nil being all, and returns those that the store has then. A split at the end of a log
-// makes one more, and a merge there ends one, whose own log has to be applied first.
+// refoundAll starts a new history for the given shards, or for all if only is nil, and returns the resulting states. It
+// makes several passes: an unapplied split creates another shard, and an unapplied merge must wait until the absorbed
+// shard's log has been applied.
 func refoundAll(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*storage.Shard, error) {
 	done := map[storage.ShardID]bool{}
 	for {
@@ -375,8 +375,8 @@ func refoundAll(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*
 	}
 }
 
-// thaw gives up the merges that were not made in the states from which a cluster goes on. The two shards of one need not be
-// neighbours here: a folder's copies are each as far as its logs.
+// thaw abandons unfinished merges. They cannot always be completed: the replicas in one directory end at different
+// times, so the two shards need not be neighbours here.
 func thaw(states []*storage.Shard) error {
 	for _, state := range states {
 		if err := state.Thaw(); err != nil {
@@ -386,7 +386,7 @@ func thaw(states []*storage.Shard) error {
 	return nil
 }
 
-// nextEra is the first era that no shard has begun.
+// nextEra returns the first era that no shard has used.
 func (r Remains) nextEra() (era uint64) {
 	for _, s := range r.Shards {
 		era = max(era, s.Last>>eraBits+1)
@@ -394,7 +394,7 @@ func (r Remains) nextEra() (era uint64) {
 	return era
 }
 
-// offlineGroup is the group of a shard whose node does not run, with this server alone.
+// offlineGroup returns the raft configuration and the state of a stopped node's shard, with self as the only server.
 func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (consensus.Config, *storage.Shard, error) {
 	states, err := statesIn(store)
 	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return ShardID(s.ID()) == id })
@@ -406,7 +406,7 @@ func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (conse
 	}, states[at], nil
 }
 
-// refound makes a replica the beginning of its shard's new history, unless it is that already.
+// refound makes a replica the start of its shard's new history. It is idempotent.
 func refound(store *storage.Store, id ShardID, goal folder.Recovery) error {
 	group, state, err := offlineGroup(store, id, goal.Self)
 	if err != nil {
@@ -414,7 +414,7 @@ func refound(store *storage.Store, id ShardID, goal folder.Recovery) error {
 	}
 	born, err := state.FirstServers()
 	_, last, failed := group.Log.Bounds()
-	if err = errors.Join(err, failed); err == nil && born != nil && last == 0 { // a split made it, and it was never opened
+	if err = errors.Join(err, failed); err == nil && born != nil && last == 0 { // created by a split and never opened
 		err = shard.SeedLog(store, state)
 	}
 	if err != nil {
@@ -423,7 +423,7 @@ func refound(store *storage.Store, id ShardID, goal folder.Recovery) error {
 	return consensus.Refound(group, goal.Era<<eraBits)
 }
 
-// changeControl makes a change through the log of a control group that has just begun anew.
+// changeControl commits a mutation through the log of a control group whose new history has just started.
 func changeControl(ctx context.Context, store *storage.Store, self folder.Identity, rule func(*storage.View) (record.Mutation, error)) (err error) {
 	config, state, err := offlineGroup(store, 0, self)
 	if err != nil {
@@ -448,7 +448,7 @@ func changeControl(ctx context.Context, store *storage.Store, self folder.Identi
 	}
 	change.Time = time.Now().UnixMicro()
 	if err := state.Accepts(&change); err != nil {
-		return err // applied it would end the shard for good
+		return err // applying it would stop the shard permanently
 	}
 	command := record.Command{Kind: record.KindMutation, Mutation: change}
 	payload, err := command.AppendBinary(nil)
@@ -465,8 +465,8 @@ func changeControl(ctx context.Context, store *storage.Store, self folder.Identi
 	return state.Flush()
 }
 
-// offline is the state of a shard whose node does not run, as consensus sees it. The search index gets what is applied when
-// the node starts, from the store's queue.
+// offline adapts the state of a stopped node's shard to consensus.StateMachine. The search index catches up from the
+// store's queue when the node starts.
 type offline struct{ *storage.Shard }
 
 // Apply implements consensus.StateMachine.
@@ -491,5 +491,5 @@ func (m offline) Apply(entries []consensus.Entry) ([][]any, error) {
 // SnapshotMeta implements consensus.StateMachine.
 func (m offline) SnapshotMeta() ([]byte, error) { return shard.SnapshotMeta(m.Shard) }
 
-// Restore implements consensus.StateMachine: there is no node to get a state from.
+// Restore implements consensus.StateMachine. It fails, because there is no peer to fetch a snapshot from.
 func (m offline) Restore([]byte) error { return consensus.ErrNotRestored }

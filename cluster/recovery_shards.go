@@ -16,13 +16,14 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// RecoverShards has some shards go on from the data folder of a node that does not run, while the rest of the cluster stays as it
-// is. The node is then their only voter, and the planner gives them others. What other nodes still have of them is erased.
+// RecoverShards recovers some shards from the data directory of a stopped node, and leaves the rest of the cluster
+// unchanged. The node becomes their only voter, the planner adds new ones, and other nodes erase their old replicas.
 //
-// A shard is refused unless its majority was removed from the cluster, so that those voters end when they come back. lost are
-// nodes to remove: they can be named only with the control group, which until then cannot remove any.
+// A shard is rejected unless a majority of its voters has been removed from the cluster, so that they exit if they come
+// back. lost names nodes to remove. It is allowed only when the control group is recovered, since a working control
+// group can remove them itself.
 //
-// Each shard changes with one write, and a copy of the store is kept as by Recover. After a crash it is called again.
+// Each shard changes atomically, and the store is copied first, as in Recover. The call can be repeated after a crash.
 func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []ShardID, lost []string) (err error) {
 	store, err := folder.OpenStopped(dir, keys)
 	if err != nil {
@@ -70,7 +71,7 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 	return log.SetStable(holdingsNote, raw)
 }
 
-// MayRecover returns why RecoverShards would refuse.
+// MayRecover returns the error with which RecoverShards would reject its arguments, or nil.
 func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 	if len(lost) > 0 && !slices.Contains(ids, 0) {
 		return errors.New("lost nodes are named with the control group only: while it works, `vertebra cluster remove --lost` removes them")
@@ -100,7 +101,7 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 	return nil
 }
 
-// lostMajority returns nil where the voters that are left of a shard cannot go on with its history.
+// lostMajority returns an error if a shard's remaining voters still form a majority.
 func lostMajority(id ShardID, left []string, seats int) error {
 	if 2*len(left) <= seats {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"vertebra/consensus"
 )
 
-// resume starts a node on the folder and at the address that it had. It does not wait for any shard.
+// resume restarts a node with its former directory and address. It does not wait for any shard.
 func resume(t *testing.T, was *Node, join ...*Node) (*Node, error) {
 	t.Helper()
 	config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, compactOften, at(t, was.config.Network.PeerAddress))
@@ -38,7 +38,7 @@ func mustResume(t *testing.T, was *Node, join ...*Node) *Node {
 	return n
 }
 
-// ends waits until a node ends as one that was removed.
+// ends waits until a node fails with ErrRemoved.
 func ends(t *testing.T, n *Node) {
 	t.Helper()
 	select {
@@ -54,8 +54,8 @@ func ends(t *testing.T, n *Node) {
 	}
 }
 
-// TestTheFormerClusterIsBarred: the majority that was given up comes back with its disks. Its nodes end when they meet the
-// recovered cluster, and do not start again, also where they cannot reach it.
+// The lost majority returns with its disks. Its nodes exit when they meet the recovered cluster, and never start again,
+// even without contact to it.
 func TestTheFormerClusterIsBarred(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, compactOften)
@@ -87,8 +87,8 @@ func TestTheFormerClusterIsBarred(t *testing.T) {
 	})
 }
 
-// TestRecoverShards follows the runbook: of five nodes two are lost that are the majority of a data shard, or of the control
-// group. Each shard that has lost its majority goes on from the copy that is left. Then the lost nodes come back with their disks.
+// TestRecoverShards follows the runbook. Two of five nodes are lost, which are the majority of a data shard or of the
+// control group. Each affected shard is recovered from its last replica. Then the lost nodes return with their disks.
 func TestRecoverShards(t *testing.T) {
 	t.Parallel()
 	for name, control := range map[string]bool{"data shards": false, "the control group too": true} {
@@ -161,8 +161,8 @@ func TestRecoverShards(t *testing.T) {
 	}
 }
 
-// fatalPair returns two nodes that are the majority of some shard, with or without the control group, and for each of these
-// shards the voter that is left.
+// fatalPair returns two nodes that are the majority of some shard, including or excluding the control group, and the
+// surviving voter of each such shard.
 func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []string, left map[ShardID]string) {
 	for a := range 5 {
 		for b := range a {
@@ -184,8 +184,8 @@ func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []s
 	return nil, nil
 }
 
-// TestAnEarlierHistoryIsNotHeard: a shard goes on from one replica under the server id that it had, and the two other voters
-// return. They are a majority of the former group, and must not replace what was acknowledged since.
+// A shard is recovered under its old server id, and the two other voters return. They are a majority of the former
+// group, but must not overwrite the writes acknowledged since.
 func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		oneShard := func(c *Config) { c.Shards = 1 }
@@ -208,7 +208,8 @@ func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
 		if err := group().AwaitLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		// The planner sees the new history, and gives the others its state. Until then their leader calls on this node.
+		// The planner notices the new history and sends the others its state. Until then their leader keeps contacting
+		// this node.
 		until(t, "the others follow the new history", func() bool {
 			return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
 				r := n.Numbered(1).Held.Load()

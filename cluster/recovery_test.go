@@ -11,12 +11,12 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// loseTwo forms a cluster of three with people in it, stops it, and returns the node whose folder is left.
+// loseTwo populates a three-node cluster, stops it, and returns the node whose directory survives.
 func loseTwo(t *testing.T, people int) (last *Node, before folder.Identity) {
 	nodes := startCluster(t, 3, compactOften)
 	populate(t, nodes[0], people)
 	settle(t, nodes[0])
-	// A write is acknowledged when two nodes have it, and these may be the two that are lost.
+	// A write is acknowledged once two nodes have it, which may be the two that are lost.
 	for _, other := range nodes[1:] {
 		for i, s := range other.Shards() {
 			has := s.Held.Load().Visible.Load()
@@ -33,7 +33,7 @@ func loseTwo(t *testing.T, people int) (last *Node, before folder.Identity) {
 	return nodes[0], nodes[0].Identity()
 }
 
-// TestRecover: of three nodes one folder is left. It has everybody, becomes a cluster of its own, and new nodes join that.
+// A surviving directory becomes a cluster that has every patient and that new nodes can join.
 func TestRecover(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 60
@@ -54,7 +54,7 @@ func TestRecover(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(dir, "beside"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		for range 2 { // a second time it begins another history, and harms nothing
+		for range 2 { // a second recovery only starts another era
 			if err := Recover(t.Context(), dir, nil, "beside"); err != nil {
 				t.Fatal(err)
 			}
@@ -85,7 +85,7 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-// TestRecoverRemovesTheLost: a node that was given up is not let in again as it was.
+// The lost nodes are marked as removed, so they cannot rejoin with their old data.
 func TestRecoverRemovesTheLost(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		last, _ := loseTwo(t, 5)
@@ -104,7 +104,7 @@ func TestRecoverRemovesTheLost(t *testing.T) {
 	})
 }
 
-// TestRecoverGoesOn: the power went in the middle. No node starts on such a folder, and the second try ends it.
+// No node starts on a half-recovered directory, and a second attempt completes the recovery.
 func TestRecoverGoesOn(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 20

@@ -24,39 +24,40 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// A restore makes an empty folder the data folder of a new cluster with one node, which others join empty:
+// A restore turns an empty directory into a new single-node cluster, which other nodes then join with empty disks:
 //
-//  1. note what is under way: no node starts on the folder until it is done
-//  2. import the base of each shard, and apply its log up to the cut
-//  3. unless it is to be exact, make again what protects people of what came later (Later)
-//  4. have the control group know this node alone, under a new cluster id and without a schedule of backups
-//  5. begin each shard's log in a new era, above every index that the archive has seen
-//  6. take the note away
+//   1. Record that a restore is in progress, so that no node starts there.
+//   2. Import each shard's base, and apply its log up to the cut.
+//   3. Unless the restore is exact, reapply later restrictions, opt-outs and revocations (see [Later]).
+//   4. Rewrite the control group to have only this node, a new cluster id and no backup schedule.
+//   5. Start each shard's log in a new era, above every index in the archive.
+//   6. Clear the record of step 1.
 //
-// After a crash the same steps are taken again: parts and entries that are there are kept.
+// After a crash the steps are repeated, and the parts and entries that are already on disk are kept.
 
-// Restoration says what is restored, and into what.
+// Restoration holds the parameters of a restore.
 type Restoration struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
 	// Request identifies the options that selected Moment. folder.UnfinishedRestore returns it to a retry.
 	Request string
-	// Dir is the data folder, on FS; nil is the machine's. Keys encrypt it, and may be nil.
+	// Dir is the data directory. FS defaults to the operating system's. If set, Keys encrypt the directory.
 	Dir  string
 	FS   storage.FS
 	Keys *sealed.Keyring
-	// NodeID and DataCentre are the new node's.
+	// NodeID and DataCentre describe the new node.
 	NodeID, DataCentre string
-	// Drop are tables of the control group that are emptied, and Set records of it that are written.
+	// Drop lists tables of the control group to empty, and Set records to write to it.
 	Drop []record.Table
 	Set  map[record.Key][]byte
-	// Later is nil for a cluster that is exactly as it was.
+	// If Later is nil, the cluster is restored exactly as it was.
 	Later *Later
-	// Restored is told of each shard that is done, from any goroutine; may be nil.
+	// If set, Restored is called for each loaded shard, possibly concurrently.
 	Restored func(ShardID)
 }
 
-// Restore restores a moment of an archive. What the archive lacks by its listings is found before anything is written.
+// Restore restores a point in time from an archive. It checks the listings for missing objects before it writes
+// anything.
 func Restore(ctx context.Context, r Restoration) (err error) {
 	cut := r.Moment.Cut
 	chains, err := chainsOf(ctx, r.Archive, r.Moment, cut.Shards)
@@ -121,7 +122,7 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	return goal.End(r.FS, store, r.Dir, notes)
 }
 
-// eraAfter returns the first era that neither a cut nor any backup of an archive has seen.
+// eraAfter returns the first era that is used by neither the cut nor any backup in the archive.
 func eraAfter(ctx context.Context, a *archive.Archive, cut archive.Cut) (era uint64, err error) {
 	backups, _, err := a.Backups(ctx)
 	for _, b := range append(backups, archive.Backup{Cut: cut}) {
@@ -132,8 +133,8 @@ func eraAfter(ctx context.Context, a *archive.Archive, cut archive.Cut) (era uin
 	return era, err
 }
 
-// RestoreBytes returns how much of an archive a restore of a moment reads at most. It fails as Restore does for
-// what the archive lacks.
+// RestoreBytes returns an upper bound on the bytes that a restore of m reads. Like Restore, it fails if objects are
+// missing.
 func RestoreBytes(ctx context.Context, a *archive.Archive, m archive.Moment) (bytes int64, err error) {
 	chains, err := chainsOf(ctx, a, m, m.Cut.Shards)
 	for _, chain := range chains {
@@ -142,7 +143,7 @@ func RestoreBytes(ctx context.Context, a *archive.Archive, m archive.Moment) (by
 	return bytes, err
 }
 
-// chainsOf lists the chains of some shards of a moment, and checks that they reach it.
+// chainsOf lists the chains of the given shards and checks that they reach m.
 func chainsOf(ctx context.Context, a *archive.Archive, m archive.Moment, shards []archive.ShardCut) (chains []archive.Contents, err error) {
 	if m.Cut.Version > shard.VersionNewest {
 		return nil, fmt.Errorf("%w: the backup is of cluster version %d, and this build knows %d", archive.ErrNewer, m.Cut.Version, shard.VersionNewest)
@@ -160,7 +161,7 @@ func chainsOf(ctx context.Context, a *archive.Archive, m archive.Moment, shards 
 	return chains, nil
 }
 
-// loadShard brings a shard of a store to a cut, from wherever an earlier try has left it.
+// loadShard loads a shard into a store up to a cut. It resumes where an earlier attempt stopped.
 func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut) (*storage.Shard, error) {
 	state, err := store.Shard(storage.ShardID(to.Shard), to.Low, to.High)
 	if err != nil {
@@ -198,8 +199,9 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 	return state, state.Flush()
 }
 
-// changeBehind applies what a function makes of a restored state, and reports whether that was anything. It is applied without a
-// log, behind the cut: other nodes get this state by a copy.
+// changeBehind applies the mutation that decide returns to a restored state, and reports whether there was one. The
+// mutation gets an index after the cut and bypasses the log, which is safe because other nodes receive this state as a
+// snapshot.
 func changeBehind(state *storage.Shard, cut archive.ShardCut, decide func(*storage.View) (record.Mutation, error)) (bool, error) {
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
@@ -221,7 +223,7 @@ func changeBehind(state *storage.Shard, cut archive.ShardCut, decide func(*stora
 // dropsAtOnce is how many records one mutation of a restore deletes.
 const dropsAtOnce = 1024
 
-// adopt makes the control group that of the new cluster, and returns what the folder is to note of that.
+// adopt rewrites the control group for the new cluster, and returns the notes to store in the data directory.
 func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
 	change := func(decide func(*storage.View) (record.Mutation, error)) (bool, error) {
 		return changeBehind(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
@@ -249,13 +251,13 @@ func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal f
 		}
 	}
 	self := placement.Node{ID: goal.Self.Node, Incarnation: goal.Self.Incarnation, DataCentre: r.DataCentre, State: placement.Active, Since: time.Now().UTC()}
-	self.Addresses.Peer = goal.Self.String() // as of a node that stands alone; it tells its addresses when it starts
+	self.Addresses.Peer = goal.Self.String() // a placeholder until the node starts and registers its addresses
 	_, err = change(func(v *storage.View) (record.Mutation, error) {
 		lone, err := control.Forget(v, self, r.Moment.Cut.Version)
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		// A copy must neither write to the archive of the cluster that it is of, nor delete from it.
+		// Drop the schedule: a trial restore must not write to the original's archive or delete from it.
 		writes := append(lone.Change.Writes, record.Write{Key: backup.PlanKey()})
 		for key, body := range r.Set {
 			old, _, failed := v.Get(key)
@@ -274,8 +276,8 @@ func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal f
 	return notes, err
 }
 
-// ReadAsOf has a function read the shard of a subject as it was at a moment of an archive. The shard is restored into a folder
-// for that, which is encrypted with the keys, and which the caller makes and removes.
+// ReadAsOf calls read with a view of a subject's shard at m. It restores the shard into dir, encrypted with keys. The
+// caller creates and removes dir.
 func ReadAsOf(ctx context.Context, a *archive.Archive, m archive.Moment, subject record.Subject, dir string, keys *sealed.Keyring, read func(*storage.View) error) (err error) {
 	at := slices.IndexFunc(m.Cut.Shards, func(s archive.ShardCut) bool { return s.Low <= subject.Slot() && subject.Slot() <= s.High })
 	if at < 0 {
@@ -293,7 +295,7 @@ func ReadAsOf(ctx context.Context, a *archive.Archive, m archive.Moment, subject
 	return readShard(ctx, store, chains[0], m.Cut.Shards[at], read)
 }
 
-// readShard loads a shard into a store, and has a function read it.
+// readShard loads a shard into a store and calls read with a view of it.
 func readShard(ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut, read func(*storage.View) error) error {
 	state, err := loadShard(ctx, store, chain, to)
 	if err != nil {

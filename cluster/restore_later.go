@@ -15,9 +15,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// Later is how a restore to an earlier moment treats what came after it. The shards of a later moment are restored too, one at a
-// time into a scratch store, and compared with those that stay. Reading the log alone would be cheaper, but the log has changes
-// that were refused, and it has gaps where a shard was copied anew.
+// Later configures how a restore treats the changes after its point in time. The later shards are loaded one at a time
+// into a scratch store and compared with the restored ones. Reading only the log would be cheaper, but the log contains
+// rejected changes, and has gaps where a shard got a new base.
 type Later struct {
 	// Sources are compared in order: first the restored cluster itself, then its successors.
 	Sources []LaterSource
@@ -35,17 +35,17 @@ type LaterSource struct {
 	Since time.Time
 }
 
-// Compared is a table whose changes since the restored moment are counted.
+// Compared is a table whose later changes are counted, and optionally reapplied.
 type Compared struct {
 	Table record.Table
-	// Again, where it is not nil, decides what of a change is made again. later is the record at the later moment; its version is
-	// 0 where it was deleted, which is noticed in the control group only. It must change nothing when it is asked a second time.
+	// If set, Again returns the part of a change to reapply, and must be idempotent. later is the record's later state.
+	// Its version is 0 if it was deleted, which is detected only in the control group.
 	Again func(restored record.Reader, later record.Record) (record.Mutation, error)
 	// Changed and MadeAgain are set by Restore.
 	Changed, MadeAgain int
 }
 
-// clocksApart is far more than the clocks of two leaders may differ.
+// clocksApart is a generous bound on the clock skew between leaders.
 const clocksApart = time.Hour
 
 // compareLater compares every shard of every later source with the restored shards.
@@ -164,7 +164,7 @@ func (r Restoration) compare(
 	return nil
 }
 
-// deleted yields the keys of the control group that one view has and a later one lacks.
+// deleted yields the keys of the control records that exist in before and not in later.
 func deleted(table record.Table, before, later *storage.View) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		for was, err := range before.Records(table, record.ControlSlot, record.ControlSlot) {

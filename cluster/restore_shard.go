@@ -16,23 +16,24 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// ShardRestoration puts one data shard back from an archive, into the data folder of a node that does not run, while the rest of the
-// cluster stays as it is. As after RecoverShards the node is then the shard's only voter, and the planner gives it others.
+// ShardRestoration holds the parameters for restoring one data shard into the directory of a stopped node, while the
+// rest of the cluster is unchanged. As after RecoverShards, the node becomes the shard's only voter.
 type ShardRestoration struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
 	Shard   ShardID
-	// Dir is the data folder, and Keys are its keys, or nil.
+	// Dir is the data directory. Keys is nil if it is unencrypted.
 	Dir  string
 	Keys *sealed.Keyring
-	// DryRun: all is checked, and nothing is changed.
+	// DryRun performs the checks and changes nothing.
 	DryRun bool
 	// DiscardNewer allows replacing a replica that has entries after Moment.
 	DiscardNewer bool
 }
 
-// RestoreShard refuses a shard that has not lost its majority, and a moment before the shard's last split or merge. A copy of the
-// store is kept as by Recover. The node erases the shard if it starts before the last write; after a crash it is called again.
+// RestoreShard restores one shard. It rejects a shard that still has its majority, and a point in time before the
+// shard's last split or merge. It copies the store first, as Recover does. If it is interrupted, it can be called
+// again; a node that starts in between erases the partial shard.
 func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
 	store, err := folder.OpenStopped(r.Dir, r.Keys)
 	if err != nil {
@@ -59,7 +60,7 @@ func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
 		return errors.Join(err, log.SetStable(holdingsNote, raw))
 	}
 	raw, err := log.Stable(holdingsNote)
-	if err = errors.Join(err, json.Unmarshal(raw, &has)); err == nil && has[r.Shard].How != erasing { // else an earlier try has the copy
+	if err = errors.Join(err, json.Unmarshal(raw, &has)); err == nil && has[r.Shard].How != erasing { // otherwise an earlier attempt made the copy
 		err = store.Copy(folder.BeforeRecovery(r.Dir, era))
 	}
 	if err != nil {
@@ -81,7 +82,7 @@ func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
 	return note(added)
 }
 
-// check returns the shard's part of the moment, or why it is not put back.
+// check validates the request, and returns the shard's chain and cut.
 func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remains Remains) (chain archive.Contents, cut archive.ShardCut, err error) {
 	log := store.Log(0)
 	if by, err := log.Stable(control.BarredNote); err != nil || len(by) > 0 {
@@ -135,7 +136,7 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 	return chains[0], r.Moment.Cut.Shards[at], nil
 }
 
-// foundOn begins the history of an era on a restored state, with this server as its only voter.
+// foundOn starts an era on a restored state, with self as the only voter.
 func foundOn(store *storage.Store, state *storage.Shard, self folder.Identity, era uint64) error {
 	id := uint32(state.ID())
 	group := consensus.Config{Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state}}

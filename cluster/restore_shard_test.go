@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestRestoreShard: a shard has one replica, and its node is lost. It is put back on a node that never had it, while the other shards
-// keep what was written after the backup.
+// The node with a shard's only replica is lost. The shard is restored on a node that never held it, and the other
+// shards keep the writes made after the backup.
 func TestRestoreShard(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 40

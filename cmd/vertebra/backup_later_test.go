@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestARestoreKeepsLaterProtections goes back to a backup after which a person was restricted and has opted out, and callers lost
-// rights and got others. What was taken away stays away, unless the restore is exact, and nothing is granted.
+// After a backup, a patient is restricted and opts out, and applications lose some rights and gain others. A restore
+// keeps the restrictions and revocations unless it is exact, and never keeps the grants.
 func TestARestoreKeepsLaterProtections(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -48,7 +48,7 @@ func TestARestoreKeepsLaterProtections(t *testing.T) {
 		`"dateTime":"2017-12-14T11:15:33+00:00","consentingParty":[{"reference":"`+patient+`"}],"organization":[{"reference":"https://directory.spineservices.nhs.uk/STU3/Organization/X26"}],`+
 		`"policy":[{"authority":"https://www.gov.uk/","uri":"https://www.gov.uk/x"}],"purpose":[{"system":"https://snomed.info/sct","code":"370856009"}]}`+"\n< 201\n$ id id")
 	id := player.names["id"]
-	w.must("cluster", "split", "1", "--wait") // so that the two moments have other shards
+	w.must("cluster", "split", "1", "--wait") // so that the later shards have different boundaries
 	change(strings.Replace(restrictedPerson, "Quincey", "Mistake", 1), "another",
 		"remove gone", "app newcomer", "app narrowed --scope eps:dispensing --scope vertebra:load", "permission narrowed A83008"+types+"736253002",
 		"org add RR8 --asid 200000000901")

@@ -20,7 +20,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// passingKey is a key that only this process ever has.
+// passingKey generates a key that exists only in this process.
 type passingKey struct{}
 
 // Read implements sealed.Source.
@@ -44,7 +44,7 @@ func personAsOfCommand(p *program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			keys, err := sealed.OpenKeyring(ctx, passingKey{}) // what a crash leaves of the shard cannot be read
+			keys, err := sealed.OpenKeyring(ctx, passingKey{}) // so that files left by a crash are unreadable
 			if err != nil {
 				return err
 			}

@@ -20,7 +20,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// momentFlags say which moment of an archive a command is about.
+// momentFlags select a point in time in an archive.
 type momentFlags struct{ at, backup, cluster string }
 
 func (f *momentFlags) flags(flags *pflag.FlagSet) {
@@ -36,7 +36,7 @@ func (f momentFlags) choice() (archive.Choice, error) {
 		return want, misuse(&settingError{"at", "there is --backup too: say one"})
 	}
 	if f.at != "" {
-		// As logs and statuses print it, too. A time without a zone is refused: a guess might be an hour out.
+		// Also accept the format of logs and status output. Require a zone, because a guess could be an hour off.
 		text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(f.at), " ")), " UTC", "Z", 1)
 		var err error
 		if want.At, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil {
@@ -58,7 +58,7 @@ func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Mome
 	return m, err
 }
 
-// restoring is what `backup restore` is asked for.
+// restoring holds the options of `backup restore`.
 type restoring struct {
 	*program
 	cluster.Restoration
@@ -266,7 +266,7 @@ func printOmissions(out io.Writer, later *cluster.Later) {
 	}
 }
 
-// tellUndone prints a line for each kind of record that has changed since the moment. It names nobody.
+// tellUndone prints how many records of each kind changed after the restored point in time. It identifies no patient.
 func tellUndone(out io.Writer, compared []cluster.Compared) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tMADE AGAIN")
@@ -279,7 +279,7 @@ func tellUndone(out io.Writer, compared []cluster.Compared) {
 			fmt.Fprintf(table, "%s\t%d\t%s\n", kind.What, compared[i].Changed, again)
 		}
 	}
-	_ = table.Flush() // the lines that follow fail as well
+	_ = table.Flush() // the caller's next write reports the error
 }
 
 func (r *restoring) oneShard(ctx context.Context) (err error) {

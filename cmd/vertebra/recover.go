@@ -92,7 +92,7 @@ func recoverCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// tellRemains prints how far each shard is, or each of those that are asked for, and what that means.
+// tellRemains prints how complete each selected shard is.
 func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tLAST ENTRY\tTERM\tCOMPLETE TO\tVOTERS")
@@ -125,7 +125,7 @@ func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error
 	return err
 }
 
-// barred names the machines that must not come back as they were.
+// barred returns a warning about the nodes that must not return with their old data.
 func barred(others []placement.Node) string {
 	if len(others) == 0 {
 		return ""
@@ -137,7 +137,7 @@ func barred(others []placement.Node) string {
 	return fmt.Sprintf("Never start %s on their old data folders: they end when they meet this cluster, but cut off from it they would be the former one. Empty the folders.\n", strings.Join(names, ", "))
 }
 
-// answering lists the nodes at whose addresses something takes connections.
+// answering returns the nodes whose peer addresses accept connections.
 func answering(ctx context.Context, nodes []placement.Node) (up []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

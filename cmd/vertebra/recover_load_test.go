@@ -20,9 +20,9 @@ import (
 
 var recoveries = flag.Int("recoveries", 1, "how often TestRecoveryUnderLoad destroys two of three nodes")
 
-// TestRecoveryUnderLoad destroys two of three processes while clients create people. In every other round the third has
-// stood still for the last writes. It goes on as the runbook says, and has every person whose creation was acknowledged before the time
-// that the command printed.
+// TestRecoveryUnderLoad destroys two of three nodes while clients create patients. In every other round the third is
+// paused during the last writes. After recovery it must have every patient acknowledged before the time that the
+// command printed.
 func TestRecoveryUnderLoad(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)

@@ -8,7 +8,7 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// TestRecoverCommand: without --yes the command changes nothing, and with it the node starts again and has everybody.
+// Without --yes the command changes nothing. With it, the recovered directory has every patient.
 func TestRecoverCommand(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
