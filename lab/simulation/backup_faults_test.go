@@ -15,7 +15,7 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// These are not drawn with the other faults: -backups puts them in front of some.
+// These faults are not drawn with the others. The flag -backups inserts them before other faults.
 const (
 	backupAsked  = "backup asked for"
 	archiveAway  = "archive away"
@@ -23,7 +23,7 @@ const (
 	majorityLost = "majority lost"
 )
 
-// backupFaults are what happens to a cluster that has an archive, and the end of one.
+// backupFaults returns the faults that concern backups and recovery.
 func backupFaults() []faultKind {
 	return []faultKind{
 		{name: backupAsked, strike: func(b blow) bool {
@@ -33,11 +33,11 @@ func backupFaults() []faultKind {
 				created, err := node.Backups.Create(ctx, job)
 				b.w.mu.Lock()
 				defer b.w.mu.Unlock()
-				b.w.asked[created.ID] = at // also after an error, which leaves open whether it is taken
+				b.w.asked[created.ID] = at // even after an error, the backup may still be taken
 				return err
 			})
 		}},
-		// A file is in the place of the archive's folder, so that nothing can be read or made there.
+		// A file replaces the archive's directory, so that every request fails.
 		{name: archiveAway, longest: 30 * time.Second, strike: func(b blow) bool {
 			folder, away := b.w.archive, b.w.archive+".away"
 			gone := b.w.atOnce("the archive goes", func() error {
@@ -50,13 +50,13 @@ func backupFaults() []faultKind {
 				b.w.check(b.w.atOnce("the archive is back", func() error { return errors.Join(os.Remove(folder), os.Rename(away, folder)) }))
 			})
 		}},
-		// One node hears of each cut later than the others, and in time. Clients make several changes meanwhile.
+		// One node learns of each cut late, but before the timeout. Clients make several changes in between.
 		{name: cutDelayed, longest: rushLasts, strike: func(b blow) bool {
 			far := []*machine{oneOf(b.dice, b.w.others(b.m)...)}
 			b.w.hurry()
 			return b.hold(b.worsen(far, false, true, simnet.Conditions{Delay: 100*time.Millisecond + upTo(b.dice, 250*time.Millisecond)}))
 		}},
-		// The run goes on, and a copy of the disk waits for its end: for that copy, all that the others do from now on is lost.
+		// The run continues. A copy of the disk is recovered after the run, as if everything else had been lost now.
 		{name: majorityLost, longest: 10 * time.Second, strike: func(b blow) bool {
 			if b.dice.IntN(2) == 0 { // it falls behind first
 				defer b.worsen(b.w.others(b.m), true, true, simnet.Conditions{Cut: true})()
@@ -75,15 +75,15 @@ func backupFaults() []faultKind {
 	}
 }
 
-// survivor is a machine's disk as it was when all machines lost their power, and the others their disks.
+// survivor is a machine's disk as it would be if all machines lost power and the other disks were destroyed.
 type survivor struct {
 	machine *machine
 	at      time.Duration // true time
 	disk    *labdisk.Volatile
-	index   string // the folder with its search index, if it had one
+	index   string // the directory of its search index, if any
 }
 
-// withBackups returns faults with those of backups among them. Each comes right before another, so that this meets what it began.
+// withBackups inserts backup faults into a schedule. Each directly precedes another fault, so that the two overlap.
 func withBackups(seed uint64, s shape, faults []fault) []fault {
 	d, kinds := dice(seed, "backups"), backupFaults()
 	for i := len(faults) - 1; i >= 0; i-- {
@@ -96,7 +96,7 @@ func withBackups(seed uint64, s shape, faults []fault) []fault {
 		if name == cutDelayed {
 			f.Machine = 0 // the leader of the control group makes the cuts
 		}
-		if name == majorityLost { // or in the middle of what began just before
+		if name == majorityLost { // or during the previous fault
 			f.After = oneOf(d, f.After, upTo(d, 400*time.Millisecond).Round(time.Millisecond))
 		} else {
 			next.After = upTo(d, 3*time.Second).Round(time.Millisecond)
@@ -106,7 +106,7 @@ func withBackups(seed uint64, s shape, faults []fault) []fault {
 	return faults
 }
 
-// atOnce does something while all other goroutines wait.
+// atOnce calls do while all other goroutines are blocked.
 func (w *world) atOnce(what string, do func() error) error {
 	done := make(chan error, 1)
 	w.bus.After(0, 0, "world", what, func() { done <- do() })
@@ -121,7 +121,7 @@ func (w *world) openArchive() *archive.Archive {
 	return a
 }
 
-// noteSkew notes that a clock is wrong from now on, for so long.
+// noteSkew records that a clock is off by the given amount, starting now.
 func (w *world) noteSkew(lasts, by time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

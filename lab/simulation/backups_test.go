@@ -17,11 +17,11 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// backups are clients that make one change after the other, to people in all shards, while a schedule ships the log to an
-// archive. Each change has an event for a mailbox that is never emptied. When the run is over, clusters go on from moments of the
-// archive and from single disks (successors_test.go), and each is held against the changes.
+// backups is a workload that changes patients in all shards, one after another, while a schedule ships the log. Each
+// change sends an event to a mailbox that is never emptied. After the run, clusters are restored from the archive and
+// recovered from single disks (successors_test.go), and each is checked against the changes.
 //
-// It works only where the shape has Backups.
+// It runs only if the shape has Backups set.
 type backups struct {
 	mu sync.Mutex
 	// Writes are in the order in which they were acknowledged.
@@ -30,48 +30,49 @@ type backups struct {
 	Successors []successor
 }
 
-// write is an acknowledged change of a person.
+// write is an acknowledged change to a patient.
 type write struct {
-	// Person is the patient's place, and Version what the change made.
+	// Person is the patient's index, and Version the resulting version.
 	Person, Version int
-	// Begun is before the first try, and Acknowledged after the last, in true time since today.
+	// Begun precedes the first attempt, and Acknowledged follows the last. Both are in true time.
 	Begun, Acknowledged time.Duration
-	// Shard and Index are of the position in the answer: the change is at that index or before it.
+	// Shard and Index come from the response's position. The change is at or before that index.
 	Shard shard.ShardID
 	Index uint64
 }
 
-// skew is a time in which a machine's clock was wrong, by so much at most.
+// skew is an interval in which a machine's clock was off by at most By.
 type skew struct{ From, To, By time.Duration }
 
-// successor is a cluster that went on from a moment of the archive, or from one disk.
+// successor is a restored or recovered cluster.
 type successor struct {
 	Name string
-	// Cut is the time of the cut that was restored, by the cluster's clocks. Asked is when its backup was asked for, if a fault did that.
+	// Cut is the restored point in cluster time. Asked is when a fault requested its backup, if one did.
 	Cut, Asked time.Duration
-	// Lost is when the other disks were lost; 0 in a restore. CompleteTo is what the disk says of each shard, by the cluster's clocks.
+	// Lost is when the other disks were lost, or 0 for a restore. CompleteTo is the cluster time up to which the disk
+	// claims each shard to be complete.
 	Lost       time.Duration
 	CompleteTo map[shard.ShardID]time.Duration
 	People     map[int]*found
 }
 
-// found is what a successor has of a person.
+// found is a patient's data in a successor.
 type found struct {
-	// Version is the record's at the start, and Next the change that the successor made then.
+	// Version is the record's initial version, and Next the first change made in the successor.
 	Version int
 	Next    write
-	// Events are the versions of the events that the mailbox had before that change, and Later of those that came after it.
+	// Events and Later are the versions in the events that arrived before and after that change.
 	Events, Later []int
 }
 
 const (
 	backedUpPractice = "P00002"
 	unread           = "UNREAD" // the mailbox
-	// writers each change peopleEach people in turn.
+	// Each of the writers changes peopleEach patients in turn.
 	writers, peopleEach = 2, 4
 )
 
-// trueTime is the time that a clock shows which is right, since today.
+// trueTime returns the time since the simulation began, by a correct clock.
 func trueTime() time.Duration { return time.Since(today) }
 
 func backedUpPeople() (people []patient) {
@@ -92,13 +93,13 @@ func (b *backups) work(w *world, ready func()) {
 	for _, p := range backedUpPeople() {
 		c.load(p.resource(backedUpPractice))
 	}
-	w.pass(time.Second) // every disk has the people
+	w.pass(time.Second) // until every disk has the patients
 	var writing sync.WaitGroup
 	for people := range slices.Chunk(backedUpPeople(), peopleEach) {
 		writing.Go(func() { b.write(w, people) })
 	}
 	if w.plan.Shape.Knows != 0 {
-		ready() // an older build may refuse the schedule until the upgrade is over
+		ready() // an older release may reject the schedule until the upgrade is over
 	}
 	schedule := backup.Schedule{Archive: w.archive, Every: oneOf(c.dice, time.Minute, 2*time.Minute), Keep: oneOf(c.dice, time.Minute, time.Hour, time.Hour)}
 	c.until("a schedule", func(m *machine) error {
@@ -120,7 +121,7 @@ func (b *backups) work(w *world, ready func()) {
 	b.Skews = w.skews
 }
 
-// write changes some people in turn. A change often follows the last at once, so that a cut can fall between the two.
+// write changes the patients in turn. Changes often follow each other at once, so that a cut can fall between two.
 func (b *backups) write(w *world, people []patient) {
 	c := w.client(fmt.Sprint("writes of ", people[0].Place), clinician())
 	defer c.Close()
@@ -135,10 +136,10 @@ func (b *backups) write(w *world, people []patient) {
 	}
 }
 
-// errFound: a call has failed, and that was noted as a finding.
+// errFound means that a request failed and a finding has been recorded.
 var errFound = errors.New("it is a finding")
 
-// changeGender changes a version of a person.
+// changeGender updates the given version of a patient.
 func (c *client) changeGender(p patient, version int) (write, error) {
 	made := write{Person: p.Place, Begun: trueTime()}
 	patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
@@ -160,12 +161,12 @@ func (c *client) changeGender(p patient, version int) (write, error) {
 	return made, nil
 }
 
-// isBehind reports whether the position of a write is beyond a cut that has its shard.
+// isBehind reports whether the cut includes the write's shard and ends before the write's position.
 func (one write) isBehind(cut archive.Cut) bool {
 	return slices.ContainsFunc(cut.Shards, func(s archive.ShardCut) bool { return s.Shard == uint16(one.Shard) && s.Index < one.Index })
 }
 
-// torn looks for a write that is lacking although a write is there that began after it was acknowledged.
+// torn returns a write that is missing although another is present that began after it was acknowledged.
 func (b *backups) torn(has, lacks func(write) bool) (lacking, there write, found bool) {
 	first := slices.IndexFunc(b.Writes, lacks)
 	if first < 0 {
@@ -175,11 +176,11 @@ func (b *backups) torn(has, lacks func(write) bool) (lacking, there write, found
 	return b.Writes[first], b.Writes[max(later, 0)], later >= 0
 }
 
-// skewLingers is how long a node may go by what it has heard of the others' clocks.
+// skewLingers is how long a node may rely on outdated readings of other nodes' clocks.
 const skewLingers = 30 * time.Second
 
-// between returns the earliest and the latest true time at which the cluster may have noted a time. Times of cuts are rounded
-// up, and never go back.
+// between returns the range of true times at which the cluster may have recorded a timestamp. The timestamps of cuts
+// are rounded up and never decrease.
 func (b *backups) between(noted time.Duration) (earliest, latest time.Duration) {
 	earliest, latest = noted-time.Millisecond, noted
 	for _, s := range b.Skews {
@@ -193,7 +194,8 @@ func (b *backups) between(noted time.Duration) (earliest, latest time.Duration) 
 	return earliest, latest
 }
 
-// bounds returns the true times before which all acknowledged writes of a shard are in a successor, and after which none began.
+// bounds returns two true times. A successor must have every write to the shard that was acknowledged before complete,
+// and none that began after end.
 func (b *backups) bounds(s successor, of shard.ShardID) (complete, end time.Duration) {
 	if s.Lost == 0 {
 		complete, end = b.between(s.Cut)
@@ -224,7 +226,7 @@ func (b *backups) judge(v *verdict) {
 				v.find("index used again", "%s makes %+v after %+v", s.Name, next, one)
 			}
 		}
-		// The shards of one disk are each as far as their logs: only a cut is one moment.
+		// The shards on one disk end at different times. Only a cut is a consistent snapshot.
 		if lacking, there, found := b.torn(has, func(one write) bool { return !has(one) }); found && s.Lost == 0 {
 			v.find("not one moment", "%s lacks %+v, and has %+v", s.Name, lacking, there)
 		}
@@ -236,9 +238,9 @@ func (b *backups) judge(v *verdict) {
 	}
 }
 
-// hasItsEvents reports whether the events came once and in order, and the successor's own change has the last. At one moment each
-// change has its event. Where shards end at different times, the mailbox may lack those that its shard lost, and have those of
-// changes that the person's shard lost.
+// hasItsEvents reports whether the events arrived once and in order, ending with that of the successor's own change. In
+// a consistent snapshot every change has its event. After a recovery the mailbox may lack events that its shard lost,
+// and may have events for changes that the patient's shard lost.
 func (p found) hasItsEvents(oneMoment bool) bool {
 	if len(p.Later) == 0 || p.Later[len(p.Later)-1] != p.Next.Version {
 		return false

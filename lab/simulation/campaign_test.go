@@ -33,10 +33,10 @@ var (
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
 )
 
-// runApart runs a plan in a process of its own, so that a panic or a deadlock is a finding like any other. The run's files
-// are in a folder afterwards. It also returns the CPU time that the process took.
+// runApart runs a plan in a separate process, so that a panic or deadlock becomes an ordinary finding. It leaves the
+// run's files in folder, and also returns the CPU time used.
 func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration) {
-	_ = os.Remove(filepath.Join(folder, resultName)) // of an earlier run, if there was one
+	_ = os.Remove(filepath.Join(folder, resultName)) // left by an earlier run
 	writeJSON(t, filepath.Join(folder, planName), p)
 	run := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFaults$", "-test.timeout="+patience.String(),
 		"-plan", filepath.Join(folder, planName), "-out", folder)
@@ -59,14 +59,14 @@ func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration)
 	return r, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
 }
 
-// isAskedFor reports whether the flags let a campaign run a cluster of a shape.
+// isAskedFor reports whether a shape passes the campaign's filter flags.
 func isAskedFor(s shape) bool {
 	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && cmp.Or(*rest, s.Rest) == s.Rest &&
 		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly) &&
 		(s.AutoLeases && s.Centres > 1 || !*autoOnly)
 }
 
-// totals are those of a campaign.
+// totals accumulates a campaign's results.
 type totals struct {
 	runs, failed            int
 	simulated, cpu          time.Duration
@@ -87,7 +87,7 @@ func (all *totals) add(r result, cpu time.Duration) {
 	}
 }
 
-// text describes the totals, which took so much real time.
+// text formats the totals. took is the elapsed real time.
 func (all *totals) text(took time.Duration) string {
 	list := func(counts map[string]int) string {
 		sum, parts := 0, []string{}
@@ -123,7 +123,7 @@ func TestCampaign(t *testing.T) {
 		if folder, err = os.MkdirTemp("", "vertebra-simulation-"); err != nil {
 			t.Fatal(err)
 		}
-		defer os.Remove(folder) // unless a run that failed is in it
+		defer os.Remove(folder) // succeeds only if no failed run is in it
 	}
 	for seed := uint64(1); !isAskedFor(drawPlan(seed, 0, *storms).Shape); seed++ {
 		if seed == 100_000 {

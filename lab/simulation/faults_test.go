@@ -14,7 +14,7 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// machineFaults are those of power, processes and clocks.
+// machineFaults returns the faults of power, processes and clocks.
 func machineFaults() []faultKind {
 	return []faultKind{
 		{name: "power", weight: 4, longest: 10 * time.Second, strike: blow.losePower},
@@ -69,7 +69,8 @@ func machineFaults() []faultKind {
 				close(thaw)
 			})
 		}},
-		// A leader whose loop is stuck in a write does not step down. The others elect one, and then one of them is reached again.
+		// A leader that is stuck in a write does not step down. The others elect a new one, and then one of them
+		// becomes reachable again.
 		{name: "stuck and cut off", weight: 2, longest: 5 * time.Second, strike: func(b blow) bool {
 			if !locksAreWaits {
 				return false
@@ -109,20 +110,20 @@ func machineFaults() []faultKind {
 			return b.hold(func() { b.m.clock.Shift(-by) })
 		}},
 		{name: "clock fast", weight: 1, longest: time.Minute, strike: func(b blow) bool {
-			by := 0.4 * b.dice.Float64() // read leases allow for a half
+			by := 0.4 * b.dice.Float64() // read leases tolerate 50%
 			b.w.noteSkew(b.Lasts, time.Duration(by*float64(b.Lasts)))
 			return b.hold(b.m.clock.RunFast(by))
 		}},
 	}
 }
 
-// losePower has the machine be without power while the fault lasts.
+// losePower cuts the machine's power for the duration of the fault.
 func (b blow) losePower() bool {
 	b.m.losePower(oneOf(b.dice, 0, b.dice.IntN(100)), b.dice.Uint64(), false)
 	return b.hold(b.m.on)
 }
 
-// networkFaults are those of the links between machines. Clients reach every machine.
+// networkFaults returns the faults of the links between machines. Clients can always reach every machine.
 func networkFaults() []faultKind {
 	cut := simnet.Conditions{Cut: true}
 	around := func(in, out bool, c func(blow) simnet.Conditions) func(blow) bool {
@@ -162,7 +163,7 @@ func networkFaults() []faultKind {
 		})},
 		{name: "duplicates", weight: 1, longest: 30 * time.Second, strike: func(b blow) bool {
 			mend := b.worsen(b.w.others(b.m), true, true, simnet.Conditions{Echo: true})
-			b.m.host.Reset() // so that connections are made
+			b.m.host.Reset() // force new connections
 			return b.hold(mend)
 		}},
 		{name: "connections forgotten", weight: 1, strike: func(b blow) bool { return b.hold(b.m.host.Forget) }},
@@ -175,7 +176,7 @@ func networkFaults() []faultKind {
 	}
 }
 
-// worsen changes the links of the machine with others, of one direction or both.
+// worsen degrades the links between the machine and others, in one or both directions.
 func (b blow) worsen(others []*machine, in, out bool, c simnet.Conditions) (mend func()) {
 	var mends []func()
 	for _, other := range others {
@@ -193,10 +194,11 @@ func (b blow) worsen(others []*machine, in, out bool, c simnet.Conditions) (mend
 	}
 }
 
-// upgraded is the fault by which a machine gets the newest build. Plans have one for each machine that begins with an older.
+// upgraded is the fault that gives a machine the current release. A plan has one for each machine that starts with an
+// older release.
 const upgraded = "upgraded"
 
-// operatorFaults are what operators do to a cluster, while other things fail.
+// operatorFaults returns the operator actions, which run concurrently with other faults.
 func operatorFaults() []faultKind {
 	hasSpare := func(s shape) bool { return s.Nodes > s.Voters }
 	restarted := func(change func(blow)) func(blow) bool {
@@ -242,7 +244,7 @@ func operatorFaults() []faultKind {
 			if !b.operate(healedWithin, func(ctx context.Context, node *cluster.Node) error { return node.RemoveNode(ctx, b.m.name, true) }) {
 				b.w.find("operator refused", "%s is not removed", b.m.name)
 			}
-			b.m.Knows = 0 // without it the cluster may have gone on to a newer version
+			b.m.Knows = 0 // the cluster version may have advanced in its absence
 			return b.hold(b.m.emptyDisk, b.m.on, b.add)
 		}},
 		{name: shardSplit, strike: func(b blow) bool {
@@ -275,13 +277,13 @@ func operatorFaults() []faultKind {
 	}
 }
 
-// shardSplit is not drawn with the other faults: -splits puts it in front of some of them. mostShards bounds what it makes.
+// shardSplit is not drawn with the other faults. The flag -splits inserts it before them, up to mostShards shards.
 const shardSplit, mostShards = "shard split", 8
 
-// shardMerge comes with -splits too, in front of other faults.
+// shardMerge is also inserted by -splits.
 const shardMerge = "shard merge"
 
-// add makes the machine's node an active one.
+// add activates the machine's node.
 func (b blow) add() {
 	if !b.operate(healedWithin, func(ctx context.Context, node *cluster.Node) error { return node.AddNode(ctx, b.m.name) }) {
 		b.w.find("operator refused", "%s is not added", b.m.name)

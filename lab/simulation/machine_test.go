@@ -16,52 +16,52 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// machine is one of the cluster. Its disk and its clock outlive its node. One goroutine at a time switches it on and off,
-// and changes its settings: the one that holds struck.
+// machine is a simulated host. Its disk and clock outlive its node. Only the goroutine that holds [struck] may start
+// it, stop it or change its settings.
 type machine struct {
 	world  *world
 	number int // from 1
 	name   string
 	host   *simnet.Host
-	dir    string // the search index is there on the real disk
+	dir    string // on the real disk, this holds only the search index
 	clock  *simnet.Clock
-	struck chan struct{} // holds one while a fault has the machine
+	struck chan struct{} // a lock, held by the active fault
 	settings
-	// joins: its node founds no cluster.
+	// joins keeps the node from bootstrapping a cluster.
 	joins bool
 
 	disk *labdisk.Volatile
-	bad  *labdisk.Disk // the same with its faults
-	// onSync is called at the start of each sync; may be nil.
+	bad  *labdisk.Disk // disk, with faults injected
+	// If set, onSync is called at the start of each sync.
 	onSync atomic.Pointer[func()]
-	// damaged: a file has had a wrong byte, and a node that notices one ends, to repair itself at its next start.
+	// damaged is set once a file has been corrupted. The node may then exit, to repair itself on restart.
 	damaged atomic.Bool
-	// forgetful: its disk has gone back to an older copy.
+	// forgetful is set once the disk has been rolled back.
 	forgetful atomic.Bool
 	life      *life // nil while it is off
 
-	// mu is held for reading by whatever looks into the node's stores, which are closed only afterwards.
+	// mu is held for reading during direct access to the node's stores, to keep them from being closed.
 	mu   sync.RWMutex
 	node atomic.Pointer[cluster.Node] // nil while none runs
 }
 
-// settings are what a node is started with.
+// settings are a node's startup options.
 type settings struct {
 	ElectionTimeout time.Duration
 	// ReadLeases and AutoLeases are those of cluster.Config.
 	ReadLeases bool
 	AutoLeases bool `json:",omitempty"`
-	// Knows is the newest cluster version of its build; 0 is this build's.
+	// Knows is the newest cluster version that the node supports; 0 means the current one.
 	Knows int
 }
 
-// drawLeases has two nodes in five always take read leases, two decide by themselves, and one take none.
+// drawLeases selects the read lease mode: always or automatic with a probability of 40% each, and otherwise never.
 func (s *settings) drawLeases(d *rand.Rand) {
 	mode := d.IntN(5)
 	s.ReadLeases, s.AutoLeases = mode < 2, mode == 2 || mode == 3
 }
 
-// life is the time from when a machine is switched on until it is switched off.
+// life is one period between starting and stopping a machine.
 type life struct {
 	end  context.CancelFunc
 	done chan struct{}
@@ -72,7 +72,7 @@ const fsyncTakes = time.Millisecond
 
 func ipOf(number int) string { return fmt.Sprint("127.0.0.", number) }
 
-// address is that of a port of the machine.
+// address returns the address of one of the machine's ports.
 func (m *machine) address(port int) string { return fmt.Sprint(m.host.IP(), ":", port) }
 
 // insert gives the machine a disk.
@@ -87,7 +87,7 @@ func (m *machine) insert(disk *labdisk.Volatile) {
 	m.breakDisk(labdisk.Faults{})
 }
 
-// breakDisk gives the disk these faults and no others.
+// breakDisk replaces the disk's faults.
 func (m *machine) breakDisk(f labdisk.Faults) {
 	if locksAreWaits {
 		f.FsyncDelay += labdisk.Duration(fsyncTakes)
@@ -95,7 +95,7 @@ func (m *machine) breakDisk(f labdisk.Faults) {
 	m.world.check(m.bad.Set(f))
 }
 
-// running returns the machine's node, nil while it has none or no power.
+// running returns the machine's node, or nil if it is stopped or has no power.
 func (m *machine) running() *cluster.Node {
 	if m.host.IsOff() {
 		return nil
@@ -103,7 +103,7 @@ func (m *machine) running() *cluster.Node {
 	return m.node.Load()
 }
 
-// on switches the machine on. A node that ends by itself is started again, as a supervisor does.
+// on starts the machine. Like a supervisor, it restarts a node that exits.
 func (m *machine) on() {
 	ctx, end := context.WithCancel(context.Background())
 	l := &life{end: end, done: make(chan struct{})}
@@ -126,10 +126,10 @@ func (m *machine) on() {
 	}()
 }
 
-// closesWithin is how long a node with a sound disk may take to end.
+// closesWithin is how long a node with a healthy disk may take to stop.
 const closesWithin = 2 * time.Minute
 
-// off ends the node in order.
+// off stops the node gracefully.
 func (m *machine) off() {
 	m.life.end()
 	if m.world.passUnless(closesWithin, m.life.done) {
@@ -138,9 +138,9 @@ func (m *machine) off() {
 	m.life = nil
 }
 
-// losePower ends the node at once. Of what was not synced each piece is on the disk with a probability. If only the process
-// is killed, all of it is, and its connections are reset. It returns when what is left of the node in this process has
-// ended, which has no effect: it has neither a network nor a disk.
+// losePower stops the node abruptly. Each unsynced piece of data survives with the given probability. If only the
+// process is killed, its connections are also reset. losePower returns when the node's goroutines have ended; until
+// then they have neither network nor disk, and so no effect.
 func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	index, kept := m.indexPath(), m.dir+".off"
 	lost := make(chan error, 1)
@@ -160,18 +160,18 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 		m.world.noteLoss(m, unsyncedFor)
 	}
 	if node := m.node.Load(); node != nil {
-		node.Stop() // it hands nothing over
+		node.Stop() // without transferring leadership
 	}
 	m.breakDisk(labdisk.Faults{})
 	m.off()
 	m.insert(disk)
 	m.world.check(os.RemoveAll(index))
-	if _, missing := os.Stat(kept); missing == nil { // else the node had just begun to start
+	if _, missing := os.Stat(kept); missing == nil { // a node that was just starting has no index
 		m.world.check(os.Rename(kept, index))
 	}
 }
 
-// copyIndex copies the search index, if there is one, while all other goroutines wait.
+// copyIndex copies the search index, if any. All other goroutines must be blocked.
 func (m *machine) copyIndex(to string) error {
 	if _, missing := os.Stat(m.indexPath()); missing != nil {
 		return nil

@@ -31,13 +31,13 @@ const (
 )
 
 const (
-	// grace is how long a lost node keeps its place.
+	// grace is how long a lost node keeps its replicas.
 	grace = 30 * time.Second
-	// accessFolder is where in a data folder a node writes accesses down.
+	// accessFolder is the subdirectory of the audit log.
 	accessFolder = "audit"
 )
 
-// run runs a node on the machine, as `vertebra serve` does, until the context ends or the node cannot go on.
+// run runs a node as `vertebra serve` does, until the context ends or the node fails.
 func (m *machine) run(ctx context.Context) error {
 	w, s := m.world, m.world.plan.Shape
 	log := slog.New(slog.NewTextHandler(nodeLog{m}, &slog.HandlerOptions{Level: w.level}))
@@ -121,13 +121,13 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	work.Go(func() { _ = admin.Serve(m.host.Listen(adminPort)) })
 	work.Go(func() { _ = rpc.Serve(m.host.Listen(grpcPort)) })
 	shipper.Run(ctx)
-	_, _ = web.Close(), admin.Close() // clients ask again
+	_, _ = web.Close(), admin.Close() // clients retry
 	rpc.Stop()
 	work.Wait()
 	return ctx.Err()
 }
 
-// logFiles is a node's disk as its audit log has it.
+// logFiles adapts a node's disk to audit.FS.
 type logFiles struct{ storage.FS }
 
 // MakeDir implements audit.FS.
@@ -160,7 +160,7 @@ func (f logFiles) Open(path string) (audit.Reading, error) {
 	}}, err
 }
 
-// logFile is a file of the audit log that is read.
+// logFile is an audit log file opened for reading.
 type logFile struct {
 	io.ReaderAt
 	io.Closer

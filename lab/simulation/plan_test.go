@@ -12,31 +12,31 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// plan is all that a run is made of. It follows from a seed and a duration alone, before anything runs, and can be kept in
-// a file. So a plan repeats exactly, and faults can be taken out of it while the others stay as they were.
+// plan is the complete input of a run. It is derived from a seed and the options before anything runs, and can be
+// saved. Faults can therefore be removed from it without changing the others.
 type plan struct {
-	// Seed also draws what clients do, and how long the network takes.
+	// Seed also determines the clients' behaviour and the network's delays.
 	Seed   uint64
 	Shape  shape
 	Faults []fault
 }
 
-// shape is what a cluster and its clients are like.
+// shape configures a cluster and its clients.
 type shape struct {
 	Nodes, Shards, Voters int
-	// Centres is how many data centres the nodes are dealt to, and Distance the delay between two, one way.
+	// Centres is the number of data centres, and Distance the one-way delay between two.
 	Centres  int
 	Distance time.Duration
-	// ShortLogs are compacted after 192 entries, so that a node that was away needs a copy of the state.
+	// ShortLogs compacts logs after 192 entries, so that a node that was down needs a snapshot.
 	ShortLogs bool
-	// Rest is how much longer than their usual time clients rest between two operations.
+	// Rest multiplies the clients' pauses between operations.
 	Rest int
-	// Backups: the cluster has an archive, and others go on from it and from single disks in the end.
+	// Backups gives the cluster an archive, and adds restores and recoveries after the run.
 	Backups bool `json:",omitempty"`
 	settings
 }
 
-// electionTimeouts are those that nodes are started with; 0 is the default.
+// electionTimeouts are the possible settings; 0 is the default.
 var electionTimeouts = []time.Duration{0, time.Second, 2 * time.Second}
 
 func (s shape) centreOf(number int) string { return fmt.Sprint("dc", 1+(number-1)%s.Centres) }
@@ -44,16 +44,16 @@ func (s shape) centreOf(number int) string { return fmt.Sprint("dc", 1+(number-1
 // fault is one step of a schedule.
 type fault struct {
 	Kind string
-	// After is the time since the fault before began. A fault also waits until its machine has no other, and for what its
-	// kind's reach asks.
+	// After is the delay since the previous fault began. A fault also waits until its machine is free of other faults,
+	// and for the conditions of its kind's [reach].
 	After, Lasts time.Duration
-	// Machine is the number of the one that is struck; 0 is the one that leads Shard then.
+	// Machine is the number of the target, or 0 for the current leader of Shard.
 	Machine, Shard int
-	// Rush: clients hurry while it begins and while it ends.
+	// Rush speeds up the clients when the fault begins and ends.
 	Rush bool
 	// If set, Point is where the operation that this fault starts is disrupted.
 	Point faultpoint.Point `json:",omitempty"`
-	// Seed draws the details.
+	// Seed determines the details.
 	Seed uint64
 }
 
@@ -120,7 +120,7 @@ func (o planOptions) draw(seed uint64) plan {
 			Kind: k.name, After: after.Round(time.Millisecond), Lasts: upTo(d, k.longest).Round(time.Millisecond),
 			Machine: oneOf(d, 0, 1+d.IntN(s.Nodes)), Shard: d.IntN(s.Shards + 1), Rush: d.Float64() < rushes, Seed: d.Uint64(),
 		}
-		p.Faults, at = append(p.Faults, f), at+f.After+f.Lasts/2 // about: faults wait for each other
+		p.Faults, at = append(p.Faults, f), at+f.After+f.Lasts/2 // approximate, because faults wait for each other
 		if k.reach != overlapping {
 			at += 10 * time.Second
 		}
@@ -154,9 +154,9 @@ func (o planOptions) draw(seed uint64) plan {
 	return p
 }
 
-// shardNumbers is how many numbers the shards of a run may have, the control group's included.
+// shardNumbers returns an upper bound on the shard ids of a run.
 func (p plan) shardNumbers() int {
-	numbers := p.Shape.Shards + 1 // each split takes one more, also after merges
+	numbers := p.Shape.Shards + 1 // ids are never reused
 	for _, f := range p.Faults {
 		if f.Kind == shardSplit {
 			numbers++
@@ -165,7 +165,7 @@ func (p plan) shardNumbers() int {
 	return numbers
 }
 
-// A seed gives the same plan each time, and seeds together give every size of cluster and every kind of fault.
+// A seed always gives the same plan, and the seeds together cover every cluster size and kind of fault.
 func TestSeedsGivePlans(t *testing.T) {
 	nodes, kinds := map[int]bool{}, map[string]bool{}
 	for seed := range uint64(300) {

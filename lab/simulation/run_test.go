@@ -36,7 +36,7 @@ var (
 	judged    = flag.String("history", "", "a file with the history of a run, for TestJudgeHistory")
 )
 
-// The files of a run in its folder.
+// The files in a run's output directory.
 const (
 	planName    = "plan.json"
 	logName     = "log"
@@ -44,19 +44,19 @@ const (
 	resultName  = "result.json"
 )
 
-// result is what a run came to.
+// result is the outcome of a run.
 type result struct {
-	// Simulated is the time that passed in the bubble until the clients had done.
+	// Simulated is the simulated time until the clients finished.
 	Simulated time.Duration
-	// Faults are counted by kind, and the operations that were checked by workload.
+	// Faults counts faults by kind, and Checked counts checked operations by workload.
 	Faults, Checked map[string]int
 	// Points counts how often each fault point was reached.
 	Points   map[string]int
 	Findings []finding
 }
 
-// Clients of the services work at every node while machines, disks, links and clocks fail. What they were told keeps the
-// services' promises, and when all is mended everything is served, by replicas that are equal.
+// Clients use every node while machines, disks, links and clocks fail. The responses must satisfy the services'
+// guarantees. After the last fault all data must be available, and the replicas identical.
 func TestFaults(t *testing.T) {
 	var plans []plan
 	if *planFile != "" {
@@ -77,7 +77,7 @@ func TestFaults(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				defer file.Close() // not buffered: it is whole after a panic too
+				defer file.Close() // unbuffered, so it is complete after a panic
 				log = file
 			}
 			r, history := simulate(t, p, log)
@@ -93,7 +93,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// simulate runs a plan, and judges what clients were told.
+// simulate runs a plan and checks the clients' histories.
 func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string]workload) {
 	history = workloads()
 	var ran *world
@@ -135,7 +135,7 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 
 // checkStores compares the replicas of all shards, and has each node compare its records, postings and search index.
 func (w *world) checkStores() {
-	w.pass(15 * time.Second) // the last accesses are shipped: a node is checked while nothing is written
+	w.pass(15 * time.Second) // let the audit log drain, since a check needs an idle node
 	ctx, cancel := context.WithTimeout(w.ctx, servedWithin)
 	defer cancel()
 	for i, m := range w.machines {
@@ -157,7 +157,8 @@ func (w *world) checkStores() {
 	}
 }
 
-// compareReplicas finds replicas that differ, and returns an error unless it has compared all.
+// compareReplicas records a finding for each difference between replicas. It returns an error if it could not compare
+// them all.
 func (w *world) compareReplicas(ctx context.Context, node *cluster.Node) (missed error) {
 	var last cluster.Comparison
 	err := node.CompareReplicas(ctx, func(c cluster.Comparison) {
@@ -174,7 +175,7 @@ func (w *world) compareReplicas(ctx context.Context, node *cluster.Node) (missed
 	return errors.Join(err, missed)
 }
 
-// judge holds the histories of all workloads to their checks.
+// judge checks the history of every workload.
 func judge(history map[string]workload) (checked map[string]int, found []finding) {
 	checked = map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(history)) {
@@ -185,7 +186,7 @@ func judge(history map[string]workload) (checked map[string]int, found []finding
 	return checked, found
 }
 
-// readHistory reads what a run kept.
+// readHistory reads a saved history.
 func readHistory(t *testing.T, path string) map[string]workload {
 	history, kept := workloads(), readJSON[map[string]json.RawMessage](t, path)
 	for name, clients := range history {
@@ -198,7 +199,7 @@ func readHistory(t *testing.T, path string) map[string]workload {
 	return history
 }
 
-// The history of an earlier run is held to the checks as they are now.
+// TestJudgeHistory applies the current checks to a saved history.
 func TestJudgeHistory(t *testing.T) {
 	if *judged == "" {
 		t.Skip("name a file with -history")
@@ -224,10 +225,10 @@ func readJSON[T any](t *testing.T, path string) (value T) {
 	return value
 }
 
-// listed matches where an object of a list begins. Within a text the quote would be escaped.
+// listed matches the start of an object in an array. Inside a string the quote would be escaped.
 var listed = regexp.MustCompile(`([,[])(\{"[A-Za-z]+":)`)
 
-// writeJSON writes a file, and makes its folder. The members of lists have a line each.
+// writeJSON writes a file with one array element per line, creating its directory if necessary.
 func writeJSON(t *testing.T, path string, value any) {
 	t.Helper()
 	text, err := json.Marshal(value)

@@ -14,34 +14,34 @@ import (
 // faultKind is a kind of fault.
 type faultKind struct {
 	name    string
-	weight  int           // how often it is drawn, beside the others
-	longest time.Duration // that it lasts
+	weight  int           // relative frequency
+	longest time.Duration // maximum duration
 	reach   reach
-	// fits reports whether a cluster can have it; nil: every one can.
+	// If set, fits reports whether the fault applies to a cluster.
 	fits func(shape) bool
-	// strike breaks something, and returns when that is mended: false if it could not be done as things were.
+	// strike injects the fault and returns after repairing it. It reports false if the fault could not be injected.
 	strike func(blow) bool
 }
 
-// reach says what else may be wrong beside a fault.
+// reach determines which other faults may be active at the same time.
 type reach int
 
 const (
-	// overlapping: other machines may have faults, so that a majority is lost now and then.
+	// overlapping allows faults on other machines, so the majority is sometimes lost.
 	overlapping reach = iota
-	// everywhere: it strikes all machines, so none has another fault.
+	// everywhere affects all machines and excludes other faults.
 	everywhere
-	// alone: a disk forgets what its node has promised. Two such disks of three are more than a cluster survives, so the
-	// cluster is whole before, and nothing else fails until it is again.
+	// alone is for faults in which a disk loses acknowledged data. A cluster cannot survive two of these at once, so it
+	// must be healthy before the fault, and again before the next.
 	alone
 )
 
-// faultKinds lists them all.
+// faultKinds returns every kind of fault.
 func faultKinds() []faultKind {
 	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults())
 }
 
-// blow is a fault as it strikes.
+// blow is a fault that is being injected.
 type blow struct {
 	fault
 	w    *world
@@ -49,7 +49,7 @@ type blow struct {
 	dice *rand.Rand
 }
 
-// hold lets the fault last, and then mends it.
+// hold waits for the fault's duration, and then repairs it.
 func (b blow) hold(mend ...func()) bool {
 	b.w.pass(b.Lasts)
 	if b.Rush {
@@ -61,10 +61,10 @@ func (b blow) hold(mend ...func()) bool {
 	return true
 }
 
-// healedWithin is how long a cluster may take to be whole again after its last fault.
+// healedWithin is how long a cluster may take to become healthy after its last fault.
 const healedWithin = 10 * time.Minute
 
-// suffer carries out the plan's faults, and returns when the cluster is whole again, or has had its time for that.
+// suffer injects the plan's faults. It returns when the cluster is healthy again, or healedWithin has passed.
 func (w *world) suffer() {
 	var under sync.WaitGroup
 	heals := func() bool {
@@ -126,7 +126,7 @@ func (w *world) suffer() {
 	heals()
 }
 
-// operate has some node carry out an operator's call, and reports whether one did in time.
+// operate retries an operator's request on random nodes, and reports whether it succeeded in time.
 func (b blow) operate(patience time.Duration, call func(context.Context, *cluster.Node) error) bool {
 	for limit := b.w.bus.Now() + patience; ; b.w.pass(time.Second) {
 		err := oneOf(b.dice, b.w.machines...).ask(call)

@@ -22,11 +22,10 @@ import (
 	"vertebra/lab/labdisk"
 )
 
-// mostRecoveries is from how many of its survivors a run goes on.
+// mostRecoveries limits the recoveries after a run.
 const mostRecoveries = 2
 
-// succeed ends the cluster, and has others go on from it, one at a time and on the same machines: from moments of its archive,
-// and from the disks of survivors.
+// succeed stops the cluster, and then restores and recovers successors on the same machines, one at a time.
 func (b *backups) succeed(w *world) {
 	machines, d := w.machines, dice(w.plan.Seed, "successors")
 	w.switchOff()
@@ -43,8 +42,8 @@ func (b *backups) succeed(w *world) {
 	}
 }
 
-// moments chooses what is restored: a backup, two of all cuts, and the first cut that the positions of the writes make look torn.
-// A position may be later than its write, so only the restore tells.
+// moments selects the points in time to restore: one backup, two random cuts, and the first cut that looks inconsistent
+// from the positions of the writes. A position may be later than its write, so only a restore can decide.
 func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 	a := w.openArchive()
 	taken, unreadable, err := a.Backups(w.ctx)
@@ -86,7 +85,7 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 	return chosen
 }
 
-// restore restores a moment onto an empty disk of the first machine. Now and then others join it.
+// restore restores a point in time onto an empty disk of the first machine. Sometimes other nodes join it.
 func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment archive.Moment) {
 	m := machines[0]
 	s := successor{Name: fmt.Sprintf("the restore of %s (%s backup %s)", archive.Stamp(moment.Cut.Time), moment.Backup.Kind(), moment.Backup.ID)}
@@ -100,7 +99,7 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 			Archive: w.openArchive(), Moment: moment, Dir: m.dir, FS: m.bad.FS, NodeID: m.name, DataCentre: w.plan.Shape.centreOf(m.number),
 		})
 		if again && err != nil && (strings.Contains(err.Error(), "already") || strings.Contains(err.Error(), "not empty")) {
-			return nil // the power went after the last step, so the node has to start
+			return nil // the power failed after the last step, so the node must start
 		}
 		return err
 	})
@@ -112,7 +111,7 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 	b.goOn(w, s, machines[:oneOf(d, 1, 1, 1, 1, 1, w.plan.Shape.Voters)])
 }
 
-// recover has a cluster go on from a survivor, which others join. It reports false for a disk that lacks a shard.
+// recover recovers a cluster from a survivor, and adds other nodes. It reports false if the disk lacks a shard.
 func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from survivor) bool {
 	m := from.machine
 	s := successor{Name: fmt.Sprintf("the recovery of %s at %v", m.name, from.at), Lost: from.at, CompleteTo: map[shard.ShardID]time.Duration{}}
@@ -145,8 +144,8 @@ func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from surv
 	return true
 }
 
-// withLossOfPower runs a command on the disk of a machine that is off. Every other time the disk then goes back to what a loss
-// of power at one of the command's syncs had left, and the command is run again.
+// withLossOfPower runs a command on the disk of a stopped machine. In three cases of four it then rolls the disk back
+// to a power failure at one of the command's syncs or fault points, and runs the command again.
 func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx context.Context, again bool) error) error {
 	var mu sync.Mutex
 	var crashed *labdisk.Volatile
@@ -155,7 +154,7 @@ func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx co
 	crash := func(label string) {
 		mu.Lock()
 		defer mu.Unlock()
-		if syncs++; each.IntN(syncs) == 0 { // in the end each sync is as likely as any other
+		if syncs++; each.IntN(syncs) == 0 { // reservoir sampling
 			var err error
 			crashed, err = m.disk.AfterCrash(oneOf(each, 0, each.IntN(100), 100), each.Uint64())
 			m.world.check(err)
@@ -181,8 +180,8 @@ func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx co
 	return command(m.world.ctx, true)
 }
 
-// goOn starts a successor on the first of some machines, which the others join empty. It notes what clients find there, and checks
-// the stores.
+// goOn starts a successor on the first machine, and has the others join with empty disks. It records the data that
+// clients see, and checks the stores.
 func (b *backups) goOn(w *world, s successor, machines []*machine) {
 	defer w.switchOff()
 	for i, m := range machines {
@@ -216,7 +215,7 @@ func (b *backups) goOn(w *world, s successor, machines []*machine) {
 	w.checkStores()
 }
 
-// findPeople reads the people and the mailbox, changes each person once more, and waits for the events of these changes.
+// findPeople reads the patients and the mailbox, changes each patient once more, and waits for the resulting events.
 func findPeople(w *world) (map[int]*found, error) {
 	c, owner := w.client("successor", clinician()), w.client("successor's mailbox", http.Header{})
 	defer c.Close()

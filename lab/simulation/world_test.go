@@ -24,18 +24,18 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// world is a cluster in a bubble.
+// world is a simulated cluster in a synctest bubble.
 type world struct {
 	ctx      context.Context
 	plan     plan
 	bus      *simnet.Bus
 	net      *simnet.Network
 	machines []*machine
-	log      io.Writer  // of faults, findings and what the nodes log
+	log      io.Writer  // receives faults, findings and the nodes' logs
 	level    slog.Level // of the nodes' logs
-	// healed is closed when the last fault is over and the cluster whole, or known not to be.
+	// healed is closed after the last fault, once the cluster is healthy or has run out of time.
 	healed chan struct{}
-	// archive is the folder of backups, on the real disk.
+	// archive is the backup directory, on the real disk.
 	archive string
 
 	mu       sync.Mutex
@@ -45,29 +45,29 @@ type world struct {
 	traps    []*trap
 	losses   []loss
 	skews    []skew
-	// asked is when faults asked for backups, in true time and by id.
+	// asked maps the ids of backups that faults requested to the true time of the request.
 	asked     map[string]time.Duration
 	survivors []survivor
-	// rushes is until when clients hurry; rush is closed and replaced when they begin to.
+	// Clients speed up until the time [rushes]. The channel [rush] is closed and replaced when that begins.
 	rushes time.Duration
 	rush   chan struct{}
 }
 
-// finding is something that must not be.
+// finding is a violation of a guarantee.
 type finding struct {
-	// Kind is a few words that are the same for all findings of one check.
+	// Kind names the check.
 	Kind, Detail string
 }
 
 func (f finding) String() string { return f.Kind + ": " + f.Detail }
 
-// today is when simulations begin: clients make people up who were born and have moved before.
+// today is when simulations begin. The dates in synthetic patients are earlier.
 var today = time.Date(2027, 1, 4, 8, 0, 0, 0, time.UTC)
 
 // stallsFor is how much real time a simulated second may take.
 const stallsFor = time.Minute
 
-// inWorld runs a function while the cluster of a plan runs.
+// inWorld starts the plan's cluster, calls test, and stops the cluster.
 func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	t.Helper()
 	dir := t.TempDir()
@@ -126,11 +126,11 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 		}
 		test(w)
 		w.switchOff()
-		time.Sleep(time.Minute) // memberlist's last probes end by themselves; what does not is a leak, and the bubble fails
+		time.Sleep(time.Minute) // let memberlist's probes end; any goroutine left after that fails the test
 	})
 }
 
-// switchOff ends the cluster: the world has no machines afterwards.
+// switchOff stops all machines and removes them from the world.
 func (w *world) switchOff() {
 	var closing sync.WaitGroup
 	for _, m := range w.machines {
@@ -140,20 +140,20 @@ func (w *world) switchOff() {
 	w.machines = nil
 }
 
-// others are all machines but one.
+// others returns all machines except m.
 func (w *world) others(m *machine) []*machine {
 	return slices.DeleteFunc(slices.Clone(w.machines), func(other *machine) bool { return other == m })
 }
 
-// say writes a line into the log.
+// say writes a line to the log.
 func (w *world) say(format string, arguments ...any) {
 	_, _ = fmt.Fprintf(w.log, "%v %s\n", w.bus.Now(), fmt.Sprintf(format, arguments...))
 }
 
-// mostFindings of a kind are kept: the rest are seldom news.
+// mostFindings limits consecutive findings of one kind.
 const mostFindings = 5
 
-// find notes what must not be.
+// find records a finding.
 func (w *world) find(kind, format string, arguments ...any) {
 	f := finding{kind, fmt.Sprintf("at %v: ", w.bus.Now()) + fmt.Sprintf(format, arguments...)}
 	w.mu.Lock()
@@ -164,28 +164,28 @@ func (w *world) find(kind, format string, arguments ...any) {
 	}
 }
 
-// hasFailed reports whether there is a finding. More faults would only bury it.
+// hasFailed reports whether there is a finding. Further faults would only obscure it.
 func (w *world) hasFailed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.findings) > 0
 }
 
-// count counts a fault that was carried out.
+// count counts an injected fault.
 func (w *world) count(kind string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.suffered[kind]++
 }
 
-// check notes what the simulator itself could not do.
+// check records an error of the simulator itself.
 func (w *world) check(err error) {
 	if err != nil {
 		w.find("simulator", "%v", err)
 	}
 }
 
-// giveUp ends the process with the stacks of all goroutines: a bubble cannot be left while its goroutines wait.
+// giveUp panics with the stacks of all goroutines. A test cannot leave a bubble whose goroutines are blocked.
 func (w *world) giveUp(format string, arguments ...any) {
 	w.say(format, arguments...)
 	debug.SetTraceback("all")
@@ -195,7 +195,7 @@ func (w *world) giveUp(format string, arguments ...any) {
 // nodeLog is the log of a machine's node.
 type nodeLog struct{ *machine }
 
-// nhsNumber matches the numbers of all people whom the simulator and the nodes make up.
+// nhsNumber matches every synthetic NHS number.
 var nhsNumber = regexp.MustCompile(`[^0-9a-f.]999[0-9]{7}[^0-9a-f]`)
 
 // Write implements io.Writer for one line.
@@ -205,7 +205,7 @@ func (l nodeLog) Write(line []byte) (int, error) {
 	}
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
 	l.world.say("%s %s", l.name, text)
-	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.forgetful.Load() { // it lacks frames, or was changed
+	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.forgetful.Load() { // frames are missing or modified
 		l.world.find("audit log damaged", "%s: %s", l.name, text)
 	}
 	if bytes.Contains(line, []byte("999")) && nhsNumber.Match(line) {
@@ -214,10 +214,10 @@ func (l nodeLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// lookEvery is how often something is looked at that is waited for.
+// lookEvery is the polling interval.
 const lookEvery = 500 * time.Millisecond
 
-// await returns when all nodes run and are as wanted, or an error when they are not after a time.
+// await waits until every node is running and wanted returns nil for it. On timeout it returns the last error.
 func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context.Context) error) error {
 	for limit := w.bus.Now() + patience; ; w.pass(lookEvery) {
 		var err error
@@ -233,13 +233,13 @@ func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context
 	}
 }
 
-// errDown: the machine has no node that could be asked, or lost it before the answer was out.
+// errDown means that the node was not running, or stopped before it responded.
 var errDown = errors.New("it does not run")
 
-// askPatience is how long a client waits for one answer.
+// askPatience is the timeout of one request.
 const askPatience = 10 * time.Second
 
-// ask calls the machine's node as its edge does, without a network in between.
+// ask calls the machine's node directly, bypassing the network.
 func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
 	node := m.running()
 	if node == nil {
@@ -253,7 +253,7 @@ func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
 	return errDown
 }
 
-// isWell returns nil when a node knows of nothing that is missing or under way.
+// isWell returns nil if the node reports a healthy cluster with no changes in progress.
 func isWell(node *cluster.Node, ctx context.Context) error {
 	s, err := node.Status(ctx)
 	if err == nil && !(s.Healthy && s.Settled) {
@@ -262,10 +262,10 @@ func isWell(node *cluster.Node, ctx context.Context) error {
 	return err
 }
 
-// pass lets time go by. It pauses only in simulated time.
+// pass sleeps. It pauses only in simulated time.
 func (w *world) pass(d time.Duration) { time.Sleep(d) }
 
-// passUnless lets time go by, and reports false if it ended early because a channel was closed.
+// passUnless sleeps, and reports false if over was closed first.
 func (w *world) passUnless(d time.Duration, over <-chan struct{}) bool {
 	select {
 	case <-time.After(d):
