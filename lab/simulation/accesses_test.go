@@ -11,12 +11,12 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// accesses are reads of two people. Each one that was answered is in the person's audit log in the end, unless its node lost
-// its power or its disk a moment later.
+// accesses is a workload that reads two patients. Every successful read must end up in the audit log, unless its node
+// lost power or its disk just afterwards.
 type accesses struct {
 	Answered []answered
 	Losses   []loss
-	// Logged are the ids of the requests that the cluster has in the end.
+	// Logged holds the request ids in the final audit log.
 	Logged map[string]bool
 }
 
@@ -25,25 +25,25 @@ type answered struct {
 	At            time.Duration
 }
 
-// loss is a time whose accesses a node may have lost.
+// loss is an interval whose audit entries a node may have lost.
 type loss struct {
 	Node     string
 	From, To time.Duration
 }
 
 const (
-	// unsyncedFor is how long before a loss of power an access may be that is lost with it: a tenth of a second, and the
-	// syncs of a disk that was slow until then.
+	// unsyncedFor is the age of the oldest audit entry that a power failure may lose: the sync interval, plus the syncs
+	// of a slow disk.
 	unsyncedFor = 100*time.Millisecond + 2*slowestSync
-	// unshippedFor is the same for the loss of a disk, in a cluster that is whole.
+	// unshippedFor is the same bound for the loss of a disk in a healthy cluster.
 	unshippedFor = 3 * time.Second
 )
 
-// noteLoss notes that a machine loses what it has written down lately.
+// noteLoss records that a machine may lose its recent audit entries.
 func (w *world) noteLoss(m *machine, lately time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.losses = append(w.losses, loss{m.name, w.bus.Now() - lately, w.bus.Now() + time.Second}) // an answer may be on its way
+	w.losses = append(w.losses, loss{m.name, w.bus.Now() - lately, w.bus.Now() + time.Second}) // a response may be in flight
 }
 
 func (a *accesses) work(w *world, ready func()) {
@@ -82,7 +82,7 @@ func (a *accesses) work(w *world, ready func()) {
 	})
 }
 
-// missing are the accesses that have to be in the log, and are not.
+// missing returns the reads that must be in the audit log but are not.
 func (a *accesses) missing() []answered {
 	return slices.DeleteFunc(slices.Clone(a.Answered), func(one answered) bool {
 		return a.Logged[one.Request] || slices.ContainsFunc(a.Losses, func(l loss) bool { return l.Node == one.Node && l.From <= one.At && one.At <= l.To })

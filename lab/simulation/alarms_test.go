@@ -12,28 +12,29 @@ import (
 	"vertebra/storage/record"
 )
 
-// alarms are a service of the simulator's own, since the timers of the others take days. An alarm is a record that is due
-// after some seconds, and some more times after that, unless it is stopped. It rings each time, once and not early.
+// alarms is a workload with its own service, because the timers of the real services take days. An alarm is a record
+// that falls due after a few seconds and then repeats a few times, unless it is stopped. It must fire exactly once each
+// time, and never early.
 type alarms struct{ Alarms []alarmHistory }
 
-// alarmTable is that of no service.
+// alarmTable is used by no real service.
 const alarmTable record.Table = 201
 
-// alarm is the record.
+// alarm is the stored record.
 type alarm struct {
 	First   time.Time
 	Every   time.Duration
 	Times   int
 	Stopped bool
-	// Fails is until when its timer fails.
+	// The timer returns errors until Fails.
 	Fails time.Time
 	Rang  []time.Time
 }
 
-// alarmHistory is an alarm as its client's last change left it, and as it was in the end.
+// alarmHistory holds an alarm after the client's last change, and at the end of the run.
 type alarmHistory struct{ Set, End alarm }
 
-// next is when it is due, false if it is no more.
+// next returns the next due time, and false if there is none.
 func (a alarm) next() (time.Time, bool) {
 	return a.First.Add(time.Duration(len(a.Rang)) * a.Every), !a.Stopped && len(a.Rang) < a.Times
 }
@@ -57,7 +58,7 @@ func changeAlarm(v record.Reader, key record.Key, change func(*alarm)) (m record
 	return record.Mutation{Reads: []record.Read{{Key: key, Version: old.Version}}, Writes: []record.Write{write}}, err
 }
 
-// ring is the timer of alarms. It trusts that it is called once for each time, and leaves the condition to the cluster.
+// ring is the timer function. It relies on the cluster to apply it exactly once per due time.
 func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 	fails := false
 	m, err := changeAlarm(v, key, func(a *alarm) { a.Rang, fails = append(a.Rang, now), now.Before(a.Fails) })
@@ -108,7 +109,7 @@ func (all *alarms) work(w *world, ready func()) {
 			wanted.Fails = wanted.First.Add(upTo(c.dice, 5*time.Second))
 		}
 		if ok = set(i, 0, func(a *alarm) { *a = wanted }); ok && c.dice.IntN(3) == 0 {
-			w.pass(time.Until(wanted.First) - 5*time.Millisecond + upTo(c.dice, 6*time.Millisecond)) // as it rings
+			w.pass(time.Until(wanted.First) - 5*time.Millisecond + upTo(c.dice, 6*time.Millisecond)) // just as it fires
 			ok = set(i, 1, func(a *alarm) { a.Stopped = true })
 		}
 	}
@@ -139,7 +140,7 @@ func (all *alarms) judge(v *verdict) {
 			v.find("timer not once", "alarm %d was %+v, and ended as %+v", i, h.Set, h.End)
 		}
 		for nth, at := range h.End.Rang {
-			if early := h.Set.First.Add(time.Duration(nth) * h.Set.Every).Sub(at); early >= time.Microsecond { // due times have no finer
+			if early := h.Set.First.Add(time.Duration(nth) * h.Set.Every).Sub(at); early >= time.Microsecond { // the resolution of due times
 				v.find("timer early", "alarm %d rang %v early", i, early)
 			}
 		}

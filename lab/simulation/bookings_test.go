@@ -12,15 +12,16 @@ import (
 	"vertebra/bench/care"
 )
 
-// bookings are of slots that three clients want at once, each for a person of its own. One gets it, and its person is then referred, and the
-// referral revoked. In the end half of the bookings are cancelled. The receiver's mailbox has each change once, those of one person in order.
+// bookings is a workload in which three clients compete for each slot, for different patients. Exactly one must win.
+// Its patient is then referred, and the referral revoked. Finally half of the bookings are cancelled. The receiver's
+// mailbox must get each change once, in order per patient.
 type bookings struct {
 	Slots                []wantedSlot
 	Acknowledged, Mailed []care.Change
 }
 
-// wantedSlot has the statuses that the clients were told. Stands is how many bookings of it should stand in the end, and Busy how many slots
-// of its time were then shown as busy.
+// wantedSlot holds the response statuses. Stands is the expected final number of bookings, and Busy the number of slots
+// at that time that were reported as busy.
 type wantedSlot struct {
 	Told         []int
 	Stands, Busy int
@@ -28,7 +29,7 @@ type wantedSlot struct {
 
 const (
 	bookingRivals = 3
-	// mostBookings keeps every person below the service's limit of open ones.
+	// mostBookings keeps every patient below the limit on open bookings.
 	mostBookings = 90
 )
 
@@ -44,7 +45,7 @@ func (b *bookings) work(w *world, ready func()) {
 	c := rivals[0]
 	c.openMailbox(from.Mailbox)
 	c.openMailbox(to.Mailbox)
-	ready() // an older build refuses the service until the upgrade is over
+	ready() // an older release rejects the service until the upgrade is over
 	for _, r := range append(from.Register(), to.Register()...) {
 		if !c.expect(http.StatusCreated, "an entry of the register", c.send(httpPort, r)) {
 			return
@@ -85,7 +86,8 @@ func (b *bookings) work(w *world, ready func()) {
 		sent := change("a referral", referral.Send(), care.FocusID, care.Change{Number: booking.Number, Status: "active"})
 		change("a revocation", referral.Revoke(sent.ID), care.FocusID, care.Change{Number: booking.Number, Status: "revoked"})
 	}
-	// Not before the cluster is healed: a refused request that is still on its way would take a slot that is free again.
+	// Wait for the cluster to heal. A duplicate of a rejected request could still be in flight, and take the freed
+	// slot.
 	<-w.healed
 	for n, slot := range slots {
 		if b.Slots[n].Stands = n % 2; n%2 == 0 {

@@ -13,11 +13,11 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// cancellations are of an item that is with a pharmacy. It is marked, and is cancelled when the pharmacy returns the prescription:
-// the surgery that cancels it once more is told so.
+// cancellations is a workload that cancels an item while a pharmacy holds it. The item must be marked, and then
+// cancelled when the pharmacy returns the prescription, which a second cancellation must report.
 type cancellations struct{ Answers []cancellation }
 
-// cancellation has the codes of the answers before and after the return.
+// cancellation holds the response codes before and after the return.
 type cancellation struct{ Prescription, Before, After string }
 
 const markedForCancellation, alreadyCancelled = "R-0002", "R-0006"
@@ -34,7 +34,7 @@ func (all *cancellations) work(w *world, ready func()) {
 	ready()
 	for place := 0; c.rest(4 * time.Minute); place++ {
 		p, then := prescribing.Series{Seed: ^w.plan.Seed, Patients: 5, Pharmacies: 1}.At(place), time.Now().Add(-3*time.Hour)
-		p.Pharmacy = prescribing.Pharmacy(9) // no till collects for it
+		p.Pharmacy = prescribing.Pharmacy(9) // no other workload releases for it
 		order, err := p.Order(signer, then)
 		if w.check(err); !c.expect(http.StatusOK, "an order", c.send(httpPort, post(prescribing.MessagePath, "%s", order))) {
 			return
@@ -55,7 +55,7 @@ func (all *cancellations) work(w *world, ready func()) {
 	}
 }
 
-// cancelFirstItem makes of an order the message that cancels its first item.
+// cancelFirstItem converts an order to the message that cancels its first item.
 func cancelFirstItem(order []byte) string {
 	const reason = `"status":"cancelled","statusReason":{"coding":[{"system":"https://fhir.nhs.uk/CodeSystem/medicationrequest-status-reason","code":"0001"}]}`
 	var entries []string

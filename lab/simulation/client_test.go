@@ -23,17 +23,17 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// workload is the clients of one service, with the check of what they were told. Its exported fields are its history: they
-// are kept as JSON, and judge looks at nothing else.
+// workload is the clients of one service, with a check of their responses. Its exported fields are its history. They
+// are saved as JSON, and [judge] uses nothing else.
 type workload interface {
-	// work sets up what it needs and calls ready, which lets the faults begin. Then it uses the service while client.rest
-	// returns true, and at the end reads what the healed cluster has.
+	// work sets up its data and calls ready, which lets the faults begin. It then uses the service while client.rest
+	// returns true, and finally reads the healed cluster's state.
 	work(w *world, ready func())
-	// judge holds the history to the service's promises.
+	// judge checks the history against the service's guarantees.
 	judge(v *verdict)
 }
 
-// workloads are those of every run, by name. The clients of a new service are a file and a line here.
+// workloads returns the workloads of every run, by name.
 func workloads() map[string]workload {
 	return map[string]workload{
 		"records":       &records{},
@@ -55,7 +55,7 @@ func workloads() map[string]workload {
 	}
 }
 
-// verdict is what a workload's history comes to.
+// verdict is the result of checking a history.
 type verdict struct {
 	checked  int // operations
 	findings []finding
@@ -67,17 +67,17 @@ func (v *verdict) find(kind, format string, arguments ...any) {
 	}
 }
 
-// client is one caller, used by one goroutine. It reaches every machine.
+// client is an API client that can reach every machine. It is not safe for concurrent use.
 type client struct {
 	*call.Client
 	w    *world
 	name string
 	dice *rand.Rand
-	// last is the machine that it has asked last.
+	// last is the target of the latest request.
 	last *machine
 }
 
-// client returns a caller that the header identifies. Its name gives its dice. Close it.
+// client returns a client with the given identity headers. The name seeds its random numbers. The caller must close it.
 func (w *world) client(name string, who http.Header) *client {
 	c := &client{Client: call.NewClient(who, askPatience), w: w, name: name, dice: dice(w.plan.Seed, name)}
 	c.DialBy(w.dial)
@@ -89,7 +89,7 @@ func (w *world) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	return w.net.Host("127.0.1.1").Dial(ctx, address)
 }
 
-// clinician is a healthcare worker, as a gateway names one.
+// clinician returns the gateway headers of a healthcare worker.
 func clinician() http.Header {
 	return http.Header{
 		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"simulation"}, "Nhsd-Identity-Uuid": {"1"},
@@ -97,14 +97,14 @@ func clinician() http.Header {
 	}
 }
 
-// Clients that rest for seconds would seldom have a call under way at the moment of a fault, and clients that never rest
-// would leave no CPU for time to pass. So around some faults they hurry, for rushLasts.
+// Slow clients would rarely have a request in flight when a fault occurs, and fast ones would use too much CPU per
+// simulated second. Clients therefore speed up around some faults, for rushLasts.
 const (
 	rushLasts  = 4 * time.Second
 	rushFaster = 40
 )
 
-// hurry has all clients hurry.
+// hurry speeds up all clients.
 func (w *world) hurry() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -112,7 +112,7 @@ func (w *world) hurry() {
 	w.rush, w.rushes = make(chan struct{}), w.bus.Now()+rushLasts
 }
 
-// rest lets the time between two operations pass, which is usually about so long. It reports false once the cluster is healed.
+// rest pauses between two operations, normally for about usual. It reports false once the cluster has healed.
 func (w *world) rest(dice *rand.Rand, usual time.Duration) bool {
 	w.mu.Lock()
 	rush, hurries := w.rush, w.bus.Now() < w.rushes
@@ -130,11 +130,11 @@ func (w *world) rest(dice *rand.Rand, usual time.Duration) bool {
 
 func (c *client) rest(usual time.Duration) bool { return c.w.rest(c.dice, usual) }
 
-// servedWithin is how long a healed cluster may take to serve a call, and to do what it has left to do.
+// servedWithin is how long a healed cluster may take to serve a request or finish its pending work.
 const servedWithin = 3 * time.Minute
 
-// until tries something, each time with any machine, until it is done. If it is not although the cluster has long been
-// healed, that is a finding, and it reports false.
+// until retries an operation on random machines until it succeeds. If it still fails long after the cluster has healed,
+// until records a finding and reports false.
 func (c *client) until(what string, try func(*machine) error) bool {
 	var healed time.Duration
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 3*time.Second) {
@@ -154,8 +154,8 @@ func (c *client) until(what string, try func(*machine) error) bool {
 	}
 }
 
-// send sends a request under its id until a node has dealt with it. The answer is the zero one if none does. One answer in
-// eight to a write is lost.
+// send repeats a request with the same id until a node processes it, and returns the zero response if none does. It
+// discards one in eight responses to writes, to force retries.
 func (c *client) send(port int, r call.Request) (a call.Answer) {
 	c.until(r.Method, func(m *machine) (err error) {
 		if a, err = c.try(m, port, r); err == nil && r.Method != http.MethodGet && c.dice.IntN(8) == 0 {
@@ -166,7 +166,7 @@ func (c *client) send(port int, r call.Request) (a call.Answer) {
 	return a
 }
 
-// try sends a request once, and returns an error unless the node has dealt with it.
+// try sends a request once, and returns an error unless the node processed it.
 func (c *client) try(m *machine, port int, r call.Request) (call.Answer, error) {
 	var sent atomic.Int32
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Add(1) }}
@@ -183,7 +183,7 @@ func (c *client) try(m *machine, port int, r call.Request) (call.Answer, error) 
 	return a, err
 }
 
-// expect reports whether an answer has a status. Any other is a finding.
+// expect reports whether a response has the given status, and records a finding otherwise.
 func (c *client) expect(status int, what string, a call.Answer) bool {
 	if a.Status != status && a.Status != 0 {
 		c.w.find("wrong answer", "%s: %s at %s: status %d %.400s", c.name, what, c.last.name, a.Status, a.Body)
@@ -198,8 +198,8 @@ func post(path, format string, arguments ...any) call.Request {
 	return r
 }
 
-// load stores a person as `vertebra load` does. A load has no request id, so after a try without an answer it waits until
-// that can no longer take effect.
+// load stores a patient as `vertebra load` does. Loads have no request id, so after an attempt with an unknown outcome
+// it waits until that attempt can no longer take effect.
 func (c *client) load(line string) bool {
 	tries := 0
 	loaded := c.until("a load", func(m *machine) error {
@@ -226,14 +226,14 @@ func (c *client) load(line string) bool {
 	return loaded
 }
 
-// patient is a made-up person.
+// patient is a synthetic patient.
 type patient struct {
-	// Place gives number and name. Each workload has a range of its own.
+	// Place is an index that determines the NHS number and the name. Each workload has its own range.
 	Place            int
 	Restricted, Dead bool
 }
 
-// The places of people whom workloads load. Those of prescriptions begin at 0.
+// The first patient index of each workload. Prescriptions start at 0.
 const (
 	firstSubscribed = 1000
 	firstAccessed   = 2000
@@ -259,7 +259,7 @@ func (p patient) family() string {
 	return string(name)
 }
 
-// resource is the person as a Patient of a practice.
+// resource returns the Patient resource, registered with a practice.
 func (p patient) resource(practice string) string {
 	security, death := "U", ""
 	if p.Restricted {
@@ -275,7 +275,7 @@ func (p patient) resource(practice string) string {
 		p.number(), security, death, p.family(), practice)
 }
 
-// read is the request for the person's record.
+// read returns the request that reads the patient.
 func (p patient) read() call.Request {
 	return call.New(http.MethodGet, call.Demographics+"/Patient/"+p.number())
 }

@@ -10,18 +10,18 @@ import (
 	"vertebra/bench/care"
 )
 
-// deaths are registered and cancelled, one person after the other. When the registrar has its answer the person's record says the same,
-// and data quality has issues for the living only: nobody here has a phone.
+// deaths is a workload that registers and cancels deaths. Once the registrar has a response, the patient's record must
+// agree with it. No patient has a phone number, so exactly the living ones must have data-quality issues.
 type deaths struct{ Looks []deathLook }
 
-// deathLook is the status of a registration, and what is seen of its person after that.
+// deathLook holds a registration's status, and the patient's state after it.
 type deathLook struct {
 	At              time.Duration
 	Status          string
 	Dead, HasIssues bool
 }
 
-// registeredPeople is how many people die in turn.
+// registeredPeople is the number of patients that the workload cycles through.
 const registeredPeople = 3
 
 func (d *deaths) work(w *world, ready func()) {

@@ -17,18 +17,18 @@ import (
 	"vertebra/bench/care"
 )
 
-// deliveries are the changes of a practice's people, which two mailboxes subscribe to, and the letters that a third sends to
-// both. One owner fetches and acknowledges all the time, the other only at the end. Each gets every change and every letter
-// once, and those of one person or sender in their order.
+// deliveries is a workload in which two mailboxes subscribe to a practice's patients, and a third sends messages to
+// both. One recipient polls continuously, and the other only at the end. Each must get every change and message once,
+// in order per patient or sender.
 type deliveries struct {
 	mu sync.Mutex
-	// Sent is how many changes were acknowledged of each person, and how many letters to each mailbox.
+	// Sent counts the acknowledged changes per patient, and messages per mailbox.
 	Sent map[string]int
-	// Got is what each mailbox had, in its order.
+	// Got holds each mailbox's arrivals, in order.
 	Got map[string][]arrival
 }
 
-// arrival is the nth change of a person, or the nth letter to a mailbox.
+// arrival is the nth change of a patient, or the nth message to a mailbox.
 type arrival struct {
 	Of  string
 	Nth int
@@ -36,7 +36,7 @@ type arrival struct {
 
 const (
 	practice         = "P00001"
-	eager, late      = "EAGER", "LATE" // the mailboxes that are told
+	eager, late      = "EAGER", "LATE" // the recipients
 	sender           = "SENDER"
 	subscribedPeople = 6
 )
@@ -82,7 +82,7 @@ func (c *client) openMailbox(id string) {
 	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, registration))
 }
 
-// subscribe has a mailbox get the changes of a practice's people.
+// subscribe subscribes a mailbox to the changes of a practice's patients.
 func (c *client) subscribe(id, practice string) {
 	r := post("/multicast-notification-service/subscriptions", `{"resourceType":"Subscription","status":"requested","reason":"",`+
 		`"criteria":"eventType='pds-record-change-2' AND gpcode='%s'","channel":{"type":"message","endpoint":"mesh://%s?workflow_id=SIM","payload":"application/json"}}`, practice, id)
@@ -93,16 +93,16 @@ func (c *client) subscribe(id, practice string) {
 	c.expect(http.StatusCreated, "a subscription", c.send(httpPort, r))
 }
 
-// changeIn returns the person and the version that an event tells of.
+// changeIn returns the NHS number and the version in an event.
 func changeIn(event []byte) (number string, version int) {
 	version, _ = strconv.Atoi(strings.Trim(gjson.GetBytes(event, "versionid").Str, `W/"`))
 	return gjson.GetBytes(event, "subject").Str, version
 }
 
-// isFor reports whether a mailbox gets what is counted under a name: its own letters, and the changes of all people.
+// isFor reports whether a mailbox receives the items counted under a key of Sent: its own messages, and all changes.
 func isFor(id, of string) bool { return of == id || of != eager && of != late }
 
-// due is how many arrivals a mailbox is to have.
+// due returns the number of arrivals expected in a mailbox.
 func (d *deliveries) due(id string) (count int) {
 	for of, sent := range d.Sent {
 		if isFor(id, of) {
@@ -118,11 +118,11 @@ func (d *deliveries) acknowledged(of string) {
 	d.Sent[of]++
 }
 
-// change changes a person again and again.
+// change changes a patient repeatedly.
 func (d *deliveries) change(w *world, p patient) {
 	c := w.client(fmt.Sprint("changes of ", p.Place), clinician())
 	defer c.Close()
-	// A change often follows the last at once, while that one's delivery may still wait.
+	// A change often follows at once, while the previous one's delivery may still be queued.
 	for version := 1; version > 1 && c.dice.IntN(2) == 0 && w.passUnless(upTo(c.dice, time.Second), w.healed) || c.rest(80*time.Second); version++ {
 		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
 		if !c.expect(http.StatusOK, "a change", c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))) {
@@ -132,7 +132,7 @@ func (d *deliveries) change(w *world, p patient) {
 	}
 }
 
-// write sends letters.
+// write sends messages.
 func (d *deliveries) write(w *world) {
 	c := w.client("letters", http.Header{})
 	defer c.Close()
@@ -148,7 +148,7 @@ func (d *deliveries) write(w *world) {
 	}
 }
 
-// fetch takes all out of a mailbox that it lists.
+// fetch empties a mailbox and records the arrivals.
 func (d *deliveries) fetch(c *client, id string) {
 	c.empty(id, func(message []byte) {
 		got := arrival{id, int(gjson.GetBytes(message, "letter").Int())}
@@ -175,7 +175,7 @@ func (c *client) empty(id string, take func(message []byte)) {
 	}
 }
 
-// asOwner sends a request of a mailbox's owner, with a new signature for each try.
+// asOwner sends a request as a mailbox's owner, with a new signature for each attempt.
 func (c *client) asOwner(id string, r call.Request) (a call.Answer) {
 	c.until(r.Method+" of a mailbox", func(m *machine) (err error) {
 		maps.Copy(r.Header, mailbox(id).Owner())

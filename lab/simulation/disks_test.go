@@ -10,7 +10,7 @@ import (
 	"vertebra/storage"
 )
 
-// diskFaults are those of a disk that is slow or full, or has forgotten what it was given.
+// diskFaults returns the faults of disks that are slow, full, or lose data.
 func diskFaults() []faultKind {
 	timed := func(faults func(blow) labdisk.Faults) func(blow) bool {
 		return func(b blow) bool { return locksAreWaits && b.hold(b.breakDisk(faults(b))) }
@@ -53,7 +53,7 @@ func diskFaults() []faultKind {
 			defer b.m.on()
 			b.m.damaged.Store(true)
 			folder := filepath.Join(b.m.dir, oneOf(b.dice, storage.StateFolder, storage.LogFolder))
-			names, _ := b.m.disk.List(folder) // none if the node has just begun anew
+			names, _ := b.m.disk.List(folder) // empty on a new disk
 			slices.Sort(names)
 			for _, i := range b.dice.Perm(len(names)) {
 				path := filepath.Join(folder, names[i])
@@ -81,16 +81,16 @@ func diskFaults() []faultKind {
 	}
 }
 
-// slowestSync is how long a slow disk takes at most.
+// slowestSync is the longest sync of a slow disk.
 const slowestSync = time.Second
 
-// breakDisk gives the machine's disk faults until they are mended.
+// breakDisk injects disk faults, and returns a function that repairs them.
 func (b blow) breakDisk(f labdisk.Faults) (mend func()) {
 	b.m.breakDisk(f)
 	return func() { b.m.breakDisk(labdisk.Faults{}) }
 }
 
-// emptyDisk gives the machine, which is off, a new disk.
+// emptyDisk gives a stopped machine a new disk.
 func (m *machine) emptyDisk() {
 	m.insert(labdisk.NewVolatile())
 	m.world.check(os.RemoveAll(m.indexPath()))

@@ -14,12 +14,12 @@ import (
 	"vertebra/bench/call"
 )
 
-// extracts are taken of one practice, each with the time of the one before as _since, while its people change. Each has exactly
-// the people that changed between the two kick-offs, as they were at the second. Then the practice is called, and a round lists all
-// of its people once.
+// extracts is a workload that exports one practice while its patients change, with the previous export's time as
+// _since. Each export must contain exactly the patients that changed between the two kick-offs, as of the second. A
+// round of invitations must then list each patient once.
 type extracts struct{ Jobs []extractJob }
 
-// extractJob has the version of each person in a job's files; 1 for an invitation. A person that is there twice has the sum.
+// extractJob maps each patient in a job's files to the version, or to 1 for an invitation. Duplicates add up.
 type extractJob struct {
 	At        time.Duration
 	Want, Got map[string]uint64
@@ -42,7 +42,7 @@ func (e *extracts) work(w *world, ready func()) {
 		versions[p.number()] = clerk.send(httpPort, p.read()).Version()
 		changed[p.number()], everybody[p.number()] = versions[p.number()], 1
 	}
-	ready() // an older build refuses the service until the upgrade is over
+	ready() // an older release rejects the service until the upgrade is over
 	made := c.send(httpPort, post(bulkData+"/Group", `{"resourceType":"Group","modifierExtension":[{"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",`+
 		`"valueExpression":{"language":"application/x-fhir-query","expression":"Patient?general-practitioner=X99999"}}]}`))
 	group, since := bulkData+"/Group/"+gjson.GetBytes(made.Body, "id").Str, ""
@@ -72,8 +72,8 @@ func (e *extracts) work(w *world, ready func()) {
 	}
 }
 
-// fetch waits for a job, and returns what its files have and its time; nil if it gets none. A job may fail whose record came to
-// the log minutes after its moment.
+// fetch waits for a job, and returns its contents and time, or nil if there are none. A job may fail if its record was
+// committed minutes after its snapshot.
 func (e *extracts) fetch(c *client, job string) (got map[string]uint64, at string) {
 	within := func(address string) call.Request {
 		return call.New(http.MethodGet, address[strings.Index(address, bulkData):])

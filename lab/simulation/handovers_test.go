@@ -10,8 +10,9 @@ import (
 	"vertebra/bench/call"
 )
 
-// handovers are a change at one node and, the moment that it is acknowledged, a search at another. That node has just answered
-// two searches, so it has a read lease where there are any. The search finds the person as changed.
+// handovers is a workload that changes a patient on one node, and searches on another as soon as the change is
+// acknowledged. The second node has just served two searches, so it holds a read lease if leases are enabled. The
+// search must see the change.
 type handovers struct{ Searches []handover }
 
 type handover struct {

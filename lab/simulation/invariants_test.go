@@ -10,11 +10,11 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// inspectEvery is how often the replicas are looked into.
+// inspectEvery is how often the replicas are inspected.
 const inspectEvery = 200 * time.Millisecond
 
-// inspector holds what all replicas say of themselves, at one moment, to the invariants that span nodes. Those within a node
-// are assertions in its code (shard.Assert).
+// inspector checks the invariants that span nodes, on the state of all replicas at one instant. Invariants within a
+// node are assertions in its code (shard.Assert).
 type inspector struct {
 	*world
 	visible map[*shard.Replica]uint64
@@ -22,7 +22,7 @@ type inspector struct {
 	latest  map[shard.ShardID]uint64 // the highest term that has had a leader
 }
 
-// inspect looks into the replicas again and again, until the cluster is healed.
+// inspect inspects the replicas periodically until the cluster has healed.
 func (w *world) inspect() {
 	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[shard.ShardID]uint64{}}
 	var replicas []*shard.Replica
@@ -47,7 +47,7 @@ func (w *world) inspect() {
 	}
 }
 
-// shard looks at the replicas of one shard.
+// shard checks the replicas of one shard.
 func (in inspector) shard(replicas []*shard.Replica) {
 	shown := uint64(0)
 	for _, r := range replicas {
@@ -58,7 +58,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 		in.visible[r], shown = visible, max(shown, visible)
 	}
 	for _, r := range replicas {
-		// The holder of a lease has all that any replica shows.
+		// A lease holder has every entry that is visible on any replica.
 		held := r.Lease.Held.Load()
 		if held != nil && held.Lasts(r.Clock.Base.(*simnet.Clock).Peek()) {
 			if has := max(r.Group().LastIndex(), r.Fed.Load()); has < shown {
@@ -76,10 +76,10 @@ func (in inspector) shard(replicas []*shard.Replica) {
 			in.find("two leaders", "shard %d, term %d: %s and %s", r.ID, term, other, r.Server)
 		}
 		in.leaders[key] = r.Server
-		// A majority of the voters has a vote of this term, or of a later one, on disk. One that cannot be asked may have.
+		// A majority of voters has a durable vote for this term or a later one. A stopped voter is assumed to have one.
 		voters, _ := r.Group().Voters()
 		if r.Group().Members().Index > marker {
-			continue // other voters have elected it
+			continue // it was elected in an earlier configuration
 		}
 		without := 0
 		for _, m := range in.machines {
@@ -98,8 +98,8 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	}
 }
 
-// leader looks at a replica that takes itself for the leader of a term. It heeds the read leases that it gave for as long as their
-// holders use them, and cannot prove that it leads once a later term has had a leader.
+// leader checks a replica that believes it leads a term. It must respect its read leases for as long as their holders
+// use them, and must fail to confirm its leadership once a later term has had a leader.
 func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Replica) {
 	if later := in.latest[r.ID]; term < later {
 		go func() {
@@ -127,8 +127,8 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 	}
 }
 
-// isAmong reports whether a server is one of raft's.
+// isAmong reports whether ids contains server.
 func isAmong[ID ~string](ids []ID, server string) bool { return slices.Contains(ids, ID(server)) }
 
-// lookUp returns what a map by raft's ids has of a server.
+// lookUp returns a server's entry in a map keyed by raft ids.
 func lookUp[ID ~string, V any](by map[ID]V, server string) V { return by[ID(server)] }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Each check passes a sound history from a file, and finds what one changed word makes of it.
+// Each check accepts a correct history, and rejects it after one value is changed.
 func TestChecksFindWhatIsWrong(t *testing.T) {
 	const (
 		records = `{"Histories":[{"First":"Old","Operations":[{"kind":"write","outcome":"ok","call":1,"return":2,"expect":1,"value":"New"},` +
@@ -27,14 +27,14 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		submissions  = `{"Rounds":[{"Reports":[{"Want":{"stored":2},"Got":{"stored":2}}],"Due":["a 1"],"Held":["a 1"]}]}`
 		bookings     = `{"Slots":[{"Told":[409,200],"Stands":1,"Busy":1}],"Acknowledged":[{"Number":"1","ID":"a","Status":"booked"}],` +
 			`"Mailed":[{"ID":"a","Number":"1","Status":"booked"}]}`
-		// Two people are changed, at 1 s and at 3 s. The moment at 4 s is restored, and a disk that was lost at 5 s is recovered.
+		// Two patients change, at 1 s and 3 s. The cut at 4 s is restored, and a disk from 5 s is recovered.
 		backups = `{"Writes":[{"Person":1,"Version":2,"Begun":1000000000,"Acknowledged":2000000000,"Shard":1,"Index":7},` +
 			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000,"Shard":2,"Index":7}],"Successors":[` +
 			`{"Cut":4000000000,"People":{"1":{"Version":2,"Events":[2],"Later":[3],"Next":{"Version":3,"Index":100}},` +
 			`"2":{"Version":2,"Later":[2,3],"Next":{"Version":3,"Index":101}}}},` +
 			`{"Lost":5000000000,"CompleteTo":{"1":1500000000,"2":4000000000},"People":{` +
 			`"1":{"Version":1,"Events":[2],"Later":[2],"Next":{"Version":2,"Index":102}},"2":{"Version":2,"Later":[3],"Next":{"Version":3,"Index":103}}}}]}`
-		// A clock was a minute ahead, so the moment may be any from 1 s on.
+		// A clock was a minute ahead, so the cut's true time may be anything from 1 s on.
 		skewed = `{"Skews":[{"From":1000000000,"To":9000000000,"By":60000000000}],"Writes":[{"Person":1,"Version":2,"Acknowledged":2000000000},` +
 			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000}],"Successors":[{"Cut":8000000000,"Asked":0,"People":{` +
 			`"1":{"Version":1,"Later":[2],"Next":{"Version":2,"Index":1}},"2":{"Later":[2],"Version":1,"Next":{"Version":2,"Index":1}}}}]}`
@@ -83,7 +83,7 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 			if err := os.WriteFile(path, fmt.Appendf(nil, `{%q:%s}`, c.workload, history), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			writeJSON(t, path, readHistory(t, path)) // as a run keeps it
+			writeJSON(t, path, readHistory(t, path)) // round trip, as in a run
 			_, found := judge(readHistory(t, path))
 			return found
 		}

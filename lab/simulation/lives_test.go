@@ -11,27 +11,27 @@ import (
 	"vertebra/bench/call"
 )
 
-// lives are people who are loaded, restricted, merged and die, two at a time. After each change both are read and searched
-// for, and every answer is that of a plain model: one client does it all, so nothing else is under way.
+// lives is a workload in which pairs of patients are loaded, restricted, merged and marked as dead. After each change
+// both are read and searched for. There is only one client, so every response must match a sequential model.
 type lives struct{ Steps []lifeStep }
 
-// lifeStep is a load that was acknowledged, or a look at a person.
+// lifeStep is an acknowledged load, or an observation of a patient.
 type lifeStep struct {
 	At   time.Duration
 	Node string
-	// Loaded is what a load said, and Into the place of the person that it merged this one into.
+	// Loaded is the loaded data. Into is the index of the surviving patient, if the load was a merge.
 	Loaded *patient `json:",omitempty"`
 	Into   int      `json:",omitempty"`
-	// Asked is the place of the person whom a look was for.
+	// Asked is the index of the observed patient.
 	Asked int    `json:",omitempty"`
 	Saw   *sight `json:",omitempty"`
 }
 
-// sight is what a clinician sees of a number.
+// sight is the data that a clinician receives for an NHS number.
 type sight struct {
 	patient
 	HasAddress bool
-	// ByPostcode: a search by name, birth date and postcode finds the person that the number stands for.
+	// ByPostcode is true if a search by name, birth date and postcode finds the patient that the number resolves to.
 	ByPostcode bool
 }
 
@@ -73,7 +73,7 @@ func (l *lives) work(w *world, ready func()) {
 	}
 }
 
-// look reads a number, and searches for the person that it stands for.
+// look reads an NHS number, and searches for the patient that it resolves to.
 func (l *lives) look(c *client, asked patient) bool {
 	a := c.send(httpPort, asked.read())
 	if !c.expect(http.StatusOK, "a read", a) {
@@ -102,7 +102,7 @@ func (l *lives) judge(v *verdict) {
 		v.checked++
 		if p := step.Loaded; p != nil {
 			people[p.Place] = *p
-			if into[p.Place] = step.Into; step.Into != 0 { // the one that stays is as restricted as the stricter
+			if into[p.Place] = step.Into; step.Into != 0 { // the survivor is restricted if either was
 				stays := people[step.Into]
 				stays.Restricted = stays.Restricted || p.Restricted
 				people[step.Into] = stays

@@ -2,7 +2,7 @@
 
 package simulation
 
-// locksAreWaits: without the build tag a disk takes no time, since a lock that is held meanwhile would stop the bubble.
+// locksAreWaits is false without the build tag. Disks then take no time, because a contended lock would stop the clock.
 const locksAreWaits = false
 
 func countLocksAsWaits() {}

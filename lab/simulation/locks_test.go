@@ -4,7 +4,7 @@ package simulation
 
 import _ "unsafe" // for go:linkname
 
-// locksAreWaits: the bubble's time goes on while goroutines wait for a lock.
+// locksAreWaits means that simulated time advances while goroutines wait for a lock.
 const locksAreWaits = true
 
 // isIdleInSynctest says for which reasons a goroutine may wait while time goes on. Package synctest leaves locks out, since
@@ -19,7 +19,7 @@ var isIdleInSynctest [47]bool
 //go:linkname waitReasonStrings runtime.waitReasonStrings
 var waitReasonStrings [47]string
 
-// countLocksAsWaits changes the runtime of this process before there is a bubble.
+// countLocksAsWaits patches the runtime. It must be called before the first bubble starts.
 func countLocksAsWaits() {
 	found := 0
 	for reason, name := range waitReasonStrings {

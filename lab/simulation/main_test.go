@@ -10,6 +10,6 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	countLocksAsWaits()
-	debug.SetGCPercent(400) // the heap is small, and the stacks of all goroutines are many
+	debug.SetGCPercent(400) // the heap is small, but there are many stacks to scan
 	os.Exit(m.Run())
 }

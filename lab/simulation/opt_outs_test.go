@@ -9,7 +9,8 @@ import (
 	"vertebra/bench/call"
 )
 
-// optOuts have their person's address in their text. It is shown until the person is restricted, and not afterwards.
+// optOuts is a workload of opt-outs whose narrative contains the patient's address. It must be visible until the
+// patient is restricted, and not afterwards.
 type optOuts struct{ Reads []optOutRead }
 
 type optOutRead struct {

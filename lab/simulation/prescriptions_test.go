@@ -15,11 +15,11 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// prescriptions are ordered by a surgery for one pharmacy. Two tills there release what is nominated to it, and a patient
-// now and then has two other pharmacies ask for a prescription by its id. Each one that was ordered is given exactly once.
+// prescriptions is a workload in which a surgery orders prescriptions for one pharmacy. Two terminals there release
+// them, and sometimes two other pharmacies request one by id. Each prescription must be released exactly once.
 type prescriptions struct {
 	mu sync.Mutex
-	// Given is, for each order that was acknowledged, to which tills it was given.
+	// Given maps each acknowledged order to the terminals that received it.
 	Given map[string][]string
 }
 
@@ -66,14 +66,14 @@ func (p *prescriptions) work(w *world, ready func()) {
 	}
 }
 
-// gave notes that a prescription is there, and to which tills it was given.
+// gave records a prescription and the terminals that received it.
 func (p *prescriptions) gave(id string, tills ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.Given[id] = append(p.Given[id], tills...)
 }
 
-// release asks for prescriptions, and reports whether it was given any.
+// release requests prescriptions, and reports whether it received any.
 func (p *prescriptions) release(c *client, body []byte) bool {
 	r := call.New(http.MethodPost, prescribing.ReleasePath)
 	r.Body = body

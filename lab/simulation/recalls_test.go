@@ -12,8 +12,8 @@ import (
 	"vertebra/bench/care"
 )
 
-// recalls follow vaccinations that are recorded, moved to the next lot and deleted. A recall at any node lists exactly the people
-// of a plain model, in pages of two.
+// recalls is a workload in which vaccinations are recorded, moved to the next lot and deleted. A recall on any node, in
+// pages of two, must list exactly the patients of a sequential model.
 type recalls struct{ Recalls []recall }
 
 type recall struct {

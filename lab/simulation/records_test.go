@@ -7,8 +7,8 @@ import (
 	"vertebra/bench/faults"
 )
 
-// records are the clients of `vertebra bench faults`: one at each node creates, corrects, reads and searches a few people.
-// Each person's history is linearizable, and reads that may be old are no older than they say.
+// records runs the clients of `vertebra bench faults`, which create, update, read and search a few patients on every
+// node. Each patient's history must be linearizable, and stale reads must be no older than they claim.
 type records struct{ faults.Observation }
 
 func (r *records) work(w *world, ready func()) {
@@ -18,7 +18,7 @@ func (r *records) work(w *world, ready func()) {
 	}
 	usual := time.Duration(len(nodes)) * 400 * time.Millisecond
 	c := faults.Config{Seed: w.plan.Seed, Clients: 1, Subjects: 3, Life: 3 * time.Minute, Dial: w.dial, Rest: func(dice *rand.Rand) {
-		ready() // the first people are there
+		ready() // the first patients exist
 		w.rest(dice, usual)
 	}}
 	var err error

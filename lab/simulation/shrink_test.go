@@ -13,8 +13,8 @@ import (
 
 var shrinkTries = flag.Int("tries", 3, "how often TestShrink runs a plan before it takes it for one that does not fail")
 
-// shrink takes faults out of a plan for as long as it still fails: halves first, and single ones in the end. The time before
-// a fault that is taken out goes with it.
+// shrink removes faults from a plan while it still fails, first in halves and finally one by one. A fault's preceding
+// delay is removed with it.
 func shrink(p plan, fails func(plan) bool) plan {
 	for size := max(len(p.Faults)/2, 1); size > 0; size /= 2 {
 		for end := len(p.Faults); end > 0; end -= size { // from the end: faults after the failure go first
@@ -28,8 +28,8 @@ func shrink(p plan, fails func(plan) bool) plan {
 	return p
 }
 
-// A plan that fails is made as small as it can be while it has a finding of the same kind. The folder "smallest" in that of -out has the
-// smallest so far, with the files of its run.
+// TestShrink minimises a failing plan while it produces the same kind of finding. The subdirectory "smallest" of -out
+// holds the smallest plan so far, with the files of its run.
 func TestShrink(t *testing.T) {
 	if *planFile == "" || *out == "" {
 		t.Skip("name a plan that fails with -plan, and a folder with -out")
@@ -47,7 +47,7 @@ func TestShrink(t *testing.T) {
 				fmt.Printf("%d faults, try %d: %.200s\n", len(p.Faults), try+1, r.Findings[at])
 				return true
 			}
-			p.Seed++ // the same faults meet other clients and delays
+			p.Seed++ // try the same faults with different clients and delays
 		}
 		return false
 	}
@@ -58,7 +58,7 @@ func TestShrink(t *testing.T) {
 	t.Logf("%d of %d faults are left, in %s", len(shrink(p, fails).Faults), len(p.Faults), filepath.Join(*out, "smallest"))
 }
 
-// Of a plan only the faults are left that the failure needs, in their order.
+// Shrinking keeps exactly the faults that the failure needs, in order.
 func TestShrinkingKeepsWhatFails(t *testing.T) {
 	p := drawPlan(1, 10*time.Minute, true)
 	needed := []fault{p.Faults[3], p.Faults[len(p.Faults)/2], p.Faults[len(p.Faults)-1]}

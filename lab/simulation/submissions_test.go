@@ -16,18 +16,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// submissions are small files that store, move and delete a few Encounters of two people. Each report counts the lines as a map
-// would, and when it has come the people hold what the map does.
+// submissions is a workload of small files that store, move and delete Encounters of two patients. Each report's
+// counts, and the stored resources once it has arrived, must match a model.
 type submissions struct{ Rounds []submissionRound }
 
-// submissionRound is one or two files that were sent together. Due and Held list an identifier, its person and its status.
+// submissionRound is one or two files sent together. Due and Held list identifiers, each with its patient and status.
 type submissionRound struct {
 	At        time.Duration
 	Reports   []submissionReport
 	Due, Held []string
 }
 
-// submissionReport has the counts that are not 0.
+// submissionReport holds the non-zero counts.
 type submissionReport struct{ Want, Got map[string]int64 }
 
 const (
@@ -62,7 +62,7 @@ func (s *submissions) work(w *world, ready func()) {
 	}
 }
 
-// draw makes a file, and has the model take it.
+// draw generates a file and applies it to the model.
 func (*submissions) draw(c *client, model map[int]string) (call.Request, map[string]int64) {
 	r, counts := call.New(http.MethodPost, "/messageexchange/"+provider+"/outbox"), map[string]int64{}
 	r.Header = http.Header{"Mex-To": {submissionService}, "Mex-Workflowid": {"DSP_SUBMISSION"}}
@@ -113,7 +113,7 @@ func (*submissions) fetch(c *client, round *submissionRound) bool {
 	})
 }
 
-// read looks at what the people hold.
+// read records the patients' stored resources.
 func (*submissions) read(c *client, round *submissionRound) bool {
 	return c.until("submitted resources are read", func(m *machine) error {
 		round.Held = nil

@@ -15,17 +15,18 @@ import (
 	"vertebra/bench/care"
 )
 
-// vaccinations are recorded twice at once, under one identifier for two people. One of the two is taken, and may then be corrected; half
-// are deleted in the end. A search for either person finds what a plain model says.
+// vaccinations is a workload that records one identifier for two patients concurrently. Exactly one request must
+// succeed. Its record may then be corrected, and half of the records are finally deleted. Searches must match a
+// sequential model.
 type vaccinations struct {
 	Doses    []dose
 	Searches []vaccinationSearch
 }
 
-// dose has the statuses that the two requests were answered with.
+// dose holds the response statuses of the two requests.
 type dose struct{ Told [2]int }
 
-// vaccinationSearch has the versions of a person's records by their ids.
+// vaccinationSearch maps the ids of a patient's records to their versions.
 type vaccinationSearch struct {
 	At        time.Duration
 	Want, Got map[string]int
@@ -79,7 +80,8 @@ func (v *vaccinations) work(w *world, ready func()) {
 		}
 	}
 	for i := range held {
-		// Not before the cluster is healed: a refused request that is still on its way would take an identifier that is free again.
+		// Wait for the cluster to heal. A duplicate of a rejected request could still be in flight, and take the freed
+		// identifier.
 		for _, id := range slices.Sorted(maps.Keys(held[i]))[:len(held[i])/2] {
 			delete(held[i], id)
 			c.expect(http.StatusNoContent, "a deletion", c.send(httpPort, care.DeleteVaccination(id)))
