@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// monitoringQueries are the expressions of the alert rules and of the dashboard.
+// monitoringQueries returns the expressions in the alert rules and the dashboard.
 func monitoringQueries(t *testing.T) (queries []string) {
 	var file struct {
 		Groups []struct {
@@ -40,8 +40,8 @@ func monitoringQueries(t *testing.T) (queries []string) {
 	return queries
 }
 
-// TestDeployQueriesFitTheMetrics: what the rules and the dashboard ask for is on the metrics page of a node, with the labels that they
-// name. Of a metric that appears only with its cause, TestDocumentedMetricsExist checks the name.
+// A node exports every metric and label that the alert rules and the dashboard use. For a metric that appears only
+// after some event, TestDocumentedMetricsExist checks the name.
 func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	t.Parallel()
 	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_requests_shed_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_)`)
@@ -63,7 +63,7 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 		}
 		for _, named := range labels.FindAllStringSubmatch(query, -1) {
 			for label := range strings.SplitSeq(named[1]+named[2], ", ") {
-				if label != "job" && label != "instance" && !strings.Contains(series, label+`="`) { // those two are Prometheus's own
+				if label != "job" && label != "instance" && !strings.Contains(series, label+`="`) { // Prometheus adds these two
 					t.Errorf("%s: there is no label %s", query, label)
 				}
 			}
@@ -71,7 +71,7 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	}
 }
 
-// TestDeployRulesWithPromtool runs the tests of the alert rules, and has the dashboard's queries parsed.
+// TestDeployRulesWithPromtool runs the alert rule tests and checks that the dashboard's queries parse.
 func TestDeployRulesWithPromtool(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("promtool is not installed; it comes with Prometheus")

@@ -27,9 +27,8 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// startNode wires a node: the cluster's part of it, the edge over that, and the
-// two ports. It returns when those answer: that needs the control group, and no other shard.
-// serve, dev and the tests of the whole have no other way.
+// startNode starts the cluster node, the services, and the HTTP and gRPC servers. It returns once the servers are
+// listening, which requires the control group but no data shard. serve, dev and the end-to-end tests all use it.
 func startNode(ctx context.Context, s settings, with parts) (_ *running, err error) {
 	network, err := networkOf(ctx, s)
 	if err != nil {
@@ -45,10 +44,10 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	ports := &ports{log: with.log, services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
 	defer func() {
 		if err != nil {
-			inTime(&err, nodeStopTimeout, ports.stop) // ctx may have ended
+			inTime(&err, nodeStopTimeout, ports.stop) // ctx may be cancelled already
 		}
 	}()
-	if !s.Sandbox { // which limits nobody
+	if !s.Sandbox { // the sandbox has no rate limits
 		ports.quotas = quota.NewLedger(ports.now)
 	}
 	keys, err := s.openKeys(ctx, with)
@@ -105,17 +104,17 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	}, nil
 }
 
-// openKeys reads the keys of what is on disk. The service behind a command may take its time to answer.
+// openKeys reads the encryption keys. A key command may block on a remote service.
 func (s settings) openKeys(ctx context.Context, with parts) (*sealed.Keyring, error) {
 	defer with.awaits("waiting for the encryption keys")()
 	return s.keySource().open(ctx)
 }
 
-// startQuietly is how long a start may wait for one thing before the log says so.
+// startQuietly is how long a startup step may take before a warning is logged.
 const startQuietly = 5 * time.Second
 
-// awaits says what the start waits for, until the function that it returns is called: in /readyz at once, and in the log
-// when it takes long.
+// awaits reports the reason for a wait during startup until the returned function is called. The reason appears in
+// /readyz immediately, and in the log after startQuietly.
 func (p parts) awaits(what string) (over func()) {
 	p.waits(what)
 	late := time.AfterFunc(startQuietly, func() { p.log.Warn("the node is not ready yet", "waiting", what) })
@@ -125,25 +124,24 @@ func (p parts) awaits(what string) (over func()) {
 	}
 }
 
-// ports are the ways into a node: its edge over HTTP and gRPC.
+// ports owns a node and its HTTP and gRPC servers.
 type ports struct {
 	log        *slog.Logger
 	node       *cluster.Node
 	services   *api.Node
-	quotas     *quota.Ledger // nil: nobody is limited
+	quotas     *quota.Ledger // nil if there are no rate limits
 	http, grpc net.Listener
 	httpServer *http.Server
 	grpcServer *unary.Server
-	greeting   *handshakes // of grpcServer
+	greeting   *handshakes // the listener of grpcServer
 	tokens     access.Tokens
 	operator   http.Handler
 	served     chan error
-	// calls has the metrics of the edge, as a part of the node's registry.
+	// calls holds the API metrics. It is nested in the node's registry.
 	calls *prometheus.Registry
-	// accesses is where accesses are written down.
+	// accesses is the audit log.
 	accesses *accesses
-	// tracer makes the spans of calls and endTracing sends the last ones; nil without
-	// tracing.
+	// tracer creates request spans, and endTracing flushes them. Both are nil if tracing is disabled.
 	tracer     trace.Tracer
 	endTracing func(context.Context) error
 }
@@ -152,7 +150,7 @@ func (p *ports) open(s settings, with parts) error {
 	over := edge.NodeCluster{Node: p.node}
 	random := rand.Reader
 	tokens := tokens.Store{Cluster: over, Cache: &tokens.Cache{}}
-	var domains []string // of pseudonyms: an operator makes those of a real cluster
+	var domains []string // pseudonym domains; outside the sandbox, operators create them
 	who, audiences := s.authenticator(tokens)
 	if s.Sandbox {
 		domains = access.SandboxDomains()
@@ -185,7 +183,7 @@ func (p *ports) open(s settings, with parts) error {
 	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.ready), p.operator, with, p.node.Now))
 }
 
-// signatures is what is asked of prescriptions.
+// signatures returns the policy for verifying prescription signatures, and registers the metric for overdue CRLs.
 func (s *settings) signatures(registry *prometheus.Registry) api.Signatures {
 	asked := api.Signatures{Verified: !s.Sandbox}
 	if s.prescribers == nil {
@@ -198,7 +196,7 @@ func (s *settings) signatures(registry *prometheus.Registry) api.Signatures {
 	return asked
 }
 
-// now is the cluster's time once there is an edge, and nobody is counted before.
+// now returns the cluster time, or the zero time until the services are open. No request is counted before then.
 func (p *ports) now() time.Time {
 	if !p.services.Opened() {
 		return time.Time{}
@@ -206,7 +204,7 @@ func (p *ports) now() time.Time {
 	return p.node.Now()
 }
 
-// telling has nodes tell each other what their ledgers counted.
+// telling returns the periodic exchange through which nodes share their quota counts.
 func telling(l *quota.Ledger) *cluster.Telling {
 	if l == nil {
 		return nil
@@ -248,8 +246,7 @@ func (p *ports) listen(s settings, with parts, edge *api.Edge, handler http.Hand
 	return nil
 }
 
-// failed yields why the node cannot go on: a group that stopped itself, or a port
-// that stopped serving. It does so until the context ends.
+// failed returns a channel that receives the first fatal error of the node or its servers, until ctx is done.
 func (p *ports) failed(ctx context.Context) <-chan error {
 	failed := make(chan error, 1)
 	go func() {
@@ -266,9 +263,8 @@ func (p *ports) failed(ctx context.Context) <-chan error {
 	return failed
 }
 
-// checkData checks the folder of a node that is not running. It starts the node
-// without its ports, so that the logs are replayed as they would be before it serves
-// anybody.
+// checkData checks a stopped node's data directory. It starts the node without listeners, so that the raft logs are
+// replayed as they would be before serving.
 func checkData(ctx context.Context, data string, keys *sealed.Keyring) (_ checkReport, err error) {
 	if err := folder.CheckOwner(storage.MachineFS(), data); err != nil {
 		return checkReport{}, err
