@@ -304,7 +304,7 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 			}
 		}
 		for _, n := range nodes {
-			awaitLong(t, n.id+" rotates", func() bool { return strings.Count(n.log.String(), "SIGHUP: the keys") == round+1 })
+			awaitLong(t, n.id+" rotates", func() bool { return strings.Count(n.log.String(), "SIGHUP: reloaded") == round+1 })
 		}
 	}
 	for name, test := range map[string]struct {
