@@ -263,7 +263,9 @@ func (g arrival) rejoinGossip(ctx context.Context) {
 		return
 	}
 	g.Run(func() {
-		late := time.AfterFunc(waitsQuietly, func() { g.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.forAnswer()) })
+		late := time.AfterFunc(waitsQuietly, func() {
+			g.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.forAnswer())
+		})
 		defer late.Stop()
 		_ = g.Connections.Gossip.Join(ctx, addresses) // retries until it succeeds or ctx is done
 	})

@@ -62,7 +62,7 @@ type Config struct {
 	Profile Profile
 	// OnEvent is called for each change, in order, from one goroutine.
 	OnEvent func(Event)
-	// If set, Belongs reports whether to keep trying to reconnect to a missing node. By default all are tried.
+	// Belongs, if set, reports whether to keep trying to reconnect to a missing node. By default all are tried.
 	Belongs func(id string) bool
 	// Listen is how long a node listens for an existing cluster before it votes to bootstrap one; 0 means three
 	// seconds.

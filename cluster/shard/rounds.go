@@ -183,7 +183,7 @@ func (q *roundsOf) fly(r *round, server string) {
 }
 
 // LeaseAsked is set in the shard ID to request a lease, and leaseGranted in the status byte to grant one. Releases
-// without lease support never receive them; see Map.Leases.
+// without lease support never receive them; see [Map].
 const (
 	LeaseAsked   = 1 << 15
 	leaseGranted = 1 << 7

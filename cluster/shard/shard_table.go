@@ -53,7 +53,7 @@ func (t *Table) Decide(ctx context.Context, subject record.Subject, request reco
 	s := t.ShardOf(subject)
 	ctx, hop := s.Hop(ctx, hopDecide)
 	defer func() { hop.End(err) }()
-	// This repeats Shard.Decide to keep the call stack shallow.
+	// This repeats [Shard.Decide] to keep the call stack shallow.
 	if err := s.enter(ctx, subject); err != nil {
 		return Decided{}, err
 	}
