@@ -174,7 +174,7 @@ func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Compariso
 	}
 	for i, server := range c.Replicas[1:] {
 		if answers[i+1] != answers[0] {
-			c.Differ = append(c.Differ, fmt.Sprintf("slots %d-%d: %s is not what %s is", low, high, server.Node, c.Replicas[0].Node))
+			c.Differ = append(c.Differ, fmt.Sprintf("slots %d-%d: %s differs from %s", low, high, server.Node, c.Replicas[0].Node))
 		}
 	}
 	return false

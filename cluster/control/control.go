@@ -71,7 +71,7 @@ func (g *Control) Failed() <-chan error { return g.failed }
 
 // Fail reports a fatal error.
 func (g *Control) Fail(err error) {
-	g.Log.Error("the node cannot go on", "error", err)
+	g.Log.Error("fatal error; stopping the node", "error", err)
 	select {
 	case g.failed <- err:
 	default:

@@ -212,7 +212,7 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	case n.State == Lost && held == 0:
 		say(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
 	case n.State == Lost && s.At.Before(n.Replaces):
-		say(Risk, "is lost since %s (%s); at %s others get its places", clock(n.Since), lasted(n.Since, s.At), clock(n.Replaces))
+		say(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), lasted(n.Since, s.At), clock(n.Replaces))
 	case n.State == Lost:
 		say(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), lasted(n.Since, s.At), held)
 	case !n.Up && held == 0:

@@ -27,8 +27,8 @@ func TestProblems(t *testing.T) {
 		{"two of three", []func(*world){lost("n02"), lost("n03")}, []string{
 			"outage: the control group and shard 2 take no writes: 1 of 3 voters answers, and n02 and n03 do not",
 			"risk: shards 1 3 have lost n02: one failure more stops writes",
-			"risk: n02 (london) is lost since 12:00:00 (0s); at 12:10:00 others get its places",
-			"risk: n03 (exeter) is lost since 12:00:00 (0s); at 12:10:00 others get its places",
+			"risk: n02 (london) is lost since 12:00:00 (0s); at 12:10:00 its replicas will be replaced",
+			"risk: n03 (exeter) is lost since 12:00:00 (0s); at 12:10:00 its replicas will be replaced",
 		}},
 		{"no leader", []func(*world){func(w *world) { w.groups[1].Leader = Server{} }}, []string{
 			"outage: shard 1 has no leader, though 3 of 3 voters answer: an election should end this in seconds",
@@ -69,7 +69,7 @@ func TestProblems(t *testing.T) {
 			func(w *world) { w.placement.Moves = []Move{{ID: 1, Shard: 1, Add: Server{"n03", "a"}, As: Voter}} }, lost("n03"),
 		}, []string{
 			"risk: the control group and shard 2 have lost n03: one failure more stops writes",
-			"risk: n03 (exeter) is lost since 12:00:00 (0s); at 12:10:00 others get its places",
+			"risk: n03 (exeter) is lost since 12:00:00 (0s); at 12:10:00 its replicas will be replaced",
 			"risk: move 1 of shard 1 waits for n03, which does not answer",
 		}},
 		{"a move while a voter hears nothing", []func(*world){func(w *world) {
