@@ -41,7 +41,7 @@ type DivergedError struct {
 
 // Error implements error.
 func (e *DivergedError) Error() string {
-	return fmt.Sprintf("consensus: the group has another history than this replica, which has committed entries up to %d", e.Committed)
+	return fmt.Sprintf("consensus: the group has diverged from this replica, which committed entries up to %d", e.Committed)
 }
 
 // NotLeaderError identifies the last known leader. Its fields are empty if none is known. It wraps [ErrNotLeader].

@@ -297,7 +297,7 @@ func (g *Group) shutDown(done chan struct{}) {
 }
 
 func (g *Group) stopAfterFailure(err error) {
-	g.config.Logger.Error("group stops", "error", err)
+	g.config.Logger.Error("raft group failed; stopping this replica", "error", err)
 	g.queue.close(err)
 	if g.config.OnFailure != nil {
 		g.config.OnFailure(err)

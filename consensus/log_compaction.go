@@ -45,7 +45,7 @@ func (c *compactor) compactWhenDue() {
 			c.entries += c.config.Limits.SnapshotEntries / 2
 			c.bytes += c.config.Limits.SnapshotBytes / 2
 			c.mu.Unlock()
-			c.config.Logger.Info("log not compacted", "error", err)
+			c.config.Logger.Info("log compaction failed; will retry", "error", err)
 		}
 	}
 }
@@ -97,6 +97,6 @@ func (c *compactor) spare(to, last uint64) uint64 {
 		return from - 1
 	}
 	return min(
-		keep(c.config.KeepFrom, "the log is not kept any longer for a member that is being filled"),
-		keep(c.config.KeepForArchive, "the log is not kept any longer for the archive of backups"))
+		keep(c.config.KeepFrom, "log retention limit exceeded; a replica that is catching up will need a new snapshot"),
+		keep(c.config.KeepForArchive, "log retention limit exceeded; dropping entries that are not yet backed up"))
 }

@@ -41,9 +41,9 @@ func (l Logged) Mark() Mark {
 // The errors of ReadRange.
 var (
 	// ErrCompacted indicates that the start of the range has been compacted or belongs to another history.
-	ErrCompacted = errors.New("consensus: the log does not reach back so far")
+	ErrCompacted = errors.New("consensus: the requested entries are no longer in the log")
 	// ErrBehind indicates that the log does not yet contain the end of the range.
-	ErrBehind = errors.New("consensus: the log does not reach so far yet")
+	ErrBehind = errors.New("consensus: the requested entries are not in the log yet")
 )
 
 // ReadLogged returns the entry at an index, committed or not.

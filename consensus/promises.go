@@ -22,7 +22,7 @@ type promises struct {
 const stablePromisesKey = "promises" // without a slash, see Leave
 
 // errLogAway prevents a returning replica from voting until its log is as complete as before its removal.
-var errLogAway = errors.New("consensus: no vote before the log is back")
+var errLogAway = errors.New("consensus: cannot vote until the rebuilt replica has caught up")
 
 // Leave saves a closed replica's term, vote and log position, so that a later replica on the same Log votes safely.
 // Call it before erasing the replica, and preserve the stable values whose keys contain no slash.

@@ -265,7 +265,7 @@ const failurePause = time.Second
 // thousands of errors per second.
 func (e *Engine) fail(err error) {
 	e.counts.failures.Add(1)
-	e.log.Error("search index background work", "error", err)
+	e.log.Error("search index background work failed", "error", err)
 	if errors.Is(err, scorch.ErrAsyncPanic) || errors.Is(err, ErrDamaged) {
 		e.failure.CompareAndSwap(nil, &err)
 		e.broken(err)

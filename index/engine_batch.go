@@ -24,7 +24,7 @@ func (e *Engine) run() {
 		}
 		if err != nil {
 			e.counts.failures.Add(1)
-			e.log.Error("search index batch", "error", err)
+			e.log.Error("search index batch failed; will retry", "error", err)
 			select {
 			case <-e.stop:
 			case <-time.After(failurePause):

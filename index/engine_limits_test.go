@@ -12,7 +12,7 @@ import (
 	"github.com/blevesearch/bleve/v2/index/scorch"
 )
 
-// The engine pauses as Options.Rest requests, and a short queue waits longer than a long one.
+// The engine pauses between batches on request, and a short queue waits longer than a long one.
 func TestWhenBatchesAreMade(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -25,7 +25,7 @@ func guarded(read func() error) (err error) {
 			runtime.Error
 			Addr() uintptr
 		}); ok {
-			err = fmt.Errorf("%w: a page of it cannot be read: %v", ErrDamaged, fault)
+			err = fmt.Errorf("%w: cannot read a mapped page: %v", ErrDamaged, fault)
 			return
 		}
 		if r != nil {

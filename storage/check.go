@@ -57,19 +57,19 @@ const (
 	// ProblemAhead is data written by an entry above the applied index.
 	ProblemAhead Problem = "written above the applied index"
 	// ProblemDocument is a search document that is missing or belongs to a different version.
-	ProblemDocument Problem = "search record does not fit its record"
+	ProblemDocument Problem = "search document does not match its record"
 	// ProblemPostingMissing is a posting that is listed in a search document but not stored.
 	ProblemPostingMissing Problem = "posting missing"
 	// ProblemPostingCover is a covering posting whose copy of the search document is out of date.
-	ProblemPostingCover Problem = "posting covers another search record"
+	ProblemPostingCover Problem = "covering posting has a stale search document"
 	// ProblemPostingDead is a posting that no retained version of its record lists.
-	ProblemPostingDead Problem = "posting that no version carries"
+	ProblemPostingDead Problem = "orphaned posting"
 	// ProblemOutcome is an expiry marker whose outcome is missing.
 	ProblemOutcome Problem = "expiry without an outcome"
 	// ProblemLogGap is a gap in a log.
 	ProblemLogGap Problem = "log with a gap"
 	// ProblemLogShort is a log that ends before the applied index, or starts too late to be replayed from it.
-	ProblemLogShort Problem = "log does not meet its state"
+	ProblemLogShort Problem = "log is not contiguous with the applied index"
 )
 
 // CheckReport summarises a check.

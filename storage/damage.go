@@ -60,7 +60,7 @@ func damageOf(folder string, err error) *DamageError {
 	case pebble.IsCorruptionError(err):
 		return &DamageError{folder, folder, err.Error()} // from a WAL or manifest; contains no keys
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, io.ErrUnexpectedEOF):
-		return &DamageError{folder, folder, "a file is missing or shorter than it was"}
+		return &DamageError{folder, folder, "a file is missing or truncated"}
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func damagedTable(path string) *DamageError {
 	if filepath.Base(filepath.Dir(path)) == LogFolder {
 		folder = LogFolder
 	}
-	return &DamageError{folder, path, "a block is not what its checksum says, or the file is missing"}
+	return &DamageError{folder, path, "block checksum mismatch, or the file is missing"}
 }
 
 // orDamage returns err, converted to a DamageError if it indicates corruption.

@@ -44,10 +44,10 @@ func (l databaseLogger) Errorf(format string, args ...any) {
 	said := l.errors.said
 	l.errors.mu.Unlock()
 	if said <= errorsSaid {
-		l.logger.Error("storage", "database", fmt.Sprintf(format, args...))
+		l.logger.Error("storage engine error", "database", fmt.Sprintf(format, args...))
 	}
 	if said == errorsSaid {
-		l.logger.Error("storage: more errors follow, and are left out for some seconds")
+		l.logger.Error("storage: too many errors; suppressing further ones for up to 10 seconds")
 	}
 }
 
@@ -60,7 +60,7 @@ func (l databaseLogger) Fatalf(format string, args ...any) {
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
 	}
-	l.logger.Error("storage", "fatal", err)
+	l.logger.Error("fatal storage error; check the disk and restart the node", "fatal", err)
 	if l.fatal != nil {
 		l.fatal(err)
 	}

@@ -39,7 +39,7 @@ func verifyManifest(fs FS, folder, path string) error {
 	}
 	end := wholeRecords(content)
 	if end < len(content) && followed(content[end:], end) {
-		return &DamageError{folder, file, "a record is not what its checksum says, and others follow it"}
+		return &DamageError{folder, file, "checksum mismatch in the middle of the manifest"}
 	}
 	notes, err := notesOf(fs, file)
 	if err != nil {
@@ -47,7 +47,7 @@ func verifyManifest(fs FS, folder, path string) error {
 	}
 	for _, synced := range notes {
 		if end < synced {
-			return &DamageError{folder, file, "a record that was synced is missing, or is not what its checksum says"}
+			return &DamageError{folder, file, "a synced manifest record is missing or corrupt"}
 		}
 	}
 	return nil

@@ -172,7 +172,7 @@ func (s *Snapshot) Part(number int) ([]byte, error) {
 		return nil, fmt.Errorf("storage: snapshot: %w", err)
 	}
 	if made := sum.part(part.low, part.high); !made.equal(part) {
-		return nil, fmt.Errorf("%w: part %d is not what it was", ErrCorrupt, number)
+		return nil, fmt.Errorf("%w: snapshot part %d no longer matches its manifest", ErrCorrupt, number)
 	}
 	return seal(table), nil
 }

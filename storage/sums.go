@@ -129,7 +129,7 @@ func verifySum(fs FS, dir, line string) error {
 		return orDamage(folder, err)
 	}
 	if sum != want || found != size {
-		return &DamageError{folder, path, "it is not what it was when the store was closed"}
+		return &DamageError{folder, path, "the file has changed since the store was closed"}
 	}
 	return nil
 }

@@ -21,11 +21,11 @@ func TestTheLogIsShortWhileNodesAreAway(t *testing.T) {
 		before := len(log())
 		n.kill()
 		awaitLong(t, "the log says that "+n.id+" is away", func() bool {
-			return strings.Contains(log()[before:], `msg="a node is not reached" peer=`+n.id+"@")
+			return strings.Contains(log()[before:], `msg="peer is unreachable" peer=`+n.id+"@")
 		})
 		before, start := len(log()), time.Now()
 		awaitLong(t, "n1 keeps trying to reach "+n.id, func() bool {
-			return strings.Count(log()[before:], `msg="peer not reached" peer=`+n.id+"@") >= testenv.Size(4, 8)
+			return strings.Count(log()[before:], `msg="cannot connect to peer" peer=`+n.id+"@") >= testenv.Size(4, 8)
 		})
 		lines := slices.DeleteFunc(slices.Collect(strings.Lines(log()[before:])), func(line string) bool {
 			return strings.Contains(line, " level=DEBUG ")

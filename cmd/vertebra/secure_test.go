@@ -112,7 +112,7 @@ func TestServeOverTLS(t *testing.T) {
 	quotasHoldOverAll(t, binary, dir, nodes)
 	secretsAreNowhere(t, binary, dir, nodes)
 	revokedIsCutOff(t, binary, dir, nodes)
-	if !strings.Contains(nodes[0].log.String(), `level=WARN msg="connection refused"`) {
+	if !strings.Contains(nodes[0].log.String(), `level=WARN msg="rejected a peer connection"`) {
 		t.Error("no refusal was warned of")
 	}
 	if t.Failed() {
@@ -246,7 +246,7 @@ func peersNeedCertificates(t *testing.T, dir string, n *secureNode) {
 		}
 		awaitLong(t, name+": the refusal is logged", func() bool {
 			said := n.log.String()[before:]
-			return strings.Contains(said, "connection refused") && strings.Contains(said, test.says)
+			return strings.Contains(said, "rejected a peer connection") && strings.Contains(said, test.says)
 		})
 		if refused() <= counted {
 			t.Errorf("%s: not counted", name)

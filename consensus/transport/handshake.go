@@ -209,7 +209,7 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	case r.verdict != welcome:
 		return nil, &WrongPeerError{want.ServerID(), r.from.ServerID(), r.verdict.String()}
 	case r.from != want:
-		return nil, &WrongPeerError{want.ServerID(), r.from.ServerID(), "by its own word"}
+		return nil, &WrongPeerError{want.ServerID(), r.from.ServerID(), "by its handshake"}
 	case r.version < lowestVersion || r.version > highestVersion:
 		return nil, fmt.Errorf("%w: version %d", ErrCorrupt, r.version)
 	}
@@ -269,7 +269,7 @@ func (n *Node) receive(conn net.Conn) {
 	}
 	if err != nil {
 		_ = raw.Close()
-		n.config.Logger.Log(n.ctx, n.refusalLevel(err), "connection refused", "from", raw.RemoteAddr(), "error", err)
+		n.config.Logger.Log(n.ctx, n.refusalLevel(err), "rejected a peer connection", "from", raw.RemoteAddr(), "error", err)
 		return
 	}
 	switch g.class {

@@ -115,7 +115,7 @@ func (n *Node) accept() {
 			return
 		}
 		if err != nil {
-			n.config.Logger.Warn("accepting a connection", "error", err)
+			n.config.Logger.Warn("cannot accept a peer connection; will retry", "error", err)
 			select {
 			case <-time.After(n.config.Timing.Backoff):
 			case <-n.ctx.Done():
@@ -151,7 +151,7 @@ func (n *Node) tick() {
 				for _, c := range all {
 					if err := n.config.TLS.believe(c.shown, c.usage, c.at); err != nil {
 						n.count.distrusted.Add(1)
-						n.config.Logger.Warn("connection cut: its certificate is believed no longer", "from", c.RemoteAddr(), "error", err)
+						n.config.Logger.Warn("closed peer connection: certificate is no longer trusted", "from", c.RemoteAddr(), "error", err)
 						_ = c.Close()
 					}
 				}

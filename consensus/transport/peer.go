@@ -154,7 +154,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 		p.failLocked()
 		if !p.missed && time.Since(p.away) >= missedAfter {
 			p.missed = true
-			p.node.config.Logger.Warn("a node is not reached", "peer", p.id, "error", err)
+			p.node.config.Logger.Warn("peer is unreachable", "peer", p.id, "error", err)
 		}
 	}
 	p.mu.Unlock()
@@ -162,7 +162,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 	old.close(ErrPeerLost)
 	if err != nil && !errors.Is(err, errCrossed) {
 		p.node.count.dialFailures.Add(1)
-		p.node.config.Logger.Log(p.node.ctx, p.node.refusalLevel(err), "peer not reached", "peer", p.id, "error", err)
+		p.node.config.Logger.Log(p.node.ctx, p.node.refusalLevel(err), "cannot connect to peer", "peer", p.id, "error", err)
 	}
 }
 
@@ -178,7 +178,7 @@ func (p *peer) reach(ctx context.Context, c class, greet func() error) (*link, e
 		p.mu.Unlock()
 	}
 	if address == "" {
-		return nil, errors.New("transport: nobody knows its address")
+		return nil, errors.New("transport: peer address is unknown")
 	}
 	return p.node.dial(ctx, p.id, address, c, greet)
 }
@@ -188,7 +188,7 @@ func (p *peer) takeLocked(s *session) (old *session) {
 	old, p.session = p.session, s
 	p.address = s.link.address
 	if p.missed {
-		p.node.config.Logger.Info("a node is reached again", "peer", p.id, "seconds", time.Since(p.away).Seconds())
+		p.node.config.Logger.Info("peer is reachable again", "peer", p.id, "seconds", time.Since(p.away).Seconds())
 	}
 	p.failures, p.notBefore, p.silent = 0, time.Time{}, false
 	p.away, p.missed = time.Time{}, false

@@ -82,7 +82,7 @@ func Check(below vfs.FS, keys *Keyring, adopt bool, folders ...string) (damaged 
 		return nil, nil
 	}
 	for v, name := range u.Missing {
-		return nil, inFile(name, fmt.Errorf("%w: %d; there are %v", ErrVersionMissing, v, keys.Versions()))
+		return nil, inFile(name, fmt.Errorf("%w: %d; available versions: %v", ErrVersionMissing, v, keys.Versions()))
 	}
 	for v, name := range u.refused {
 		if u.Files[v] == 0 { // corruption would not affect every file

@@ -58,12 +58,12 @@ func (k *Keyring) Reload(ctx context.Context, needed []Version) error {
 	}
 	for _, v := range needed {
 		if read.aeads[v] == nil {
-			return fmt.Errorf("%w: files are encrypted with version %d still", ErrVersionMissing, v)
+			return fmt.Errorf("%w: version %d is still in use; add it back and reload", ErrVersionMissing, v)
 		}
 	}
 	for v, before := range k.held.Load().aeads {
 		if now := read.aeads[v]; now != nil && !sameKey(before, now) {
-			return fmt.Errorf("%w: version %d is another key than before", ErrWrongKey, v)
+			return fmt.Errorf("%w: the key of version %d has changed; give a new key a new version", ErrWrongKey, v)
 		}
 	}
 	k.held.Store(read)
@@ -103,7 +103,7 @@ func parseKeys(text []byte) (*keys, error) {
 		}
 	}
 	if k.newest == 0 {
-		return nil, fmt.Errorf("%w: there are none", ErrKeys)
+		return nil, fmt.Errorf("%w: no keys found", ErrKeys)
 	}
 	return k, nil
 }
@@ -121,7 +121,7 @@ func (k *keys) add(line string) error {
 		return keyError("want a version, a space, and a key in base64")
 	}
 	if k.aeads[version] != nil {
-		return keyError("the version is there twice")
+		return keyError("duplicate key version")
 	}
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	defer clear(key)
@@ -130,10 +130,10 @@ func (k *keys) add(line string) error {
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return keyError("the key is not one of AES")
+		return keyError("invalid AES key")
 	}
 	if k.aeads[version], err = cipher.NewGCM(block); err != nil {
-		return keyError("the key is not one of AES")
+		return keyError("invalid AES key")
 	}
 	k.newest = max(k.newest, version)
 	return nil

@@ -90,12 +90,12 @@ func (s CommandSource) Read(ctx context.Context) ([]byte, error) {
 	}
 	if err != nil {
 		clear(out.Bytes())
-		return nil, fmt.Errorf("%w: the command of the keys: %w", ErrKeys, err)
+		return nil, fmt.Errorf("%w: the key command failed: %w", ErrKeys, err)
 	}
 	return out.Bytes(), nil
 }
 
-var errTooLong = errors.New("sealed: the text of the keys is too long")
+var errTooLong = errors.New("sealed: the key command's output is too long")
 
 // limitedWriter fails once its output would exceed maxSourceBytes.
 type limitedWriter struct{ to *bytes.Buffer }
