@@ -111,7 +111,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(earlier[0])); err != nil {
 			t.Fatal(err)
 		}
-		if status, err = n2.Status(t.Context()); err != nil || !status.Healthy && strings.Contains(status.Text(), "went on without") {
+		if status, err = n2.Status(t.Context()); err != nil || !status.Healthy && strings.Contains(status.Text(), "continued without") {
 			t.Errorf("when the copies are removed: %v\n%s", err, status.Text())
 		}
 	})

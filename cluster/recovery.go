@@ -93,7 +93,7 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 		return r, err
 	}
 	if shards == 0 {
-		return r, fmt.Errorf("%w: the node has not come to a cluster yet", errIncomplete)
+		return r, fmt.Errorf("%w: the node has not joined a cluster yet", errIncomplete)
 	}
 	stored, err := statesIn(store)
 	if err != nil {
@@ -295,7 +295,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	}
 	for _, s := range remains.Shards {
 		if s.Missing {
-			return fmt.Errorf("%w: shard %d is not there, or not whole", errIncomplete, s.Shard)
+			return fmt.Errorf("%w: shard %d is missing or incomplete", errIncomplete, s.Shard)
 		}
 	}
 	states, err := statesIn(store)
@@ -303,7 +303,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 		return err
 	}
 	if !shard.Covers(shard.ClaimsOf(states)) {
-		return fmt.Errorf("%w: splits gave slots to shards that are not there", errIncomplete)
+		return fmt.Errorf("%w: shards created by splits are missing", errIncomplete)
 	}
 	goal, err := folder.BeginRecovery(store, dir, remains.Identity, remains.nextEra())
 	if err != nil {
@@ -319,7 +319,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	}
 	has := holdings{}
 	if raw, err := store.Log(0).Stable(holdingsNote); err != nil || len(raw) > 0 && json.Unmarshal(raw, &has) != nil {
-		return errors.Join(err, fmt.Errorf("%w: the note of its replicas", folder.ErrDamaged))
+		return errors.Join(err, fmt.Errorf("%w: the list of its replicas", folder.ErrDamaged))
 	}
 	for id := range has { // a shard without a state was merged; the node erases its log at startup
 		has[id] = holding{How: erasing}

@@ -74,11 +74,11 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 // MayRecover returns the error with which RecoverShards would reject its arguments, or nil.
 func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 	if len(lost) > 0 && !slices.Contains(ids, 0) {
-		return errors.New("lost nodes are named with the control group only: while it works, `vertebra cluster remove --lost` removes them")
+		return errors.New("--lost needs --shard control: while the control group works, use `vertebra cluster remove --lost`")
 	}
 	for _, id := range lost {
 		if !slices.ContainsFunc(r.Others, func(of placement.Node) bool { return of.ID == id }) && !slices.Contains(r.Removed, id) {
-			return fmt.Errorf("%q is none of the cluster's other nodes", id)
+			return fmt.Errorf("%q is not one of the cluster's other nodes", id)
 		}
 	}
 	for _, id := range ids {
@@ -88,10 +88,10 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 		}
 		s := r.Shards[at]
 		if s.Missing {
-			return fmt.Errorf("%w: shard %d is not there, or not whole", errIncomplete, id)
+			return fmt.Errorf("%w: shard %d is missing or incomplete", errIncomplete, id)
 		}
 		if s.BeforeSplit {
-			return fmt.Errorf("this copy of shard %d is from before a split or a merge, and has other slots than the shard has now: take another node's", id)
+			return fmt.Errorf("this copy of shard %d is from before a split or a merge, and its slots have changed since: use another node's replica", id)
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Voters), func(node string) bool { return slices.Contains(lost, node) })
 		if err := lostMajority(id, left, s.Seats); err != nil {
@@ -106,6 +106,6 @@ func lostMajority(id ShardID, left []string, seats int) error {
 	if 2*len(left) <= seats {
 		return nil
 	}
-	return fmt.Errorf("shard %d has not lost its majority: %d of its %d voters still belong to the cluster (%s). Start them, or give them up first",
+	return fmt.Errorf("shard %d has not lost its majority: %d of its %d voters still belong to the cluster (%s). Start them, or remove them first",
 		id, len(left), seats, strings.Join(left, ", "))
 }

@@ -89,10 +89,10 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 		return chain, cut, errors.Join(err, ErrRemoved)
 	}
 	if r.Shard == 0 || remains.Shards[0].Missing {
-		return chain, cut, errors.New("the control group is not restored by itself, and the folder must have it")
+		return chain, cut, errors.New("the control group cannot be restored alone, and must be present in the data directory")
 	}
 	if remains.Cluster != r.Moment.Backup.Cluster {
-		return chain, cut, fmt.Errorf("the backup is of the cluster %s, and the folder is of another", r.Moment.Backup.Cluster)
+		return chain, cut, fmt.Errorf("the backup is from cluster %s, but the directory belongs to another", r.Moment.Backup.Cluster)
 	}
 	known, err := controlIn(log, store.Opened(0))
 	if err != nil {

@@ -66,7 +66,7 @@ func TestRestoreShard(t *testing.T) {
 		closeNode(t, host)
 		strange := moment
 		strange.Backup.Cluster = "1"
-		restore(id, strange, "the folder is of another")
+		restore(id, strange, "belongs to another")
 		restore(0, moment, "the control group")
 		restore(9, moment, "has no shard 9")
 		for _, id := range append(gone, id) { // one of them twice, as after a crash

@@ -49,8 +49,8 @@ func (f *Folder) Copies() (notices []placement.Problem) {
 		if !strings.HasPrefix(folder, divergedFolder) || len(d.Shards) == 0 {
 			continue
 		}
-		notice := placement.Problem{Severity: placement.Risk, Text: "shards went on without writes that it had: disks of other nodes have gone back to an earlier " +
-			"state. What it had is in damaged/" + folder + " of its data folder: see the runbook. Removing that folder ends this message"}
+		notice := placement.Problem{Severity: placement.Risk, Text: "shards continued without writes that it had: other nodes' disks were rolled back to an earlier " +
+			"state. Its data is kept in damaged/" + folder + " in its data directory: see the runbook. Delete that copy to clear this message"}
 		for _, id := range slices.Sorted(maps.Keys(d.Shards)) {
 			notice.Shards = append(notice.Shards, placement.ShardID(id))
 		}
@@ -71,7 +71,7 @@ func (f *Folder) divergence(folder string) (d divergence) {
 		err = json.Unmarshal(raw, &d)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		f.Log.Error("the note on diverged replicas cannot be read", "error", err)
+		f.Log.Error("cannot read the description of diverged replicas", "error", err)
 	}
 	return d
 }

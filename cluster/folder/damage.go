@@ -58,7 +58,7 @@ func (f *Folder) Noticed(folder, file, reason string) {
 			err = storage.WriteFile(f.below, filepath.Join(f.config.Dir, damageNote), raw)
 		}
 		if err != nil {
-			f.Log.Error("damage was not noted", "error", err)
+			f.Log.Error("cannot record the corruption", "error", err)
 		}
 		f.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
 	})
@@ -88,7 +88,7 @@ func (f *Folder) recallDamage() (*storage.DamageError, error) {
 	}
 	var d damage
 	if err := json.Unmarshal(raw, &d); err != nil {
-		d = damage{Folder: storage.LogFolder, File: damageNote, Reason: "the note of damage is itself damaged"}
+		d = damage{Folder: storage.LogFolder, File: damageNote, Reason: "the record of corruption is itself corrupt"}
 	}
 	return &storage.DamageError{Folder: d.Folder, File: d.File, Reason: d.Reason}, nil
 }
@@ -154,7 +154,7 @@ func (f *Folder) putAside(d *storage.DamageError) error {
 		folders = append(append(folders, f.config.Beside...), storage.LogFolder)
 	}
 	if err := f.moveAside(folders); err != nil {
-		return fmt.Errorf("cluster: putting aside what is damaged: %w", err)
+		return fmt.Errorf("cluster: moving corrupt data aside: %w", err)
 	}
 	// The search index would be ahead of the rebuilt state.
 	if err := os.RemoveAll(filepath.Join(f.config.Dir, indexFolder)); err != nil {
@@ -164,7 +164,7 @@ func (f *Folder) putAside(d *storage.DamageError) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	f.Log.Warn("what is damaged was put aside, and comes anew", "part", d.Folder, "into", filepath.Join(f.config.Dir, damagedFolder))
+	f.Log.Warn("moved corrupt data aside; rebuilding it", "part", d.Folder, "into", filepath.Join(f.config.Dir, damagedFolder))
 	return nil
 }
 
@@ -221,9 +221,9 @@ func (f *Folder) openIndex(o index.Options) error {
 		return nil
 	}
 	if errors.Is(err, index.ErrOutdated) {
-		f.Log.Info("the search index is of an earlier build, and is made anew beside the node's work")
+		f.Log.Info("the search index has an old format; rebuilding it in the background")
 	} else {
-		f.Log.Error("the search index is made anew", "error", err)
+		f.Log.Error("rebuilding the search index", "error", err)
 		f.Count(indexFolder)
 	}
 	if err := os.RemoveAll(o.Dir); err != nil {
@@ -263,16 +263,16 @@ func (f *Folder) Scrub(ctx context.Context) {
 	if err == nil {
 		err = f.Index.Verify(ctx, pace)
 		if errors.Is(err, index.ErrDamaged) {
-			f.Noticed(indexFolder, err.Error(), "its checksum is another")
+			f.Noticed(indexFolder, err.Error(), "checksum mismatch")
 			return
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		f.Log.Error("what is on disk could not all be read", "error", err)
+		f.Log.Error("the scrub could not read all data", "error", err)
 	default:
 		f.scrubbed.SetToCurrentTime()
-		f.Log.Debug("everything on disk is what was written", "seconds", f.Clock.Base.Now().Sub(began).Seconds())
+		f.Log.Debug("the scrub found no corruption", "seconds", f.Clock.Base.Now().Sub(began).Seconds())
 	}
 }

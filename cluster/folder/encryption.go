@@ -80,7 +80,7 @@ func (f *Folder) ReloadKeys(ctx context.Context) error {
 	if err := f.config.Keys.Reload(ctx, needed); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	f.Log.Info("the keys of what is on disk were read", "versions", f.config.Keys.String())
+	f.Log.Info("reloaded the encryption keys", "versions", f.config.Keys.String())
 	select {
 	case f.reseal <- struct{}{}:
 	default:

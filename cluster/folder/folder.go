@@ -53,10 +53,10 @@ func New(h *shard.Host, c Config) *Folder {
 	return &Folder{
 		Host: h, config: c, reseal: make(chan struct{}, 1),
 		found: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "vertebra_storage_damage_total", Help: "Damage found on disk since the start, by what was put aside for it: state, log, index, or a replica whose shard went on without what it had.",
+			Name: "vertebra_storage_damage_total", Help: "Corruption found on disk, by the part that was moved aside: state, log, index, or a diverged replica.",
 		}, []string{"part"}),
 		scrubbed: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "vertebra_storage_scrubbed_timestamp_seconds", Help: "When everything on disk was last read and found to be what was written; 0 before the first time.",
+			Name: "vertebra_storage_scrubbed_timestamp_seconds", Help: "Time of the last scrub that found no corruption; 0 before the first.",
 		}),
 	}
 }

@@ -8,7 +8,7 @@ func (f *Folder) formatLoop(ctx context.Context, changed <-chan struct{}, versio
 	for {
 		if knows := version(); knows > told {
 			if err := f.Store.AllKnow(knows); err != nil {
-				f.Log.Error("the store keeps its format", "error", err) // retried on the next change or restart
+				f.Log.Error("cannot upgrade the store's format", "error", err) // retried on the next change or restart
 			} else {
 				told = knows
 			}

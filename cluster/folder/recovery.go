@@ -28,7 +28,7 @@ type Recovery struct {
 const recoveryNote = "recovery"
 
 // ErrRecovering means that the directory has an unfinished recovery.
-var ErrRecovering = errors.New("cluster: the recovery of the data folder is not over: run `vertebra recover` again")
+var ErrRecovering = errors.New("cluster: the data directory has an unfinished recovery: run `vertebra recover` again")
 
 // OpenStopped opens the store of a stopped node for writing. It returns the errors of ReadIdentity and CheckOwner.
 func OpenStopped(dir string, keys *sealed.Keyring) (*storage.Store, error) {

@@ -52,7 +52,7 @@ func UnfinishedRestore(dir string, keys *sealed.Keyring) (RestoreSource, bool) {
 const restoreNote = "restore"
 
 // ErrRestoring means that the directory has an unfinished restore.
-var ErrRestoring = errors.New("cluster: the restore into the data folder is not over: run the same `vertebra backup restore` again")
+var ErrRestoring = errors.New("cluster: the data directory has an unfinished restore: run the same `vertebra backup restore` again")
 
 // BeginRestore opens the store in a directory that is empty or has an unfinished attempt at the same restore. It
 // returns want with the incarnation and cluster id filled in. A nil fs means the operating system's.
@@ -97,7 +97,7 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore)
 	}
 	if len(raw) > 0 {
 		if err = json.Unmarshal(raw, &r); err == nil && (r.Of != want.Of || r.Self.Node != want.Self.Node) {
-			err = fmt.Errorf("%s has a part of %s for the node %s: ask for that again, or empty the folder", dir, r.Of, r.Self.Node)
+			err = fmt.Errorf("%s has a part of %s for the node %s: repeat that restore, or empty the directory", dir, r.Of, r.Self.Node)
 		}
 		return store, r, err
 	}

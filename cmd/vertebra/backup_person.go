@@ -33,7 +33,7 @@ func (passingKey) Read(context.Context) ([]byte, error) {
 func personAsOfCommand(p *program) *cobra.Command {
 	var moment momentFlags
 	var scratch string
-	cmd := archiveCommand("person ARCHIVE", "Print a person's record as it was at a moment; the NHS number comes on standard input",
+	cmd := archiveCommand("person ARCHIVE", "Print a patient's record at a point in time; reads the NHS number from standard input",
 		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, _ []string) error {
 			line, err := (&operator{program: p}).readLine(100)
 			number, ok := fhir.ReadNumber(line)
@@ -71,12 +71,12 @@ func personAsOfCommand(p *program) *cobra.Command {
 				return err
 			})
 		})
-	cmd.Long = `Print a person's Patient resource as it was at a moment of an archive.
+	cmd.Long = `Print a person's Patient resource as it was at a point in time in an archive.
 
 The NHS number is read from standard input. The person's shard is restored into a
-temporary directory for this, encrypted with a key that is not kept. The answer is
-unfiltered, and no access log has it: it takes the archive and its keys, and no cluster.`
-	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with room for one shard (default: the temporary directory)")
+temporary directory for this, encrypted with a key that is not kept. The output is
+unfiltered, and is not audited: the command needs only the archive and its keys.`
+	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with space for one shard (default: the temporary directory)")
 	moment.flags(cmd.Flags())
 	return cmd
 }

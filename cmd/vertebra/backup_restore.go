@@ -24,23 +24,23 @@ import (
 type momentFlags struct{ at, backup, cluster string }
 
 func (f *momentFlags) flags(flags *pflag.FlagSet) {
-	flags.StringVar(&f.at, "at", "", "time such as 2026-12-24T06:00:00Z: the newest moment at or before it (default: the newest of all)")
-	flags.StringVar(&f.backup, "backup", "", "id of a backup: its own moment")
-	flags.StringVar(&f.cluster, "cluster", "", "id of the cluster, where the archive has several")
+	flags.StringVar(&f.at, "at", "", "time such as 2026-12-24T06:00:00Z: use the newest point in time at or before it (default: the newest)")
+	flags.StringVar(&f.backup, "backup", "", "id of a backup whose point in time to use")
+	flags.StringVar(&f.cluster, "cluster", "", "id of the cluster, if the archive has several")
 }
 
 // choice parses the flags.
 func (f momentFlags) choice() (archive.Choice, error) {
 	want := archive.Choice{Backup: strings.TrimSpace(f.backup), Cluster: strings.ToLower(strings.TrimSpace(f.cluster))}
 	if f.at != "" && f.backup != "" {
-		return want, misuse(&settingError{"at", "there is --backup too: say one"})
+		return want, misuse(&settingError{"at", "cannot be combined with --backup"})
 	}
 	if f.at != "" {
 		// Also accept the format of logs and status output. Require a zone, because a guess could be an hour off.
 		text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(f.at), " ")), " UTC", "Z", 1)
 		var err error
 		if want.At, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil {
-			return want, misuse(&settingError{"at", "is a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
+			return want, misuse(&settingError{"at", "must be a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
 		}
 	}
 	return want, nil
@@ -53,7 +53,7 @@ func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Mome
 	}
 	m, err := a.Find(ctx, want)
 	if errors.Is(err, archive.ErrSeveral) {
-		return m, misuse(fmt.Errorf("%w: say which with --cluster; vertebra backup list shows them", err))
+		return m, misuse(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", err))
 	}
 	return m, err
 }
@@ -72,7 +72,7 @@ type restoring struct {
 func restoreCommand(p *program) *cobra.Command {
 	r := &restoring{program: p}
 	var cmd *cobra.Command
-	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Make an empty folder the data folder of a new cluster, as the old one was at a moment",
+	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Restore a point in time into an empty data directory, as a new cluster",
 		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, _ []string) (err error) {
 			r.Archive, r.Keys = a, keys
 			ofShard := cmd.Flags().Changed("shard")
@@ -92,11 +92,11 @@ func restoreCommand(p *program) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&r.Dir, "data", "", "empty directory that becomes the node's data directory; with --shard that of a node that is not running")
 	flags.StringVar(&r.NodeID, "node-id", "", "name of the node that will run on it")
-	flags.StringVar(&r.DataCentre, "dc", "", "data centre where that node stands")
+	flags.StringVar(&r.DataCentre, "dc", "", "data centre of that node")
 	flags.StringVar(&r.newKeys, "new-encryption-key-file", "", "file of the keys that encrypt the data directory (default: those of the archive)")
-	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are made again")
-	flags.Uint16Var(&r.shard, "shard", 0, "put back only this shard, which has lost its majority, while the rest of the cluster stays")
-	flags.BoolVar(&r.dryRun, "dry-run", false, "say which moment it would be and how large, and write nothing")
+	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are reapplied. With --shard, discard newer local data")
+	flags.Uint16Var(&r.shard, "shard", 0, "restore only this shard, which has lost its majority, and keep the rest of the cluster")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "print the point in time and its size, and write nothing")
 	flags.StringSliceVar(&r.successors, "successor", nil, "id of a cluster that took over from this one, whose protections are reapplied too (default: detected)")
 	r.moment.flags(flags)
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
@@ -108,7 +108,7 @@ func (r *restoring) check(ofShard bool) error {
 		return &settingError{"data", "is required"}
 	}
 	if ofShard && r.moment.at+r.moment.backup != "" && !r.exactly {
-		return &settingError{"shard", "with --at or --backup undoes the shard's later restrictions and opt-outs: say --exactly, or take the newest moment"}
+		return &settingError{"shard", "with --at or --backup undoes the shard's later restrictions and opt-outs: add --exactly, or restore the newest point in time"}
 	}
 	if len(r.successors) > 0 && (ofShard || r.exactly) {
 		return &settingError{"successor", "cannot be combined with --shard or --exactly"}
@@ -119,7 +119,7 @@ func (r *restoring) check(ofShard bool) error {
 	for _, f := range [][2]string{{"node-id", r.NodeID}, {"dc", r.DataCentre}} {
 		switch flag, name := f[0], f[1]; {
 		case ofShard && name != "":
-			return &settingError{flag, "does not go with --shard: the folder stays the node's that it is"}
+			return &settingError{flag, "cannot be combined with --shard: the directory keeps its identity"}
 		case !ofShard && name == "":
 			return &settingError{flag, "is required"}
 		case !ofShard && !validName(name):
@@ -194,7 +194,7 @@ func (r *restoring) whole(ctx context.Context) error {
 		m.Backup.Cluster, archive.Stamp(m.Cut.Time), m.Backup.ID, len(m.Cut.Shards), bytesText(bytes))
 	later, err := r.findLater(ctx, resumed)
 	if err != nil {
-		return fmt.Errorf("what came later cannot be read, and --exactly restores without it: %w", err)
+		return fmt.Errorf("cannot read the later changes (--exactly restores without them): %w", err)
 	}
 	if r.dryRun {
 		printOmissions(r.stdout, later)
@@ -222,7 +222,7 @@ func (r *restoring) whole(ctx context.Context) error {
 	}
 	printOmissions(r.stdout, later)
 	_, err = fmt.Fprintf(r.stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
-Restrictions, opt-outs and revocations after %s are undone: make those again before clients come.
+Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
 Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
 No backups are taken until: vertebra backup schedule
 `, r.NodeID, archive.Stamp(known))
@@ -269,7 +269,7 @@ func printOmissions(out io.Writer, later *cluster.Later) {
 // tellUndone prints how many records of each kind changed after the restored point in time. It identifies no patient.
 func tellUndone(out io.Writer, compared []cluster.Compared) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tMADE AGAIN")
+	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tREAPPLIED")
 	for i, kind := range api.UndoneKinds() {
 		again := "-"
 		if kind.Again != "" {
@@ -296,7 +296,7 @@ func (r *restoring) oneShard(ctx context.Context) (err error) {
 		return err
 	}
 	done := "This node is the shard's only voter now. Start it: the cluster gives the shard further voters. Restore it on no other node.\n" +
-		"What the shard had acknowledged after that moment is lost, and so is what other shards had delivered to its mailboxes since."
+		"The shard's later writes are lost, including the messages that other shards delivered to its mailboxes."
 	if r.dryRun {
 		done = "Nothing was written."
 	}

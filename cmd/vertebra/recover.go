@@ -24,7 +24,7 @@ func recoverCommand(p *program) *cobra.Command {
 	var shards, lost []string
 	var source keySource
 	var archives archiveCheck
-	cmd := command("recover --data DIR", "Go on from one stopped node's folder after a majority of nodes is lost for good", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("recover --data DIR", "Recover from a stopped node's data directory after the majority is permanently lost", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var ids []cluster.ShardID
 		for _, name := range shards {
 			id, err := strconv.ParseUint(strings.Replace(strings.ToLower(strings.TrimSpace(name)), "control", "0", 1), 10, 16)
@@ -55,18 +55,18 @@ func recoverCommand(p *program) *cobra.Command {
 			_, err := fmt.Fprintf(p.stdout, "Nothing was changed, and --yes would be refused: %v\n", behind)
 			return err
 		}
-		what, givenUp := "the cluster goes", remains.Others
+		what, givenUp := "the cluster is", remains.Others
 		if len(ids) > 0 {
-			what = "these shards go"
+			what = "these shards are"
 			givenUp = slices.DeleteFunc(slices.Clone(givenUp), func(of placement.Node) bool { return !slices.Contains(lost, of.ID) })
 		}
 		if !yes {
-			_, err := fmt.Fprintf(p.stdout, "Nothing was changed. With --yes %s on from this folder.\n", what)
+			_, err := fmt.Fprintf(p.stdout, "Nothing was changed. With --yes %s recovered from this directory.\n", what)
 			return err
 		}
 		if up := answering(ctx, givenUp); len(up) > 0 && !force {
-			return fmt.Errorf("recover: %s answers: stop it first, or the cluster goes on in two places that know nothing of each other. "+
-				"With --force the address is taken for that of something else", strings.Join(up, ", "))
+			return fmt.Errorf("recover: %s answers: stop it first, or there will be two independent clusters. "+
+				"Use --force if another program has that address", strings.Join(up, ", "))
 		}
 		done := " is the whole cluster now. Start it, then add nodes with empty data folders."
 		if len(ids) > 0 {
@@ -82,10 +82,10 @@ func recoverCommand(p *program) *cobra.Command {
 		return err
 	})
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")
-	cmd.Flags().BoolVar(&yes, "yes", false, "change the folder; without it the command only says what is there")
-	cmd.Flags().BoolVar(&force, "force", false, "go on although something answers at the address of another node")
-	cmd.Flags().StringSliceVar(&shards, "shard", nil, "shards that go on from this folder while the other nodes stay, by number or as control (default all, without the other nodes)")
-	cmd.Flags().StringSliceVar(&lost, "lost", nil, "with --shard control: the nodes that are given up")
+	cmd.Flags().BoolVar(&yes, "yes", false, "perform the recovery; by default the command only reports")
+	cmd.Flags().BoolVar(&force, "force", false, "continue even if another node's address accepts connections")
+	cmd.Flags().StringSliceVar(&shards, "shard", nil, "recover only these shards, by number or as control, and keep the other nodes (default: the whole cluster)")
+	cmd.Flags().StringSliceVar(&lost, "lost", nil, "with --shard control: the lost nodes to remove")
 	archives.flags(cmd.Flags())
 	source.flags(cmd.Flags())
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
@@ -108,7 +108,7 @@ func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error
 		}
 		if s.Missing {
 			missing++
-			fmt.Fprintf(table, "%s\t-\t-\tnot here, or not whole\t%s\n", name, voters)
+			fmt.Fprintf(table, "%s\t-\t-\tmissing or incomplete\t%s\n", name, voters)
 			continue
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\n", name, s.Last, s.Term, s.CompleteTo.UTC().Format("2006-01-02 15:04:05.000 MST"), voters)
@@ -120,8 +120,8 @@ func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error
 		_, err := fmt.Fprintf(out, "%s cannot become the whole cluster: %d shards are missing. Try the folder of another node, or recover single shards with --shard.\n", r.Identity.Node, missing)
 		return err
 	}
-	_, err := fmt.Fprintln(out, "All that was acknowledged before these times is here. Of what came later, writes may be missing that only the lost nodes had.\n"+
-		"Of several folders take the one with the later terms, and of equal terms the one with the later entries.")
+	_, err := fmt.Fprintln(out, "Every write acknowledged before these times is here. Later writes are missing if only the lost nodes had them.\n"+
+		"If several directories survive, choose the one with the highest terms, and then with the highest entries.")
 	return err
 }
 
@@ -134,7 +134,7 @@ func barred(others []placement.Node) string {
 	for i, of := range others {
 		names[i] = of.ID
 	}
-	return fmt.Sprintf("Never start %s on their old data folders: they end when they meet this cluster, but cut off from it they would be the former one. Empty the folders.\n", strings.Join(names, ", "))
+	return fmt.Sprintf("Never start %s on their old data folders: they exit on contact with this cluster, but without contact they would revive the old one. Empty the folders.\n", strings.Join(names, ", "))
 }
 
 // answering returns the nodes whose peer addresses accept connections.

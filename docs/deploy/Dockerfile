@@ -11,10 +11,13 @@ COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -o /out/vertebra ./cmd/vertebra
 # An empty volume gets its owner from the folder it is mounted on.
 RUN mkdir -p /out/data /out/certs && chown 65532:65532 /out/data /out/certs && chmod 0700 /out/data /out/certs
+# `vertebra dev` and `vertebra backup person` need a temporary directory.
+RUN mkdir -p /out/root/tmp && chmod 1777 /out/root/tmp
 
 FROM scratch
-# Webhooks, the keys of identity providers and --otlp go over https, whose authorities are read from here.
-# Authorities of your own: mount a file over it.
+COPY --from=build /out/root/ /
+# Webhooks, the keys of identity providers and --otlp use HTTPS and trust the CAs in this file.
+# To use your own CAs, mount a file over it.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/vertebra /vertebra
 COPY --from=build --chown=65532:65532 /out/data /data

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus (rule_files). They take one job for each cluster, whose name begins with "vertebra", with the admin
+# Alert rules for Prometheus (rule_files). They expect one job for each cluster, whose name begins with "vertebra", with the admin
 # ports of its nodes as targets. RUNBOOK.md#alerts has the reasons; alerts_test.yaml the tests.
 groups:
   - name: vertebra
@@ -21,7 +21,7 @@ groups:
         expr: increase(vertebra_audit_failures_total[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot write its audit log, and refuses access."
+          summary: "{{ $labels.instance }} cannot write its audit log, and rejects all requests."
           description: "Look at its disk."
       - alert: VertebraServerErrors
         expr: sum by (job) (rate(vertebra_api_requests_total{status=~"5.."}[5m])) / sum by (job) (rate(vertebra_api_requests_total[5m])) > 0.001
@@ -93,8 +93,8 @@ groups:
         expr: increase(vertebra_transport_rejected_connections_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses connections of other nodes."
-          description: "Its log says whose and why: a certificate may have expired."
+          summary: "{{ $labels.instance }} rejects connections from other nodes."
+          description: "Its log names the peer and the reason: a certificate may have expired."
       - alert: VertebraWritesQueue
         expr: vertebra_consensus_queue_payloads > 1000
         for: 30s
@@ -114,7 +114,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests because it has too many."
+          summary: "{{ $labels.instance }} is overloaded and rejects requests."
           description: "Spread the clients, or add nodes."
       - alert: VertebraTooFewCores
         expr: vertebra_api_core_wait_seconds > 0.01
@@ -142,25 +142,25 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} sends {{ $value | humanizePercentage }} of its reads to other data centres."
-          description: "Run vertebra cluster status: local replicas may be away."
+          description: "Run vertebra cluster status: local replicas may be down."
       - alert: VertebraCertificateEndsSoon
         expr: vertebra_certs_end_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} ends within 30 days."
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within 30 days."
           description: "Rotate it as the runbook says."
       - alert: VertebraCertificateEnds
         expr: vertebra_certs_end_timestamp_seconds - time() < 3 * 86400
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} ends within three days, or has ended."
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within three days, or has expired."
           description: "Rotate it as the runbook says."
       - alert: VertebraRevocationsOverdue
         expr: vertebra_certs_revocations_overdue_seconds > 0
         labels: {severity: warning}
         annotations:
           summary: "The list of revoked prescribers on {{ $labels.instance }} is out of date."
-          description: "Get the authority's newest list."
+          description: "Get the CA's newest revocation list."
       - alert: VertebraBackupOld
         expr: time() - max by (job) (vertebra_backup_last_timestamp_seconds) > 2 * max by (job) (vertebra_backup_interval_seconds)
         for: 30m

@@ -17,6 +17,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 15s
   read_only: true
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   ulimits: { nofile: 65536 }
@@ -31,7 +32,7 @@ x-settings: &settings
   VERTEBRA_JOIN: n1:7946,n2:7946,n3:7946
 
 services:
-  # Makes the certificates, once, before the nodes are started. It overwrites nothing.
+  # Creates the certificates, once, before the nodes are started. It overwrites nothing.
   certs:
     image: vertebra
     profiles: [certs]

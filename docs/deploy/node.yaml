@@ -8,7 +8,7 @@ advertise-peer: n1.vertebra.example:7080
 advertise-gossip: n1.vertebra.example:7946
 # Where clients reach it.
 public-url: ["https://n1.vertebra.example:8080"]
-# 3 on each of the three founders, 0 on a node that joins later.
+# 3 on each of the three bootstrap nodes, 0 on a node that joins later.
 bootstrap-expect: 3
 
 # Some existing nodes, one in each data centre.
@@ -16,18 +16,18 @@ join: ["n1.vertebra.example:7946", "n2.vertebra.example:7946", "n3.vertebra.exam
 
 data: /var/lib/vertebra
 certs: /etc/vertebra/certs
-# Callers show tokens of /oauth2/token. Behind an API gateway that says who calls: gateway.
+# Clients present tokens from /oauth2/token. Use "gateway" behind an API gateway that authenticates them.
 access: strict
 
 http: 0.0.0.0:8080
 grpc: 0.0.0.0:9090
 peer: 0.0.0.0:7080
 gossip: 0.0.0.0:7946
-# Without operators-ca.pem in certs this port does not ask who calls, so only this machine may
+# Without operators-ca.pem in certs this port has no authentication, so only this machine may
 # reach it.
 admin: 127.0.0.1:7070
 
-# What the cluster begins with: about two for each node and pair of cores.
+# The initial number of shards: about two for each node and pair of cores.
 shards: 6
 # Voters of each shard. Three survive the loss of one node, and of one data centre of three.
 replicas: 3

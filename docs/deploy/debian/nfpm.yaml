@@ -1,4 +1,4 @@
-# The Debian package. The script build beside this file makes what is listed here, and runs nFPM.
+# The Debian package. The script build beside this file creates the files listed here and runs nFPM.
 name: vertebra
 arch: ${ARCH}
 version: ${VERSION}
@@ -12,7 +12,7 @@ description: |
   A sharded key-value store and search index, replicated with raft, that
   clinical systems use over FHIR R4 or gRPC. One program is the node and the
   operator's command line.
-depends: [passwd]
+depends: [passwd, procps] # procps provides /bin/kill for ExecReload
 recommends: [ca-certificates]
 contents:
   - {src: vertebra, dst: /usr/bin/vertebra}

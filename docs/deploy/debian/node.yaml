@@ -1,6 +1,6 @@
 # Settings of this node. `vertebra serve --help` lists all of them.
 #
-# As they stand here, the node is a cluster of its own that only this machine reaches. For a node of a real cluster, replace them
+# With these defaults the node is a standalone cluster on loopback. For a node of a real cluster, replace them
 # before its first start: /usr/share/doc/vertebra/docs/deploy has node.yaml to begin with, and RUNBOOK.md.
 
 node-id: n1
